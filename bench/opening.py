@@ -14,7 +14,7 @@ import msgspec
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
 from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyring
-from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY
+from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_CONFIG_KEY
 from bao_backup.core.snapshot.writer import Record, build_archive, varint
 from bench.archives import MOUNT
 from bench.comparison import most_memory, timed
@@ -62,7 +62,7 @@ class Barrier:
             yield SEAL_BLOB_KEY, self._blob
             yield KEYRING_PATH, self._closed
             yield _MOUNT_PATH, self._keyring.encrypt(_MOUNT_PATH, bytes(12), mount)
-            yield SEAL_KEY, b'{"type":"shamir","secret_shares":1,"secret_threshold":1}'
+            yield SEAL_CONFIG_KEY, b'{"type":"shamir","secret_shares":1,"secret_threshold":1}'
             for path, text in texts():
                 yield path, self._keyring.encrypt(path, hashlib.sha256(path + text[:64]).digest()[:12], text)
 

@@ -18,9 +18,9 @@ from queue import SimpleQueue
 from rich.console import Console
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 
-from bao_backup.adapters.local.clusters import Clusters
+from bao_backup.adapters.local.clusters import ClusterTable
 from bao_backup.adapters.local.database import Database
-from bao_backup.adapters.local.events import Events
+from bao_backup.adapters.local.events import EventTable
 from bao_backup.core.documents.status import BackupStatus
 from demo.accident import lose_and_recover, prepare
 from demo.server import DemoServer, RealServer, choose, is_downloaded
@@ -139,8 +139,8 @@ class Demo:
             return None
         database = Database(self._state / "state.db")
         try:
-            for row in Clusters(database).present():
-                events = Events(database).newest(row.uid, 200)
+            for row in ClusterTable(database).list_present():
+                events = EventTable(database).newest(row.uid, 200)
                 for event in events[self._describe :]:
                     mark, style = ("✗", "red") if event.warning else ("✓", "green")
                     self.say(f"{mark} {event.reason}: {event.message}", style)

@@ -15,14 +15,14 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.documents.cluster import parse_cluster
-from bao_backup.core.documents.slot_history import KEPT_SLOTS, PastSlot, SlotState, with_slot
-from bao_backup.core.documents.status import BackupStatus, ObservedSchedule, UpkeepStatus
+from bao_backup.core.documents.slot_history import MAX_HISTORY_SLOTS, PastSlot, SlotState, with_slot
+from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus, ObservedSchedule
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Delivery
-from bao_backup.core.notify.ledger import notice_of
+from bao_backup.core.notify.ledger import build_notice
 from bao_backup.core.schedule.credential_expiry import Credential, Expiry
 from bao_backup.managers.health import HealthBoard, KnownCluster
-from bao_backup.managers.http import serving_web
+from bao_backup.managers.http import serve_http
 from bao_backup.managers.page import StatusPage
 from bao_backup.pages.status import Event
 
@@ -45,7 +45,7 @@ def cluster(place: str, schedule: str = "0 2 * * *", /, failures: int = 0, **sta
     now = datetime.now(UTC)
     coming = document.schedule.next_after(now)
     period = document.schedule.next_after(coming) - coming
-    slots = [_slot(coming - back * period, back, failures) for back in range(KEPT_SLOTS, 0, -1)]
+    slots = [_slot(coming - back * period, back, failures) for back in range(MAX_HISTORY_SLOTS, 0, -1)]
     good = slots[-1 - failures]
     made = BackupStatus(
         history=reduce(with_slot, slots, ""),
@@ -58,8 +58,8 @@ def cluster(place: str, schedule: str = "0 2 * * *", /, failures: int = 0, **sta
         last_failure_time=slots[-failures].slot if failures else None,
         last_failure_reason="NoLeader",
         last_failure_message="no node leads: all 3 are sealed",
-        scrub=UpkeepStatus(last_success_time=good.slot - DAY),
-        restore_test=UpkeepStatus(last_success_time=good.slot - 4 * DAY),
+        scrub=MaintenanceStatus(last_success_time=good.slot - DAY),
+        restore_test=MaintenanceStatus(last_success_time=good.slot - 4 * DAY),
         last_recovery_duration=f"{20 + 3 * len(place)}s",
     )
     return KnownCluster(namespace, name, 1, replace(made, **status), (), lambda: document)
@@ -87,9 +87,11 @@ def clusters() -> list[KnownCluster]:
 
 def deliveries(health: HealthBoard) -> tuple[Delivery, ...]:
     """A message for each finding, as a manager would have sent it."""
-    found = ((each.place, finding) for each in health.fleet().clusters for finding in each.findings)
+    found = ((each.full_name, finding) for each in health.fleet().clusters for finding in each.findings)
     return tuple(
-        Delivery(each.since, "pager" if each.critical else "chat", ((place, notice_of(place, each).heading),))
+        Delivery(
+            each.since, "pager" if each.critical else "chat", ((place, build_notice(place, each).heading),)
+        )
         for place, each in sorted(found, key=lambda pair: pair[1].since)
     )
 
@@ -116,7 +118,7 @@ def showing(known: Sequence[KnownCluster], events: Sequence[Event] = ()) -> Iter
     health = HealthBoard(SystemClock())
     health.source = _Source(known)
     page = StatusPage(health.fleet, lambda _: events, ["--kubernetes"], any_host=False)
-    with serving_web(
-        "127.0.0.1:0", alive=lambda: True, ready=lambda: True, figures=list, page=page
+    with serve_http(
+        "127.0.0.1:0", alive=lambda: True, ready=lambda: True, read_metrics=list, page=page
     ) as address:
         yield f"http://{address}/", health

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from tests.harness import isolation, trust
 
-from bao_backup.managers.folders import default_state
+from bao_backup.managers.folders import default_state_directory
 
 pytest_plugins = [
     "tests.random_order",
@@ -59,8 +59,8 @@ def _signals_as_before() -> Iterator[None]:
 def pytest_runtest_call() -> Iterator[None]:
     """Fail a test whose default state is the machine's, also on a machine that has none."""
     result = yield
-    if isolation.is_protected(default_state()):
-        pytest.fail(f"commands of this test would use {default_state()}: keep STATE_DIRECTORY set")
+    if isolation.is_protected(default_state_directory()):
+        pytest.fail(f"commands of this test would use {default_state_directory()}: keep STATE_DIRECTORY set")
     return result
 
 

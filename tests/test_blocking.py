@@ -6,12 +6,12 @@ import threading
 import pytest
 
 from bao_backup.adapters.notify import receivers
-from bao_backup.blocking import OneAtATime
+from bao_backup.blocking import TimeoutCaller
 
 
 def test_only_one_call_is_left_behind():
     """And after its end, calls work again."""
-    disk, answers, calls = OneAtATime(), threading.Event(), []
+    disk, answers, calls = TimeoutCaller(), threading.Event(), []
 
     def work():
         calls.append(threading.current_thread())
@@ -19,12 +19,12 @@ def test_only_one_call_is_left_behind():
 
     for _ in range(3):
         with pytest.raises(TimeoutError):
-            disk.within(0.01, work)
+            disk.call(0.01, work)
     answers.set()
     while not calls:
         os.sched_yield()
     calls[0].join()
-    assert (disk.within(60, work), len(calls)) == (True, 2)
+    assert (disk.call(60, work), len(calls)) == (True, 2)
 
 
 def test_receivers_whose_file_hangs_are_kept(tmp_path, monkeypatch):
@@ -34,8 +34,8 @@ def test_receivers_whose_file_hangs_are_kept(tmp_path, monkeypatch):
     before = known.read()
     file.unlink()
     os.mkfifo(file)
-    monkeypatch.setattr(receivers, "FILE_SECONDS", 0.01)
+    monkeypatch.setattr(receivers, "SMALL_FILE_TIMEOUT", 0.01)
     after = known.read()
     file.write_text("")  # ends the blocked read
     assert after["ops"] is before["ops"]
-    assert "no response within" in after[receivers.FILE].why
+    assert "no response within" in after[receivers.RECEIVERS_FILE_NAME].why

@@ -16,8 +16,8 @@ import pytest
 from tests.cli.conftest import command, server, world  # noqa: F401 - fixtures
 from tests.project.tree import source_files
 
-from bao_backup.adapters.local.database import DATABASE, Access, Database
-from bao_backup.adapters.local.locks import hold
+from bao_backup.adapters.local.database import DATABASE_FILE, Access, Database
+from bao_backup.adapters.local.locks import lock_state_directory
 from bao_backup.adapters.local.manager_files import PublishedFindings
 from bao_backup.adapters.local.run_folder import RunFolder
 from bao_backup.adapters.notify.ledger_file import LedgerFile
@@ -61,17 +61,17 @@ def close_claim(folder: Path) -> None:
 
 def open_database(folder: Path) -> None:
     """Open the state, as `serve` does."""
-    Database(folder / DATABASE).close()
+    Database(folder / DATABASE_FILE).close()
 
 
 #: The first name below the folder that each of these creates.
 WRITERS = {
     "default": lambda folder: FolderStore(str(folder)).create("default/prod/a.snap.json", b"{}"),
-    "manager.lock": lambda folder: os.close(hold(folder)),
+    "manager.lock": lambda folder: os.close(lock_state_directory(folder)),
     "restores": close_claim,
     "ledger.partial": lambda folder: LedgerFile(folder / "ledger.json").save(b"{}"),
     "findings.partial": lambda folder: PublishedFindings(folder).write([]),
-    DATABASE: open_database,
+    DATABASE_FILE: open_database,
 }
 
 
@@ -112,7 +112,7 @@ def test_what_root_creates_is_the_users(theirs, name):
 def test_the_side_files_of_the_database(theirs):
     """They exist while root reads the state."""
     open_database(theirs)
-    with closing(Database(theirs / DATABASE, Access.READ)):
+    with closing(Database(theirs / DATABASE_FILE, Access.READ)):
         assert len(list(theirs.iterdir())) == 3
         assert owners(theirs) == {(USER, GROUP)}
 

@@ -9,7 +9,7 @@ import sys
 #: gets SIGINT there. Prints how many there were; one that hangs ends by itself, and tells where.
 PROGRAM = """
 import faulthandler, os, signal, sys
-from bao_backup.signals import answering_interrupts
+from bao_backup.signals import handling_interrupts
 
 def leave_with_interrupt_at(wanted):
     seen = 0
@@ -22,7 +22,7 @@ def leave_with_interrupt_at(wanted):
         return trace
     faulthandler.dump_traceback_later(60, exit=True)
     try:
-        with answering_interrupts():
+        with handling_interrupts():
             sys.settrace(trace)
     except KeyboardInterrupt:
         pass

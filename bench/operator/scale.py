@@ -21,7 +21,7 @@ from tests.harness.kubernetes.pod_fates import Succeeds
 from tests.harness.kubernetes.stand_in_node import StandInNode
 from tests.harness.process import wait_until
 
-from bao_backup.adapters.kubernetes.api.objects import CLUSTER
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER_LABEL
 
 START, PEAK, STARTED = 60, 300, 30
 STATUS, JOB, TIME_TO_LIVE = "patch openbaoclusters/status", "create jobs", "patch jobs"
@@ -217,4 +217,4 @@ def _minute_after(moment: datetime) -> datetime:
 
 
 def _cluster_of(job: Job) -> Place:
-    return job.metadata.namespace, job.metadata.labels[CLUSTER]
+    return job.metadata.namespace, job.metadata.labels[CLUSTER_LABEL]

@@ -12,77 +12,82 @@ import re
 from pathlib import Path
 
 #: Replaces a redacted name.
-NOT_SHOWN = "<not shown: it may be a secret>"
+REDACTED_NAME = "<not shown: it may be a secret>"
 #: In a printed command, replaces a file that the user must specify again.
-PLACEHOLDER = "FILE"
+FILE_PLACEHOLDER = "FILE"
 #: The names that shells give to the pipes of one command.
-_DESCRIPTORS = ("/dev/fd/", "/proc/self/fd/", "/dev/stdin")
+_DESCRIPTOR_PREFIXES = ("/dev/fd/", "/proc/self/fd/", "/dev/stdin")
 #: A shorter folder name could match the start of a base64 string by chance.
 _MIN_FOLDER_LENGTH = 3
-_FOLDER = r"[a-z0-9_.-]+/"
+_FOLDER_PATTERN = r"[a-z0-9_.-]+/"
 _EXTENSIONS = (
     "age|cer|cfg|conf|crt|env|hcl|ini|json|jwt|key|keys|p12|pem|pfx|pub|snap|token|toml|txt|yaml|yml"
 )
-_FILE = rf"[\w.-]+\.(?:{_EXTENSIONS})"
+_FILE_PATTERN = rf"[\w.-]+\.(?:{_EXTENSIONS})"
 #: /secrets, /run/secrets/token, ~/token, ../token; and identity.txt, keys/Anna.pem. Not A/B/ca.crt: there, A
 #: may be the value of --secrets.
-_PATH_SPELLING = re.compile(
-    rf"/[a-z_-]+|(?:/{_FOLDER}|~/|\.\.?/)[a-z0-9_./-]+|(?:/(?:{_FOLDER})*|{_FOLDER})?{_FILE}", re.ASCII
+_PATH_PATTERN = re.compile(
+    rf"/[a-z_-]+|(?:/{_FOLDER_PATTERN}|~/|\.\.?/)[a-z0-9_./-]+|(?:/(?:{_FOLDER_PATTERN})*|{_FOLDER_PATTERN})?{_FILE_PATTERN}",
+    re.ASCII,
 )
 #: Text that nobody types as a name. It is redacted even after a folder, as in "$FOLDER/$KEY".
-_GENERATED = re.compile(r"[A-Za-z0-9+=]{20}|[\x00-\x1f]")
+_GENERATED_TEXT_PATTERN = re.compile(r"[A-Za-z0-9+=]{20}|[\x00-\x1f]")
 #: The longest name of a file on common file systems, in bytes.
 _MAX_NAME_LENGTH = 255
 
 
 def may_be_secret(file: Path | str) -> bool:
     """Whether this name may be a secret, and must be redacted. Always False for an existing file."""
-    folder, missing = _split(file)
+    folder, missing = _split_at_missing(file)
     if not missing or str(file) == "-":
         return False
-    if any(map(_GENERATED.search, missing)):
+    if any(map(_GENERATED_TEXT_PATTERN.search, missing)):
         return True
     has_folder = any(len(name) >= _MIN_FOLDER_LENGTH for name in folder.parts)
-    return not has_folder and not _PATH_SPELLING.fullmatch(str(file))
+    return not has_folder and not _PATH_PATTERN.fullmatch(str(file))
 
 
-def shown_name(file: Path | str) -> str:
+def redact_path(file: Path | str) -> str:
     """Return the path in a form that is safe to show in a message.
 
     If it may be a secret, its missing part is redacted, and a similar existing name is suggested.
     """
     if not may_be_secret(file):
         return str(file)
-    folder, missing = _split(file)
+    folder, missing = _split_at_missing(file)
     similar = _similar_name(folder, missing[0]) if missing else ""
-    redacted = f"{NOT_SHOWN[:-1]}; did you mean {similar}?>" if similar else NOT_SHOWN
-    if len(missing) > 1 and re.fullmatch(_FILE, missing[-1], re.ASCII) and not _GENERATED.search(missing[-1]):
+    redacted = f"{REDACTED_NAME[:-1]}; did you mean {similar}?>" if similar else REDACTED_NAME
+    if (
+        len(missing) > 1
+        and re.fullmatch(_FILE_PATTERN, missing[-1], re.ASCII)
+        and not _GENERATED_TEXT_PATTERN.search(missing[-1])
+    ):
         redacted += f"/{missing[-1]}"
     return str(folder / redacted) if len(folder.name) >= _MIN_FOLDER_LENGTH else redacted
 
 
-def ends_with_command(file: Path | str) -> bool:
+def is_descriptor_path(file: Path | str) -> bool:
     """Whether the path names a descriptor that only this command has, as `<(age --decrypt FILE)` does."""
-    return str(file).startswith(_DESCRIPTORS)
+    return str(file).startswith(_DESCRIPTOR_PREFIXES)
 
 
-def absolute_name(file: Path | str) -> str:
+def absolute_unless_secret(file: Path | str) -> str:
     """Return the absolute path, unless it may be a secret: an added folder would defeat the redaction."""
     path = Path(file)
     return str(path if path.is_absolute() or may_be_secret(file) else path.absolute())
 
 
-def withhold_names(error: BaseException | None) -> None:
+def redact_error_filenames(error: BaseException | None) -> None:
     """Redact the file names of all OSErrors in the exception's chain, because tracebacks print them."""
     seen = set()
     while error is not None and id(error) not in seen:
         seen.add(id(error))
         if isinstance(error, OSError) and isinstance(error.filename, str | Path):
-            error.filename = shown_name(error.filename)
+            error.filename = redact_path(error.filename)
         error = error.__cause__ or error.__context__
 
 
-def _split(file: Path | str) -> tuple[Path, tuple[str, ...]]:
+def _split_at_missing(file: Path | str) -> tuple[Path, tuple[str, ...]]:
     """Split a path into its longest existing prefix and the remaining components."""
     folder = Path()
     names = Path(file).parts

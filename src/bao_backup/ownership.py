@@ -20,53 +20,57 @@ from pathlib import Path
 from typing import NamedTuple
 
 #: Flags to open a folder only for traversal, which needs no read permission on Linux.
-_PASS = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY | os.O_CLOEXEC
+_TRAVERSE_FLAGS = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY | os.O_CLOEXEC
 #: The last listener gets the warnings. The list is process-wide, because many threads write files.
-_LISTENERS: list[Callable[[str], None]] = [warnings.warn]
-_warned: set[int] = set()
+_WARNING_LISTENERS: list[Callable[[str], None]] = [warnings.warn]
+_warned_devices: set[int] = set()
 
 
 @contextmanager
-def warning_to(listener: Callable[[str], None]) -> Iterator[None]:
+def redirect_ownership_warnings(listener: Callable[[str], None]) -> Iterator[None]:
     """Within this context, call `listener` once for each file system on which `chown` fails."""
-    _warned.clear()
-    _LISTENERS.append(listener)
+    _warned_devices.clear()
+    _WARNING_LISTENERS.append(listener)
     try:
         yield
     finally:
-        _LISTENERS.remove(listener)
+        _WARNING_LISTENERS.remove(listener)
 
 
-def hand_over(created: int, folder: int, where: str | Path) -> None:
+def chown_to_folder_owner(created: int, folder: int, path: str | Path) -> None:
     """As root, assign a new file or folder to the owner of its parent. If that fails, warn about `path`.
 
     `created` and `folder` are the descriptors of the new entry and of its parent.
     """
-    owner = _other_owner(folder)
+    owner = _stat_if_foreign_folder(folder)
     if owner is None or os.fstat(created).st_uid == owner.st_uid:
         return
     try:
         os.fchown(created, owner.st_uid, owner.st_gid)
     except OSError as error:
-        if owner.st_dev not in _warned:
-            _warned.add(owner.st_dev)
-            user = _user(owner.st_uid)
-            _LISTENERS[-1](
-                f"cannot assign new files in {where} to the folder's owner ({why_of(error)}), who may be "
-                f"unable to use them: run bao-backup as {user}, and repair them with {_chown(user, where)}"
+        if owner.st_dev not in _warned_devices:
+            _warned_devices.add(owner.st_dev)
+            user = _user_name(owner.st_uid)
+            _WARNING_LISTENERS[-1](
+                f"cannot assign new files in {path} to the folder's "
+                f"owner ({describe_os_error(error)}), who may be "
+                f"unable to use them: run bao-backup as {user}, "
+                f"and repair them with {_chown_command(user, path)}"
             )
 
 
-def make_folder(folder: int, name: str, mode: int, where: str | Path) -> None:
+def make_folder(folder: int, name: str, mode: int, path: str | Path) -> None:
     """Create a subfolder under the descriptor `folder`, unless the name already exists."""
     try:
         os.mkdir(name, mode, dir_fd=folder)
     except FileExistsError:
         return
-    if _other_owner(folder) is not None:
-        with _closing(os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=folder)) as created:
+    if _stat_if_foreign_folder(folder) is not None:
+        with _closing_descriptor(
+            os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=folder)
+        ) as created:
             if not os.listdir(created):  # else the owner has moved another folder to this name
-                hand_over(created, folder, where)
+                chown_to_folder_owner(created, folder, path)
 
 
 def open_file(file: str | Path, flags: int, mode: int = 0o600, *, parents: bool = False) -> int:
@@ -79,8 +83,8 @@ def open_file(file: str | Path, flags: int, mode: int = 0o600, *, parents: bool 
         if parents:
             file.parent.mkdir(0o700, parents=True, exist_ok=True)
         return os.open(file, flags, mode)
-    with opened_folder(file.parent, create=parents) as folder:
-        if _other_owner(folder) is None:
+    with open_folder(file.parent, create=parents) as folder:
+        if _stat_if_foreign_folder(folder) is None:
             return os.open(file.name, flags, mode, dir_fd=folder)
         if flags & os.O_CREAT:
             try:
@@ -89,28 +93,28 @@ def open_file(file: str | Path, flags: int, mode: int = 0o600, *, parents: bool 
                 if flags & os.O_EXCL:
                     raise
             else:
-                hand_over(created, folder, file.parent)
+                chown_to_folder_owner(created, folder, file.parent)
                 return created
-        existing = _open_in(folder, file.name, flags & ~(os.O_CREAT | os.O_TRUNC))
+        existing = _open_existing(folder, file.name, flags & ~(os.O_CREAT | os.O_TRUNC))
         if flags & os.O_TRUNC:
             os.ftruncate(existing, 0)
         return existing
 
 
 @contextmanager
-def opened_folder(path: Path, *, create: bool = False) -> Iterator[int]:
+def open_folder(path: Path, *, create: bool = False) -> Iterator[int]:
     """Yield a folder's descriptor, for `dir_fd`. With `create`, create missing folders with mode 0700."""
     path = path.absolute()
-    folder = os.open(path.anchor, _PASS)
+    folder = os.open(path.anchor, _TRAVERSE_FLAGS)
     try:
         for name in path.parts[1:]:
             try:
-                child = _open_in(folder, name, _PASS)
+                child = _open_existing(folder, name, _TRAVERSE_FLAGS)
             except FileNotFoundError:
                 if not create:
                     raise
                 make_folder(folder, name, 0o700, path)
-                child = _open_in(folder, name, _PASS)
+                child = _open_existing(folder, name, _TRAVERSE_FLAGS)
             os.close(folder)
             folder = child
         yield folder
@@ -118,16 +122,16 @@ def opened_folder(path: Path, *, create: bool = False) -> Iterator[int]:
         os.close(folder)
 
 
-def check_link(file: Path) -> None:
+def check_symlink_owner(file: Path) -> None:
     """Raise OSError for a symlink that root must not follow. For files that a library opens itself."""
-    with suppress(FileNotFoundError), opened_folder(file.parent) as folder:
-        if (owner := _other_owner(folder)) and file.is_symlink():
+    with suppress(FileNotFoundError), open_folder(file.parent) as folder:
+        if (owner := _stat_if_foreign_folder(folder)) and file.is_symlink():
             target_stat = file.stat() if file.exists() else None
             if target_stat is None or target_stat.st_uid != owner.st_uid:
-                raise _planted(file.name)
+                raise _unsafe_link_error(file.name)
 
 
-class Reader(NamedTuple):
+class IntendedReader(NamedTuple):
     """The user or the group that a folder is meant for."""
 
     #: None: the folder is root's, and only its group may enter it.
@@ -137,7 +141,9 @@ class Reader(NamedTuple):
     @property
     def name(self) -> str:
         """The user or the group, as named in messages."""
-        return f"the group {_group(self.gid)}" if self.uid is None else f"the user {_user(self.uid)}"
+        return (
+            f"the group {_group_name(self.gid)}" if self.uid is None else f"the user {_user_name(self.uid)}"
+        )
 
     def can_read(self, path: Path) -> bool:
         """Whether the path's mode lets this reader read the file, or list and enter the folder."""
@@ -154,12 +160,12 @@ class Reader(NamedTuple):
     def repair_command(self, path: Path) -> str:
         """Return the shell command that gives this reader access to the path, recursively."""
         if self.uid is not None:
-            return _chown(_user(self.uid), path)
+            return _chown_command(_user_name(self.uid), path)
         quoted = shlex.quote(str(path))
-        return f"chgrp -R {shlex.quote(_group(self.gid))} {quoted} && chmod -R g+rX {quoted}"
+        return f"chgrp -R {shlex.quote(_group_name(self.gid))} {quoted} && chmod -R g+rX {quoted}"
 
 
-def reader_of(folder: int | Path) -> Reader | None:
+def intended_reader(folder: int | Path) -> IntendedReader | None:
     """Return who must be able to read what root puts in this folder. None if this process is not root.
 
     That is its owner, or its group if root shares the folder with that group alone, as the package does.
@@ -168,39 +174,41 @@ def reader_of(folder: int | Path) -> Reader | None:
         return None
     folder_stat = os.stat(folder)
     if folder_stat.st_uid != 0:
-        return Reader(folder_stat.st_uid, folder_stat.st_gid)
+        return IntendedReader(folder_stat.st_uid, folder_stat.st_gid)
     access = folder_stat.st_mode & (stat.S_IRGRP | stat.S_IXGRP | stat.S_IRWXO)
     is_group_only = access == stat.S_IRGRP | stat.S_IXGRP
-    return Reader(None, folder_stat.st_gid) if folder_stat.st_gid and is_group_only else None
+    return IntendedReader(None, folder_stat.st_gid) if folder_stat.st_gid and is_group_only else None
 
 
-def find_unreadable(top: Path) -> tuple[Path, Reader] | None:
+def find_unreadable(root: Path) -> tuple[Path, IntendedReader] | None:
     """Return the first path in the tree that its intended reader cannot read, and that reader."""
-    if os.geteuid() != 0 or not os.path.exists(top):
+    if os.geteuid() != 0 or not os.path.exists(root):
         return None
-    reader = (reader_of(top) if top.is_dir() else None) or reader_of(top.absolute().parent)
+    reader = (intended_reader(root) if root.is_dir() else None) or intended_reader(root.absolute().parent)
     if reader is None:
         return None
-    descendants = (path for path in sorted(top.rglob("*")) if path.exists() and not path.name.startswith("."))
-    return next(((path, reader) for path in (top, *descendants) if not reader.can_read(path)), None)
+    descendants = (
+        path for path in sorted(root.rglob("*")) if path.exists() and not path.name.startswith(".")
+    )
+    return next(((path, reader) for path in (root, *descendants) if not reader.can_read(path)), None)
 
 
 def share_with_group(created: int, folder: int) -> None:
     """Let the group read a new file or folder, if root shares the folder above it with that group alone."""
-    reader = reader_of(folder)
+    reader = intended_reader(folder)
     if reader is not None and reader.uid is None:
         mode = os.fstat(created).st_mode
         os.fchown(created, -1, reader.gid)
         os.fchmod(created, stat.S_IMODE(mode) | stat.S_IRGRP | (stat.S_IXGRP if stat.S_ISDIR(mode) else 0))
 
 
-def why_of(error: OSError, *paths: Path) -> str:
+def describe_os_error(error: OSError, *paths: Path) -> str:
     """Return the error's `strerror`. If another user's file on `paths` denied access, add the fix."""
     why = (error.strerror or "failed").lower()
-    return why + foreign_file(*paths) if error.errno in {errno.EACCES, errno.EPERM} else why
+    return why + describe_foreign_owner(*paths) if error.errno in {errno.EACCES, errno.EPERM} else why
 
 
-def foreign_file(*paths: Path) -> str:
+def describe_foreign_owner(*paths: Path) -> str:
     """Return a clause that names another user's file blocking one of the paths, and the fix, or ""."""
     euid = os.geteuid()
     for path in paths:
@@ -213,67 +221,74 @@ def foreign_file(*paths: Path) -> str:
                 parent_stat = entry.parent.stat()
                 owns_parent = parent_stat.st_uid == euid
                 is_foreign = entry_stat.st_uid != euid
-                if euid != 0 and is_foreign and not is_usable and (owns_parent or _is_shared(parent_stat)):
-                    repair = _chown(_user(euid), entry.parent if owns_parent and not is_folder else entry)
-                    return f": {entry} belongs to {_user(entry_stat.st_uid)}; as root, run {repair}"
+                if (
+                    euid != 0
+                    and is_foreign
+                    and not is_usable
+                    and (owns_parent or _is_group_shared(parent_stat))
+                ):
+                    repair = _chown_command(
+                        _user_name(euid), entry.parent if owns_parent and not is_folder else entry
+                    )
+                    return f": {entry} belongs to {_user_name(entry_stat.st_uid)}; as root, run {repair}"
     return ""
 
 
-def _is_shared(folder: os.stat_result) -> bool:
+def _is_group_shared(folder: os.stat_result) -> bool:
     """Whether the folder is root's, and writable by one of this user's groups but not by everyone."""
     for_group = folder.st_mode & (stat.S_IWGRP | stat.S_IWOTH) == stat.S_IWGRP
     return folder.st_uid == 0 and for_group and folder.st_gid in (os.getegid(), *os.getgroups())
 
 
-def _other_owner(folder: int) -> os.stat_result | None:
+def _stat_if_foreign_folder(folder: int) -> os.stat_result | None:
     """Return the folder's stat result if this process is root and another user owns it, else None."""
     status = os.fstat(folder) if os.geteuid() == 0 else None
     return status if status is not None and status.st_uid != 0 else None
 
 
-def _open_in(folder: int, name: str, flags: int) -> int:
+def _open_existing(folder: int, name: str, flags: int) -> int:
     """Open an existing entry. In another user's folder, a symlink or hard link must lead to their file."""
-    owner = _other_owner(folder)
+    owner = _stat_if_foreign_folder(folder)
     if owner is None:
         return os.open(name, flags, dir_fd=folder)
     is_symlink = stat.S_ISLNK(os.lstat(name, dir_fd=folder).st_mode)
     if is_symlink and os.stat(name, dir_fd=folder).st_uid != owner.st_uid:
-        raise _planted(name)  # check first: merely opening a device may affect it
+        raise _unsafe_link_error(name)  # check first: merely opening a device may affect it
     descriptor = os.open(name, flags | (0 if is_symlink else os.O_NOFOLLOW), dir_fd=folder)
     file_stat = os.fstat(descriptor)
     if file_stat.st_uid != owner.st_uid and (
         is_symlink or (stat.S_ISREG(file_stat.st_mode) and file_stat.st_nlink > 1)
     ):
         os.close(descriptor)
-        raise _planted(name)
+        raise _unsafe_link_error(name)
     return descriptor
 
 
-def _planted(name: str) -> OSError:
+def _unsafe_link_error(name: str) -> OSError:
     return OSError(errno.ELOOP, f"{name} is another user's symlink, which root does not follow")
 
 
 @contextmanager
-def _closing(descriptor: int) -> Iterator[int]:
+def _closing_descriptor(descriptor: int) -> Iterator[int]:
     try:
         yield descriptor
     finally:
         os.close(descriptor)
 
 
-def _user(uid: int) -> str:
+def _user_name(uid: int) -> str:
     try:
         return pwd.getpwuid(uid).pw_name
     except KeyError:
         return str(uid)
 
 
-def _group(gid: int) -> str:
+def _group_name(gid: int) -> str:
     try:
         return grp.getgrgid(gid).gr_name
     except KeyError:
         return str(gid)
 
 
-def _chown(user: str, path: str | Path) -> str:
+def _chown_command(user: str, path: str | Path) -> str:
     return shlex.join(("chown", "-R", user, str(path)))

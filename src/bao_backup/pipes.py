@@ -16,35 +16,35 @@ from typing import BinaryIO
 
 
 @dataclass
-class _Source:
+class _CacheEntry:
     """The content last read from a pipe or a program."""
 
     lock: threading.Lock = field(default_factory=threading.Lock)
     content: bytes | None = field(default=None, repr=False)
     #: The pipe's change time after it was read. A later pipe may get the same inode.
-    changed: int = 0
+    ctime_ns: int = 0
 
 
 #: One cache for each running command, the innermost last. Not a context variable: all threads share them.
-_commands: list[dict[Hashable, _Source]] = []
-_of_process: dict[Hashable, _Source] = {}
+_command_caches: list[dict[Hashable, _CacheEntry]] = []
+_process_cache: dict[Hashable, _CacheEntry] = {}
 
 
 @contextmanager
-def reading_once() -> Iterator[None]:
+def caching_pipe_reads() -> Iterator[None]:
     """Within this context, read each source only once: its writer may prompt for a passphrase or a touch."""
-    _commands.append({})
+    _command_caches.append({})
     try:
         yield
     finally:
-        _commands.pop()
+        _command_caches.pop()
 
 
-def once(name: Hashable, read: Callable[[], bytes]) -> bytes:
+def read_once_per_command(name: Hashable, read: Callable[[], bytes]) -> bytes:
     """Return the result of `read`. Inside `caching_pipe_reads`, it is called only once for each name."""
-    if not _commands:
+    if not _command_caches:
         return read()
-    entry = _commands[-1].setdefault(name, _Source())
+    entry = _command_caches[-1].setdefault(name, _CacheEntry())
     with entry.lock:
         if entry.content is None:
             entry.content = read()
@@ -63,18 +63,18 @@ def read_pipe(path: Path, status: os.stat_result, read: Callable[[BinaryIO], byt
             return read(stream)
 
     inode = (status.st_dev, status.st_ino)
-    if _commands or not stat.S_ISFIFO(status.st_mode):
-        return once(inode, wait_and_read)
-    entry = _of_process.setdefault(inode, _Source())
+    if _command_caches or not stat.S_ISFIFO(status.st_mode):
+        return read_once_per_command(inode, wait_and_read)
+    entry = _process_cache.setdefault(inode, _CacheEntry())
     with entry.lock:
-        if entry.content is None or entry.changed != path.stat().st_ctime_ns:
+        if entry.content is None or entry.ctime_ns != path.stat().st_ctime_ns:
             entry.content = wait_and_read()
         else:
             with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as stream:
                 os.set_blocking(stream.fileno(), True)
                 entry.content = read(stream) or entry.content
         with suppress(FileNotFoundError):  # its writer may remove it
-            entry.changed = path.stat().st_ctime_ns
+            entry.ctime_ns = path.stat().st_ctime_ns
         return entry.content
 
 

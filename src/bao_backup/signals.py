@@ -18,7 +18,7 @@ from typing import NoReturn
 
 #: Seconds within which the main thread must acknowledge the interrupt.
 ACKNOWLEDGE_TIMEOUT = 1.0
-LINE = "bao-backup: Interrupted: cannot finish the run: ended by SIGINT; run it again\n"
+INTERRUPTED_MESSAGE = "bao-backup: Interrupted: cannot finish the run: ended by SIGINT; run it again\n"
 
 
 class _InterruptState:
@@ -57,7 +57,7 @@ def acknowledge_interrupt() -> None:
 
 
 @contextmanager
-def answering_interrupts() -> Iterator[None]:
+def handling_interrupts() -> Iterator[None]:
     """Within this context, SIGINT raises KeyboardInterrupt, or exits if the main thread is blocked.
 
     This is safe: commands leave no partial results, even when they are killed.
@@ -65,9 +65,9 @@ def answering_interrupts() -> Iterator[None]:
     _interrupt_state.reset()
     read_fd, write_fd = os.pipe()
     os.set_blocking(write_fd, False)
-    previous_handler = signal.signal(signal.SIGINT, _interrupt)
+    previous_handler = signal.signal(signal.SIGINT, _raise_interrupt)
     previous_wakeup_fd = signal.set_wakeup_fd(write_fd, warn_on_full_buffer=False)
-    watcher = threading.Thread(target=_watch, args=(read_fd,), name="interrupts", daemon=True)
+    watcher = threading.Thread(target=_watch_signals, args=(read_fd,), name="interrupts", daemon=True)
     watcher.start()
     try:
         yield
@@ -80,14 +80,14 @@ def answering_interrupts() -> Iterator[None]:
         os.close(read_fd)
 
 
-def _interrupt(_number: int, _frame: FrameType | None) -> NoReturn:
+def _raise_interrupt(_number: int, _frame: FrameType | None) -> NoReturn:
     acknowledge_interrupt()
     raise KeyboardInterrupt
 
 
-def _watch(reading: int) -> None:
+def _watch_signals(read_fd: int) -> None:
     """Exit the process if a SIGINT is not acknowledged in time. Runs until the wakeup pipe is closed."""
-    while numbers := os.read(reading, 64):
+    while numbers := os.read(read_fd, 64):
         if signal.SIGINT in numbers and not _interrupt_state.wait(ACKNOWLEDGE_TIMEOUT):
-            os.write(2, LINE.encode())
+            os.write(2, INTERRUPTED_MESSAGE.encode())
             os._exit(7)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.storage import expiries_of_credentials, login_in_words, open_store
+from bao_backup.adapters.storage import describe_login, find_credential_expiries, open_store
 from bao_backup.adapters.system import SystemClock, read_secret_folder, require_credentials
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -22,7 +22,7 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.settings import BackupLocation, OwnBackups, RestoreSettings
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.schedule.credential_expiry import Credential, Expiry, expiry_of
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, build_expiry
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.flows.cancellation import Cancellation
@@ -36,14 +36,14 @@ if TYPE_CHECKING:  # only drills and restores load them
     from bao_backup.ports.new_servers import NewServers
 
 
-def store_of(settings: RunSettings, environment: Mapping[str, str] | None = None) -> Store:
+def open_run_store(settings: RunSettings, environment: Mapping[str, str] | None = None) -> Store:
     """Open the run's store, with credentials from the settings' folder, or else from the environment."""
-    return _open(settings.target, settings.credentials, environment)
+    return _open_with_credentials(settings.target, settings.credentials, environment)
 
 
-def store_of_location(location: BackupLocation, environment: Mapping[str, str] | None = None) -> Store:
+def open_store_at(location: BackupLocation, environment: Mapping[str, str] | None = None) -> Store:
     """Open the store at a backup location, such as a restore's source or a secondary target."""
-    return _open(location.target, location.credentials, environment)
+    return _open_with_credentials(location.target, location.credentials, environment)
 
 
 def credentials_for_commands(files: CredentialFiles) -> str:
@@ -51,38 +51,40 @@ def credentials_for_commands(files: CredentialFiles) -> str:
     return "" if "KUBERNETES_SERVICE_HOST" in os.environ else files.folder
 
 
-def login_of_location(location: BackupLocation, environment: Mapping[str, str] | None = None) -> str:
+def describe_store_login(location: BackupLocation, environment: Mapping[str, str] | None = None) -> str:
     """Describe the identity that is used to access the location's store. Raises ConfigurationError."""
     folder = location.credentials.folder
     if folder:
-        return f"{login_in_words(location.target, require_credentials(folder))}, from {folder}"
-    return login_in_words(location.target, os.environ if environment is None else environment)
+        return f"{describe_login(location.target, require_credentials(folder))}, from {folder}"
+    return describe_login(location.target, os.environ if environment is None else environment)
 
 
-def expiries_of_location(
+def store_credential_expiries(
     target: Target, files: CredentialFiles, environment: Mapping[str, str] | None = None
 ) -> tuple[Expiry, ...]:
     """Return when a store's credentials expire. Empty for invalid ones: opening the store reports those."""
     try:
         credentials = read_secret_folder(files.folder) if files.folder else environment
-        return expiries_of_credentials(target, os.environ if credentials is None else credentials)
+        return find_credential_expiries(target, os.environ if credentials is None else credentials)
     except ConfigurationError:
         return ()
 
 
-def expiry_of_signing_key(settings: RunSettings, signing_key: SigningKey | None) -> tuple[Expiry, ...]:
+def signing_key_expiries(settings: RunSettings, signing_key: SigningKey | None) -> tuple[Expiry, ...]:
     """Return when `spec.backup.trustedKeys` stops trusting the signing key. Raises ConfigurationError."""
     if signing_key is None:
         return ()
-    pairs = zip(settings.trusted_keys, trusted_keys_of(settings.trusted_keys), strict=True)
+    pairs = zip(settings.trusted_keys, parse_trusted_keys(settings.trusted_keys), strict=True)
     expiries = [trusted.not_after for trusted, key in pairs if key.key_id == signing_key.key_id]
     finite = [expiry for expiry in expiries if expiry is not None]
     # One entry without `notAfter` keeps the key trusted forever.
     last_expiry = max(finite, default=None) if finite == expiries else None
-    return expiry_of(Credential.SIGNING_KEY, last_expiry)
+    return build_expiry(Credential.SIGNING_KEY, last_expiry)
 
 
-def _open(target: Target, files: CredentialFiles, environment: Mapping[str, str] | None) -> Store:
+def _open_with_credentials(
+    target: Target, files: CredentialFiles, environment: Mapping[str, str] | None
+) -> Store:
     role_token = {"AWS_WEB_IDENTITY_TOKEN_FILE": files.role_token} if files.role_token else {}
 
     def reload_credentials() -> Mapping[str, str]:
@@ -93,7 +95,7 @@ def _open(target: Target, files: CredentialFiles, environment: Mapping[str, str]
     return open_store(target, {**(os.environ if environment is None else environment), **role_token})
 
 
-def signing_key_of(settings: RunSettings | RestoreSettings | OwnBackups) -> SigningKey | None:
+def load_signing_key(settings: RunSettings | RestoreSettings | OwnBackups) -> SigningKey | None:
     """Load the key that signs the run's backup, if there is one. Raises ConfigurationError."""
     if not settings.signing_key:
         return None
@@ -102,13 +104,13 @@ def signing_key_of(settings: RunSettings | RestoreSettings | OwnBackups) -> Sign
     return read_signing_key(Path(settings.signing_key))
 
 
-def run_keys_of(settings: RunSettings, now: datetime) -> tuple[SigningKey | None, tuple[PublicKey, ...]]:
+def load_run_keys(settings: RunSettings, now: datetime) -> tuple[SigningKey | None, tuple[PublicKey, ...]]:
     """Load the run's signing key and its trusted public keys.
 
     Raises ConfigurationError, also if the run's own backup would not count: nobody could restore it.
     """
-    signing_key = signing_key_of(settings)
-    trusted = trusted_keys_of(settings.trusted_keys)
+    signing_key = load_signing_key(settings)
+    trusted = parse_trusted_keys(settings.trusted_keys)
     if signing_key is None or not trusted:
         return signing_key, trusted
     matching = [key for key in trusted if key.key_id == signing_key.key_id]
@@ -122,7 +124,7 @@ def run_keys_of(settings: RunSettings, now: datetime) -> tuple[SigningKey | None
     return signing_key, trusted
 
 
-def trusted_keys_of(keys: Sequence[TrustedKey]) -> tuple[PublicKey, ...]:
+def parse_trusted_keys(keys: Sequence[TrustedKey]) -> tuple[PublicKey, ...]:
     """Parse a document's trusted keys into public keys. Raises ConfigurationError."""
     if not keys:
         return ()
@@ -147,7 +149,7 @@ def read_trusted_keys(files: Sequence[Path]) -> tuple[TrustedKey, ...]:
     return tuple(keys)
 
 
-def identities_in(paths: Sequence[str | Path]) -> tuple[object, ...]:
+def load_identities(paths: Sequence[str | Path]) -> tuple[object, ...]:
     """Load the private keys that decrypt backups from files and folders. Raises ConfigurationError."""
     if not paths:
         return ()
@@ -156,7 +158,7 @@ def identities_in(paths: Sequence[str | Path]) -> tuple[object, ...]:
     return read_identities([Path(path) for path in paths])
 
 
-def bao_of(settings: RunSettings) -> Bao:
+def connect_for_run(settings: RunSettings) -> Bao:
     """Create the client for the run's servers."""
     return connect(settings.bao)
 
@@ -177,7 +179,7 @@ def connect(settings: ServerAccess) -> Bao:
     return HttpBao(replace(settings, auth=auth), prove_identity=prove_identity)
 
 
-def connect_to_new(settings: ServerAccess) -> NewServers:
+def connect_to_new_servers(settings: ServerAccess) -> NewServers:
     """Create the client for uninitialised servers. It does not log in."""
     from bao_backup.adapters.openbao.new_servers import HttpNewServers
 
@@ -198,7 +200,7 @@ def open_drill_server(program: Path | None, backup: Release) -> tuple[IsolatedSe
 
 
 @contextmanager
-def stopped_by_signals(*, last: bool = False) -> Iterator[Cancellation]:
+def cancel_on_signals(*, exits_after: bool = False) -> Iterator[Cancellation]:
     """Yield a Cancellation that SIGTERM and SIGINT trigger.
 
     A second SIGINT kills the process immediately. With `exits_after`, for the last run of a process, both
@@ -210,7 +212,7 @@ def stopped_by_signals(*, last: bool = False) -> Iterator[Cancellation]:
         if number == signal.SIGINT:
             acknowledge_interrupt()
             signal.signal(signal.SIGINT, signal.SIG_DFL)
-        cancellation.cancel(f"ended by {signal.Signals(number).name}", by_person=number == signal.SIGINT)
+        cancellation.cancel(f"ended by {signal.Signals(number).name}", by_user=number == signal.SIGINT)
 
     previous_handlers = {
         number: signal.signal(number, cancel_run) for number in (signal.SIGTERM, signal.SIGINT)
@@ -220,4 +222,4 @@ def stopped_by_signals(*, last: bool = False) -> Iterator[Cancellation]:
         yield cancellation
     finally:
         for number, handler in previous_handlers.items():
-            signal.signal(number, signal.SIG_IGN if last else handler)
+            signal.signal(number, signal.SIG_IGN if exits_after else handler)

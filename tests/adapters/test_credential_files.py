@@ -6,7 +6,7 @@ import pytest
 from tests.harness.certificates import Authority
 
 from bao_backup.adapters.keys.ed25519 import generate_key, read_signing_key
-from bao_backup.adapters.openbao.connection import trust
+from bao_backup.adapters.openbao.connection import create_ca_context
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import require_credentials
 from bao_backup.core.documents.target_url import parse_target_url
@@ -114,7 +114,10 @@ def test_keys_and_certificates_from_windows(tmp_path, encoding):
         (tmp_path / name).write_text(text, encoding, newline="\r\n")
         return tmp_path / name
 
-    assert len(trust(str(saved("ca", Authority(tmp_path / "a").ca_file.read_text()))).get_ca_certs()) == 1
+    assert (
+        len(create_ca_context(str(saved("ca", Authority(tmp_path / "a").ca_file.read_text()))).get_ca_certs())
+        == 1
+    )
     private, public, key_id = generate_key()
     assert read_signing_key(saved("private", private.decode())).key_id == key_id
     [trusted] = read_trusted_keys([saved("public", public.decode())])

@@ -105,5 +105,5 @@ def test_a_field_has_a_line(tmp_path: Path, field: str, line: int) -> None:
     text += "    - a\n    - b\n"
     (tmp_path / "a.yaml").write_text(text, encoding="utf-8")
     (document,) = read_documents(tmp_path / "a.yaml")
-    (problem,) = document.with_places([Problem(field, "expected more")])
+    (problem,) = document.with_line_numbers([Problem(field, "expected more")])
     assert problem == Problem(f"{tmp_path}/a.yaml:{line}: {field}", "expected more")

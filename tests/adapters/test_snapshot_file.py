@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from bao_backup.adapters.snapshot_file import CHUNK, SnapshotFile
+from bao_backup.adapters.snapshot_file import CHUNK_BYTES, SnapshotFile
 from bao_backup.core.errors.storage import ObjectChangedError, ObjectNotFoundError, StorageError
 
-BODY = os.urandom(2 * CHUNK + 7)
+BODY = os.urandom(2 * CHUNK_BYTES + 7)
 
 
 @pytest.fixture
@@ -27,7 +27,7 @@ def test_it_is_read_in_chunks(path: Path) -> None:
     stored = file.head(str(path))
     assert (stored.key, stored.size) == (str(path), len(BODY))
     chunks = list(file.get(str(path), etag=stored.etag))
-    assert [len(chunk) for chunk in chunks] == [CHUNK, CHUNK, 7]
+    assert [len(chunk) for chunk in chunks] == [CHUNK_BYTES, CHUNK_BYTES, 7]
     assert b"".join(chunks) == BODY
     assert list(file.list("")) == [stored]
     assert list(file.list(str(path.parent))) == [stored]
@@ -47,7 +47,7 @@ def test_a_file_that_is_replaced_or_written_to_is_noticed(path: Path) -> None:
     file = SnapshotFile(path)
     etag = file.head(str(path)).etag
     chunks = file.get(str(path), etag=etag)
-    assert next(chunks) == BODY[:CHUNK]
+    assert next(chunks) == BODY[:CHUNK_BYTES]
     with path.open("ab") as out:
         out.write(b"more")
     with pytest.raises(ObjectChangedError):

@@ -8,7 +8,7 @@ import pytest
 
 from bao_backup.adapters.system import require_credentials
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.user_input import SMALL
+from bao_backup.user_input import MAX_SMALL_FILE_BYTES
 
 
 @pytest.mark.parametrize(
@@ -47,6 +47,6 @@ def test_names_of_other_tools_are_known(tmp_path: Path, names: tuple[str, str]) 
 def test_what_else_is_in_the_folder_is_not_read(tmp_path: Path) -> None:
     """Other files are ignored, and a byte order mark is removed."""
     (tmp_path / "keystore.jks").write_bytes(b"\xfe\xed\xfe\xed\x00\xff")
-    (tmp_path / "dump").write_bytes(bytes(SMALL + 1))
+    (tmp_path / "dump").write_bytes(bytes(MAX_SMALL_FILE_BYTES + 1))
     (tmp_path / "accessKeyId").write_bytes(b"\xef\xbb\xbfid")
     assert require_credentials(str(tmp_path)) == {"accessKeyId": "id"}

@@ -13,8 +13,8 @@ import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World
 
-from bao_backup.adapters.audit_trail import FILE, current_user
-from bao_backup.cli.audit import AUDITED, SHOWN
+from bao_backup.adapters.audit_trail import AUDIT_FILE_VARIABLE, current_user
+from bao_backup.cli.audit import AUDITED_COMMANDS, RECORDED_PARAMETERS
 from bao_backup.cli.program import COMMANDS, program
 
 #: Commands that only read the catalogue or write files for people, and the managers, which have logs.
@@ -29,7 +29,7 @@ HARMLESS = {
 @pytest.fixture
 def trail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The file of the audit trail."""
-    monkeypatch.setenv(FILE, str(tmp_path / "audit.jsonl"))
+    monkeypatch.setenv(AUDIT_FILE_VARIABLE, str(tmp_path / "audit.jsonl"))
     return tmp_path / "audit.jsonl"
 
 
@@ -100,14 +100,14 @@ def test_reading_the_catalogue_leaves_no_trail(command: Command, world: World, t
 def test_the_names_are_those_of_commands_and_parameters() -> None:
     """A command that is renamed would silently leave no trail."""
     commands = every_command()
-    assert set(commands) >= AUDITED
-    parameters = {each.name for name in AUDITED for each in commands[name].params}
-    assert parameters >= SHOWN
+    assert set(commands) >= AUDITED_COMMANDS
+    parameters = {each.name for name in AUDITED_COMMANDS for each in commands[name].params}
+    assert parameters >= RECORDED_PARAMETERS
 
 
 def test_every_command_is_audited_or_harmless() -> None:
     """Whoever adds a command decides. What retention deletes must not depend on somebody without a trace."""
-    assert set(every_command()) - AUDITED == HARMLESS
+    assert set(every_command()) - AUDITED_COMMANDS == HARMLESS
 
 
 def test_sudo_hides_nobody(monkeypatch: pytest.MonkeyPatch) -> None:

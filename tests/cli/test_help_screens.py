@@ -8,7 +8,7 @@ import click
 import pytest
 
 from bao_backup.cli.command_table import COMMANDS, COMMON_COMMANDS
-from bao_backup.cli.help.screens import COMMON_OPTIONS, SHORT_LIST, TITLES, Epilog
+from bao_backup.cli.help.screens import COMMON_OPTIONS, MAX_UNGROUPED_OPTIONS, SECTION_BY_OPTION, Epilog
 from bao_backup.cli.printed_commands import options_by_name
 from bao_backup.cli.program import program
 
@@ -85,12 +85,12 @@ def test_help_has_80_columns_and_no_notation_of_click(help_of, path, flag):
 
 def test_each_long_list_has_common_options_that_exist():
     """A renamed option would silently leave the short help."""
-    long = {path for path, command in TREE.items() if len(command.params) > SHORT_LIST}
+    long = {path for path, command in TREE.items() if len(command.params) > MAX_UNGROUPED_OPTIONS}
     assert long <= COMMON_OPTIONS.keys()
     for path, names in COMMON_OPTIONS.items():
         assert set(names.split()) <= options_by_name(TREE[path]).keys(), path
     known = {name for command in TREE.values() for name in options_by_name(command)}
-    assert TITLES.keys() - known == {"--json", "-h", "--help"}
+    assert SECTION_BY_OPTION.keys() - known == {"--json", "-h", "--help"}
 
 
 def test_a_long_list_of_options_is_grouped(help_of):

@@ -7,7 +7,7 @@ import pytest
 from tests.harness.age import person
 
 import bao_backup
-from bao_backup.cli.variables import SHARED
+from bao_backup.cli.variables import SHARED_VARIABLES
 
 pytestmark = pytest.mark.usefixtures("server")
 
@@ -130,7 +130,7 @@ def test_every_shared_variable_is_known():
     """Otherwise it might be taken for a misspelling of another."""
     texts = (file.read_text() for file in Path(bao_backup.__file__).parent.rglob("*.py"))
     used = {name for text in texts for name in re.findall(r'"(BAO_BACKUP_[A-Z_]+)"', text)}
-    assert used | {"BAO_BACKUP_ENCRYPT_TO"} == SHARED
+    assert used | {"BAO_BACKUP_ENCRYPT_TO"} == SHARED_VARIABLES
 
 
 def test_the_result_has_the_warnings(command, world, recipient, monkeypatch):

@@ -8,7 +8,7 @@ import click
 import pytest
 from tests.cli.source_texts import PACKAGE, source_texts
 
-from bao_backup.cli.aliases import JSON, LATEST
+from bao_backup.cli.aliases import JSON_FLAG, LATEST_FLAG
 from bao_backup.cli.printed_commands import find_command, options_by_name
 from bao_backup.cli.program import program
 from bao_backup.core.errors import rewording as cluster_terms
@@ -34,7 +34,7 @@ SCRIPTS_OF_OTHER_PROGRAMS = ("core/policies/", "core/convert/", "/tiers.py")
 
 def options_of(command):
     """The spellings that a command accepts, with aliases."""
-    return {*options_by_name(command), "--help", JSON, LATEST}
+    return {*options_by_name(command), "--help", JSON_FLAG, LATEST_FLAG}
 
 
 @cache
@@ -108,9 +108,9 @@ def test_no_message_cites_a_page_of_the_manual():
 @pytest.mark.parametrize(
     "pattern",
     [
-        *cluster_terms._ALTERNATIVES,
-        *cluster_terms._OF_DRILLS,
-        *restore_terms._FOR_DOCUMENTS,
+        *cluster_terms._OPTION_PATTERNS,
+        *cluster_terms._DRILL_REPLACEMENTS,
+        *restore_terms._DOCUMENT_SUBSTITUTIONS,
     ],
 )
 def test_every_phrase_that_is_translated_for_documents_is_in_a_message(pattern):

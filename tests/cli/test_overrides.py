@@ -18,11 +18,11 @@ from bao_backup.cli.program import program
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.drill import drill_options
 from bao_backup.cli.selection.keys import KeySource
-from bao_backup.cli.selection.restore import RestoreChoice, settings_of
+from bao_backup.cli.selection.restore import RestoreChoice, build_restore_settings
 from bao_backup.cli.selection.snapshot import find_snapshot
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
-from bao_backup.core.resolve.overrides import retention_with
+from bao_backup.core.resolve.overrides import override_retention
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 
 RULES = (
@@ -92,7 +92,7 @@ def test_a_retention_option_leaves_every_guard(flag):
     parse = click.command()(policy_options(lambda given: given))
     value = {"--max-age": "3h", "--time-zone": "Europe/Berlin"}.get(flag, "3")
     given = parse.main([flag, value], standalone_mode=False)
-    merged = asdict(retention_with(own, None, given))
+    merged = asdict(override_retention(own, None, given))
     changed = {name for name, before in asdict(own).items() if merged[name] != before}
     rules = {each[2:].replace("-", "_") for each in RULES} | {"pre_upgrade"}
     others = {"--min-keep": {"min_keep"}, "--time-zone": {"time_zone", "pre_upgrade"}}
@@ -176,7 +176,10 @@ def test_restore(world, given, field):
     source, choice = ClusterSelection(config=world.config), RestoreChoice(latest=True)
     before, after = (
         asdict(each.bao.connection) | {"auth": each.bao.auth} | asdict(each) | {"bao": None}
-        for each in (settings_of(source, choice), settings_of(source, replace(choice, **given)))
+        for each in (
+            build_restore_settings(source, choice),
+            build_restore_settings(source, replace(choice, **given)),
+        )
     )
     assert {name for name in before if before[name] != after[name]} == {field}
 
@@ -193,7 +196,7 @@ def test_drill(world):
     }
     world.configure(world.document(restoreTest=drills))
     found = find_snapshot("latest", ClusterSelection(config=world.config))
-    parse = click.command()(drill_options(lambda options: options.order(found, None)))
+    parse = click.command()(drill_options(lambda options: options.build_request(found, None)))
     own, more, other = (
         parse.main(options.split(), standalone_mode=False)
         for options in ("", "--namespace-keys team=team.txt", "--static-key seal.key")

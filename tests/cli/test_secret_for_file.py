@@ -25,15 +25,15 @@ from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
 from bao_backup.adapters.kubernetes.crds.crds import cluster_crd
 from bao_backup.adapters.openbao.connection import tls_context
 from bao_backup.adapters.openbao.login import read_token
-from bao_backup.cli.program import COMMANDS, program, variable_of
-from bao_backup.cli.unquoted_secrets import names_file
+from bao_backup.cli.program import COMMANDS, option_variable_name, program
+from bao_backup.cli.unquoted_secrets import is_input_file_option
 from bao_backup.core.run.settings import from_environment
 from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.executor.keys.source import KeySource
-from bao_backup.file_names import NOT_SHOWN
+from bao_backup.file_names import REDACTED_NAME
 from bao_backup.pipes import as_pipe
 from bao_backup.user_input import read_bytes
-from bao_backup.wiring import store_of
+from bao_backup.wiring import open_run_store
 
 #: Each secret has this in each of its parts. It is short and lower-case, as a name of a file might be.
 MARK = "zq7xw"
@@ -95,7 +95,7 @@ MANAGERS = {"serve", "operator"}
 TRIED = [
     (name, option)
     for name, option in EVERY_OPTION
-    if names_file(option) and option.opts[0] not in NO_SECRETS and name not in MANAGERS
+    if is_input_file_option(option) and option.opts[0] not in NO_SECRETS and name not in MANAGERS
 ]
 #: Only a backup with such a seal makes a command read them. `test_the_files_of_automatic_seals` has those.
 OF_OTHER_SEALS = {"--static-key", "--transit-token", "--transit-ca"}
@@ -181,7 +181,9 @@ def test_an_option_and_its_variable(leaks, world, server, flag):
             values = [secret, f"team={secret}"] if flag == "--namespace-keys" else [secret]
             for value in values:
                 found += [(name, line) for line in leaks(*words, f"{flag}={value}")]
-                found += [(name, line) for line in leaks(*words, **{variable_of(name, option): value})]
+                found += [
+                    (name, line) for line in leaks(*words, **{option_variable_name(name, option): value})
+                ]
         assert leaks.withheld or flag in OF_OTHER_SEALS or (name, flag) in UNREAD, name
     assert found == []
 
@@ -196,7 +198,9 @@ def test_the_files_of_automatic_seals(secret):
         ("transit", KeySource(transit=(url,), transit_token=Path(__file__), transit_ca=file)),
     ):
         with pytest.raises(api.BaoBackupError, match=WITHHELD) as raised:
-            keys._find_whole_keys(load_aes_gcm(), seal)[0].decrypt([SealBlob(ciphertext=b"vault:v1:eA==")])
+            keys._load_auto_seal_keys(load_aes_gcm(), seal)[0].decrypt(
+                [SealBlob(ciphertext=b"vault:v1:eA==")]
+            )
         assert MARK not in "".join(traceback.format_exception(raised.value))
 
 
@@ -306,7 +310,7 @@ def job_leaks(variables, leaks):
     for read in (
         lambda: tls_context(settings.bao),
         lambda: read_token(settings.bao),
-        lambda: store_of(settings, {}),
+        lambda: open_run_store(settings, {}),
     ):
         try:
             read()
@@ -464,11 +468,11 @@ def test_an_argument_of_the_api(world, server, argument):
         *((path, path) for path in ("/tmp/No Such File", "/no-such-mount/token", "~/token", "../token")),
         ("tokne", "<not shown: it may be a secret; did you mean token?>"),
         ("kyes/token", "<not shown: it may be a secret; did you mean keys?>"),
-        ("no/such/ca.crt", f"{NOT_SHOWN}/ca.crt"),
-        ("keys/hvs.CAESIJ0aXRoZXJlaXNub3Rva2VuaGVyZQ", f"keys/{NOT_SHOWN}"),
-        ("hunter2", NOT_SHOWN),
-        ("a/b+c=", NOT_SHOWN),
-        ("nul\0", NOT_SHOWN),
+        ("no/such/ca.crt", f"{REDACTED_NAME}/ca.crt"),
+        ("keys/hvs.CAESIJ0aXRoZXJlaXNub3Rva2VuaGVyZQ", f"keys/{REDACTED_NAME}"),
+        ("hunter2", REDACTED_NAME),
+        ("a/b+c=", REDACTED_NAME),
+        ("nul\0", REDACTED_NAME),
     ],
 )
 def test_a_mistyped_path_is_easy_to_find(tmp_path, monkeypatch, typed, shown):

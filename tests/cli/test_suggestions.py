@@ -8,11 +8,11 @@ from datetime import UTC, datetime
 import pytest
 from tests.cli.test_aliases import every_command
 
-from bao_backup.cli.commands.manager.status import _without_remedy
+from bao_backup.cli.commands.manager.status import _message_without_remedy
 from bao_backup.cli.printed_commands import options_by_name
 from bao_backup.cli.program import COMMANDS
 from bao_backup.cli.suggestions import COMMAND_HINTS, OPTION_HINTS
-from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.finding import Code, build_finding
 
 
 @pytest.mark.parametrize(
@@ -82,5 +82,5 @@ def test_a_missing_folder_is_created_by_the_printed_command(command, world):
 def test_status_prints_a_hint_once(remedy, shown):
     """The table leaves it out only if the remedy below the table has it."""
     message = "1 backup failed; the token is unknown; replace the token; log in"
-    finding = found(Code.BACKUP_FAILING, datetime(2026, 1, 1, tzinfo=UTC), message, remedy=remedy)
-    assert _without_remedy(finding) == shown
+    finding = build_finding(Code.BACKUP_FAILING, datetime(2026, 1, 1, tzinfo=UTC), message, remedy=remedy)
+    assert _message_without_remedy(finding) == shown

@@ -17,7 +17,7 @@ import bao_backup
 from bao_backup import user_input
 from bao_backup.adapters import documents
 from bao_backup.adapters.documents import read_documents
-from bao_backup.core.decoding import DEEPEST, WIDEST, LimitError
+from bao_backup.core.decoding import MAX_DEPTH, MAX_WIDTH, LimitError
 from bao_backup.core.errors.configuration import ConfigurationError
 
 SOURCE = Path(bao_backup.__file__).parent
@@ -87,7 +87,12 @@ def test_a_file_that_is_too_large(command, world, name):
     """It is refused before it is read."""
     with open("large", "wb") as file:
         file.truncate(
-            1 + (user_input.DOCUMENTS if name in {"documents", "configuration"} else user_input.LIST)
+            1
+            + (
+                user_input.MAX_DOCUMENT_BYTES
+                if name in {"documents", "configuration"}
+                else user_input.MAX_LIST_BYTES
+            )
         )
     words = (each.replace("FILE", "large").replace("/TARGET", str(world.target)) for each in READERS[name])
     answer = command(*words, config=None)
@@ -102,7 +107,7 @@ def test_a_pipe_that_does_not_end(tmp_path):
     def write():
         with suppress(BrokenPipeError), pipe.open("wb", buffering=0) as out:
             for _ in range(100):
-                out.write(bytes(user_input.SMALL))
+                out.write(bytes(user_input.MAX_SMALL_FILE_BYTES))
 
     writer = threading.Thread(target=write)
     writer.start()
@@ -116,15 +121,16 @@ def test_both_names_of_a_piped_standard_input_get_its_content(names):
     """As in `--identity /dev/stdin --unseal-keys -`."""
     script = (
         "from bao_backup import pipes, user_input\n"
-        f"with pipes.reading_once(): print(*(user_input.read_text(name, 'read it') for name in {names}))"
+        "with pipes.caching_pipe_reads(): "
+        f"print(*(user_input.read_text(name, 'read it') for name in {names}))"
     )
     assert subprocess.check_output([sys.executable, "-c", script], input="keys", text=True) == "keys keys\n"
 
 
-DEEP, WIDE = "[" * 5000 + "]" * 5000, f"[{'1,' * WIDEST}1]"
+DEEP, WIDE = "[" * 5000 + "]" * 5000, f"[{'1,' * MAX_WIDTH}1]"
 SHAPES = {
     "deep.yaml": (f"a: {DEEP}", "100 levels"),
-    "indented.yaml": ("".join(f"{' ' * level}a:\n" for level in range(DEEPEST + 1)), "100 levels"),
+    "indented.yaml": ("".join(f"{' ' * level}a:\n" for level in range(MAX_DEPTH + 1)), "100 levels"),
     "dashes.yaml": ("- " * 100_000, "100 levels"),
     "deep.json": (DEEP, "100 levels"),
     "a little deep.json": ("[" * 101 + "]" * 101, "100 levels"),
@@ -169,7 +175,7 @@ def test_a_command_parses_its_documents_once(command, monkeypatch):
     monkeypatch.setattr(
         documents, "load_yaml", lambda *given: parsed.append(1) or user_input.load_yaml(*given)
     )
-    monkeypatch.setattr(documents, "_compose", parsed.append)
+    monkeypatch.setattr(documents, "_compose_nodes", parsed.append)
     assert (command("prune", "--max-count", "1").code, parsed) == (0, [1])
 
 
@@ -182,8 +188,8 @@ def test_a_foreign_list_is_no_list_of_objects(command, world):
 
 def test_yaml_has_the_limits_of_json(monkeypatch):
     """A name is no value, or 10,000 clusters with their status would only fit as JSON."""
-    monkeypatch.setattr(user_input, "MOST_VALUES", 11)
-    monkeypatch.setattr(user_input, "WIDEST", 10)
+    monkeypatch.setattr(user_input, "MAX_VALUES", 11)
+    monkeypatch.setattr(user_input, "MAX_WIDTH", 10)
     fields = {f"name{number}": number for number in range(10)}
     assert user_input.load_json(json.dumps(fields)) == fields
     assert user_input.load_yaml(yaml.safe_dump(fields), yaml.SafeLoader) == [fields]

@@ -7,7 +7,7 @@ import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World
 
-from bao_backup.cli.program import COMMANDS, program, variable_of
+from bao_backup.cli.program import COMMANDS, option_variable_name, program
 from bao_backup.core.errors.configuration import ConfigurationError
 
 
@@ -25,7 +25,7 @@ def test_every_option_has_a_variable(name: str) -> None:
     command = program.get_command(click.Context(program), name)
     assert command is not None
     for words, option in options_of(command, name):
-        assert variable_of(words, option) in (option.envvar or ()), option.opts
+        assert option_variable_name(words, option) in (option.envvar or ()), option.opts
 
 
 def test_variables_replace_options(command: Command, world: World, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,9 +9,9 @@ from tests.adapters.openbao.clients import settings_for
 from tests.harness.http_server import HttpResponse, HttpServer
 from tests.project.tree import ROOT
 
-from bao_backup.adapters.openbao.calls import Reply
+from bao_backup.adapters.openbao.calls import ApiResponse
 from bao_backup.adapters.openbao.connection import ServerAddress
-from bao_backup.adapters.openbao.errors import read_refusal
+from bao_backup.adapters.openbao.errors import classify_error_response
 from bao_backup.adapters.openbao.health import probe_health
 from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 from bao_backup.core.server.connection import parse_address
@@ -125,7 +125,7 @@ def test_refusals_that_end_a_backup(command, world, name, code, reason):
 def test_refusals_that_are_tried_again(name, error):
     """A run waits, and finds the leader anew."""
     answer = response(name)
-    refusal = read_refusal("ask", Reply(answer.status, Message(), answer.body.encode()))
+    refusal = classify_error_response("ask", ApiResponse(answer.status, Message(), answer.body.encode()))
     assert type(refusal) is error
     assert refusal.transient
 

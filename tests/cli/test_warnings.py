@@ -10,7 +10,7 @@ from tests.cli.commands.test_verify import flip
 from tests.cli.world import DAY, FIRST
 from tests.harness.receivers import Hook
 
-from bao_backup.core.check.report import CheckReport, result_of, warned
+from bao_backup.core.check.report import CheckReport, report_to_result, warning_line
 from bao_backup.executor.tasks import table
 from bao_backup.executor.tasks.runner import TaskKind
 
@@ -128,5 +128,7 @@ def test_uptime_kuma_shows_the_warning(world, command):
 
 def test_a_line_of_a_check_is_a_warning_of_its_result():
     """With its remedy."""
-    report = CheckReport(namespace="default", name="prod", lines=(warned("lock", "no lock", "set one"),))
-    assert result_of(report, started=FIRST, finished=FIRST).warnings == ("lock: no lock; set one",)
+    report = CheckReport(
+        namespace="default", name="prod", lines=(warning_line("lock", "no lock", "set one"),)
+    )
+    assert report_to_result(report, started=FIRST, finished=FIRST).warnings == ("lock: no lock; set one",)

@@ -18,7 +18,7 @@ from tests.harness.process import SLOWER
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import backup_key, receipt_key, short_id
-from bao_backup.core.catalog.receipt import Receipt, Verification, encode_receipt, identity_of
+from bao_backup.core.catalog.receipt import Receipt, Verification, build_cluster_identity, encode_receipt
 from bao_backup.core.snapshot.writer import build_archive
 
 #: How long a process may take, in seconds.
@@ -131,7 +131,7 @@ def receipt_of(key: str, body: bytes, taken: datetime) -> bytes:
         finished=taken + timedelta(seconds=72),
         slot=taken,
         trigger=Trigger.SCHEDULED,
-        cluster=identity_of("default", "prod", None),
+        cluster=build_cluster_identity("default", "prod", None),
         snapshot=contents.meta,
         members=contents.members,
         inventory=contents.inventory,

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from bao_backup.core.assignments import UnclearLineError, read_assignments
+from bao_backup.core.assignments import UnclearLineError, parse_assignments
 
 SAS = "sv=2024-01-01&sp=rw&sig=a%2Bb%3D"
 CONNECTION = "DefaultEndpointsProtocol=https;AccountName=a;AccountKey=b==;EndpointSuffix=example"
@@ -14,7 +14,7 @@ CONNECTION = "DefaultEndpointsProtocol=https;AccountName=a;AccountKey=b==;Endpoi
 
 def values(line, **options):
     """Name -> value."""
-    return {each.name: each.value for each in read_assignments(line, **options)}
+    return {each.name: each.value for each in parse_assignments(line, **options)}
 
 
 def a_line(chance):
@@ -76,7 +76,7 @@ def test_as_sh_reads_them():
 def test_other_forms(line, expected):
     """Docker, systemd, dotenv, cmd and PowerShell."""
     assert values(line)["A"] == expected
-    assert not any(each.refers for each in read_assignments(line))
+    assert not any(each.has_substitution for each in parse_assignments(line))
 
 
 @pytest.mark.parametrize("line", ["a = b;", "a=b ; of prod", "a = b # c", 'a = "b" ; c'])
@@ -90,7 +90,7 @@ def test_a_profile(line):
 )
 def test_nothing_is_expanded(line):
     """The caller refuses these."""
-    assert read_assignments(line)[0].refers
+    assert parse_assignments(line)[0].has_substitution
 
 
 @pytest.mark.parametrize(
@@ -111,4 +111,4 @@ def test_nothing_is_expanded(line):
 def test_what_is_unclear_is_refused(line):
     """A guess would send a wrong key."""
     with pytest.raises(UnclearLineError):
-        read_assignments(line)
+        parse_assignments(line)

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from tests.core.snapshot.archives import GENUINE, prove
 
-from bao_backup.core.bounds import bounded_size, bounded_time, decode_json
+from bao_backup.core.bounds import bounded_time, decode_json, parse_bounded_size
 from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.receipt import (
     ClusterIdentity,
@@ -16,10 +16,10 @@ from bao_backup.core.catalog.receipt import (
     adopted_receipt,
     decode_receipt,
     encode_receipt,
-    locked_until,
+    parse_lock_expiry,
 )
-from bao_backup.core.documents.cluster import read_lock
-from bao_backup.core.documents.restore import RestorePhase, read_restore_status
+from bao_backup.core.documents.cluster import parse_operation_lock
+from bao_backup.core.documents.restore import RestorePhase, parse_restore_status
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.run.result import decode_result
 
@@ -49,8 +49,10 @@ def test_a_receipt_with_a_number_or_a_time_out_of_range_is_none(changed: dict[st
 
 def test_a_lock_until_the_year_9999_is_none() -> None:
     """The same in the part of a receipt that is read by itself."""
-    assert locked_until(receipt_with(lockedUntil="2027-01-01T00:00:00Z")) == datetime(2027, 1, 1, tzinfo=UTC)
-    assert locked_until(receipt_with(lockedUntil=LATE)) is None
+    assert parse_lock_expiry(receipt_with(lockedUntil="2027-01-01T00:00:00Z")) == datetime(
+        2027, 1, 1, tzinfo=UTC
+    )
+    assert parse_lock_expiry(receipt_with(lockedUntil=LATE)) is None
 
 
 def test_a_result_out_of_range_is_no_result() -> None:
@@ -90,18 +92,18 @@ def test_a_result_that_plays_with_the_terminal() -> None:
 
 def test_a_status_out_of_range_is_ignored_field_by_field() -> None:
     """Other programs write it too. A lock with an impossible time is still a lock."""
-    status = read_restore_status({"phase": "Running", "startTime": LATE, "message": "as it was"})
+    status = parse_restore_status({"phase": "Running", "startTime": LATE, "message": "as it was"})
     assert (status.phase, status.message) == (RestorePhase.RUNNING, "as it was")
-    lock = read_lock({"operation": "Upgrade", "holder": "somebody", "acquiredAt": LATE})
+    lock = parse_operation_lock({"operation": "Upgrade", "holder": "somebody", "acquiredAt": LATE})
     assert lock.holder == "unknown"
 
 
 @pytest.mark.parametrize("text", ["", "-1", "9" * 19, "9" * 5000, "1.5"])
 def test_a_size_in_a_listing_is_a_number_of_63_bits(text: str) -> None:
     """Also one that Python itself would refuse, or take long for."""
-    assert bounded_size("9223372036854775807") == 2**63 - 1
+    assert parse_bounded_size("9223372036854775807") == 2**63 - 1
     with pytest.raises(ValueError, match=r".+"):
-        bounded_size(text)
+        parse_bounded_size(text)
 
 
 def test_a_time_in_a_listing_is_of_today() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bao_backup.core.plain_http import is_exposed
+from bao_backup.core.plain_http import is_remote_plain_http
 
 
 @pytest.mark.parametrize(
@@ -30,4 +30,4 @@ from bao_backup.core.plain_http import is_exposed
 )
 def test_who_can_read_along(url: str, exposed: bool) -> None:
     """Names that merely resemble this machine's are other machines."""
-    assert is_exposed(url) is exposed
+    assert is_remote_plain_http(url) is exposed

@@ -3,8 +3,8 @@
 import pytest
 from tests.core.snapshot.archives import state_of
 
-from bao_backup.core.products import OPENBAO, VAULT, product_of_server
-from bao_backup.core.restore.compatibility import product_of_backup
+from bao_backup.core.products import OPENBAO, VAULT, detect_server_product
+from bao_backup.core.restore.compatibility import backup_product
 from bao_backup.core.snapshot.inventory import InventoryReader
 
 
@@ -20,7 +20,7 @@ from bao_backup.core.snapshot.inventory import InventoryReader
 )
 def test_the_product_of_a_server(version, fields, product):
     """Vault 2 and OpenBao 2 differ in the fields of their answer."""
-    assert product_of_server(version, {"version", *fields}) == product
+    assert detect_server_product(version, {"version", *fields}) == product
 
 
 @pytest.mark.parametrize(
@@ -39,4 +39,4 @@ def test_the_product_of_a_backup(keys, version, product):
     """The records decide, then a version that only Vault has."""
     reader = InventoryReader()
     reader.feed(state_of([(f"core/{key}".encode(), b"value") for key in keys]))
-    assert product_of_backup(reader.finish(), version) == product
+    assert backup_product(reader.finish(), version) == product

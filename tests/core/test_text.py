@@ -9,12 +9,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bao_backup.core.text import (
-    UNITS,
-    age_in_words,
-    count_in_words,
-    duration_in_words,
-    size_in_words,
-    time_in_words,
+    SIZE_UNITS,
+    format_age,
+    format_count,
+    format_size,
+    format_time,
+    humanize_duration,
 )
 
 NOW = datetime(2026, 11, 22, 2, tzinfo=UTC)
@@ -27,7 +27,7 @@ moments = st.datetimes(timezones=st.timezones())
 )
 def test_one_has_no_s(count: int, words: str) -> None:
     """Everything but one is many."""
-    assert count_in_words(count, "backup") == words
+    assert format_count(count, "backup") == words
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_one_has_no_s(count: int, words: str) -> None:
 )
 def test_sizes_have_two_or_three_digits(size: int, words: str) -> None:
     """Never 1024 of a unit that has a next one."""
-    assert size_in_words(size) == words
+    assert format_size(size) == words
 
 
 @pytest.mark.parametrize(
@@ -78,7 +78,7 @@ def test_sizes_have_two_or_three_digits(size: int, words: str) -> None:
 )
 def test_durations_have_the_two_largest_units(seconds: float, words: str) -> None:
     """A unit with the value zero is omitted."""
-    assert duration_in_words(timedelta(seconds=seconds)) == words
+    assert humanize_duration(timedelta(seconds=seconds)) == words
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,7 @@ def test_durations_have_the_two_largest_units(seconds: float, words: str) -> Non
 )
 def test_ages_look_both_ways(moment: datetime | None, words: str) -> None:
     """The past has its "ago", the future its "in", whatever zone a time was written in."""
-    assert age_in_words(moment, NOW) == words
+    assert format_age(moment, NOW) == words
 
 
 @pytest.mark.parametrize(
@@ -109,20 +109,20 @@ def test_ages_look_both_ways(moment: datetime | None, words: str) -> None:
 )
 def test_times_are_utc(moment: datetime | None, words: str) -> None:
     """Also those that were written down in another zone."""
-    assert time_in_words(moment) == words
+    assert format_time(moment) == words
 
 
 @given(st.integers(min_value=0, max_value=2**80))
 def test_any_size_has_words_that_are_near_it(size: int) -> None:
     """A number and a unit, not further from the size than the digits that are left out."""
-    amount, unit = size_in_words(size).split()
-    assert float(amount) * 1024 ** UNITS.index(unit) == pytest.approx(size, rel=0.06)
+    amount, unit = format_size(size).split()
+    assert float(amount) * 1024 ** SIZE_UNITS.index(unit) == pytest.approx(size, rel=0.06)
 
 
 @given(st.timedeltas())
 def test_any_duration_has_words(duration: timedelta) -> None:
     """At most two units, and never an empty text."""
-    words = duration_in_words(duration)
+    words = humanize_duration(duration)
     assert 1 <= len(words.split()) <= 2
     assert words[-1] in "dhms"
 
@@ -130,5 +130,5 @@ def test_any_duration_has_words(duration: timedelta) -> None:
 @given(moments, moments)
 def test_any_time_has_words(moment: datetime, now: datetime) -> None:
     """An age and a time, both on one line."""
-    assert age_in_words(moment, now).split()[0]
-    assert len(time_in_words(moment).splitlines()) == 1
+    assert format_age(moment, now).split()[0]
+    assert len(format_time(moment).splitlines()) == 1

@@ -15,9 +15,9 @@ from tests.project.tree import ROOT
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.health.cluster import assess
-from bao_backup.core.health.finding import CODES, Severity, found
+from bao_backup.core.health.finding import CODES, Severity, build_finding
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
-from bao_backup.managers.metrics import READY, ClusterFigures, exposition
+from bao_backup.managers.metrics import READY_METRIC, ClusterMetrics, render_metrics
 
 pytestmark = pytest.mark.servers
 
@@ -63,9 +63,9 @@ def expect(promtool, tmp_path):
 
 def scrape(status, findings=(), of_manager=()):
     """What /metrics says of one cluster."""
-    figures = ClusterFigures("vault", "prod", status, succeeded=0, failed=0, dropped=0)
+    figures = ClusterMetrics("vault", "prod", status, succeeded=0, failed=0, dropped=0)
     cluster = ClusterHealth("vault", "prod", "uid", status, tuple(findings), None, lambda: None)
-    return exposition(lambda: [figures], fleet=Fleet(START, (cluster,), tuple(of_manager))).decode()
+    return render_metrics(lambda: [figures], fleet=Fleet(START, (cluster,), tuple(of_manager))).decode()
 
 
 def series_of(scrapes):
@@ -127,7 +127,7 @@ def test_a_stopped_hourly_cluster_alerts_within_three_hours(expect, last, backup
 def test_every_finding_raises_one_alert_of_its_severity(expect):
     """Of a cluster, or of the manager. Lost data has always been a critical alert."""
     findings = [
-        found(code, START, "x", critical=severity is Severity.CRITICAL)
+        build_finding(code, START, "x", critical=severity is Severity.CRITICAL)
         for code, facts in CODES.items()
         for severity in facts.severities
     ]
@@ -146,7 +146,9 @@ def test_every_finding_raises_one_alert_of_its_severity(expect):
 
 def pod(name, namespace):
     """The readiness of an operator's pod, with the labels of a ServiceMonitor."""
-    return f'{READY}{{job="bao-backup", namespace="{namespace}", pod="{name}", instance="{name}:9180"}}'
+    return (
+        f'{READY_METRIC}{{job="bao-backup", namespace="{namespace}", pod="{name}", instance="{name}:9180"}}'
+    )
 
 
 @pytest.mark.parametrize(
@@ -154,9 +156,9 @@ def pod(name, namespace):
     [
         pytest.param(
             {
-                f'{READY}{{job="bao", instance="a"}}': "1 1 stale",
+                f'{READY_METRIC}{{job="bao", instance="a"}}': "1 1 stale",
                 'up{job="bao", instance="a"}': "1 1 0x12",
-                f'{READY}{{job="bao", instance="b"}}': "1x14",
+                f'{READY_METRIC}{{job="bao", instance="b"}}': "1x14",
                 'up{job="node", instance="c"}': "0x14",
             },
             ['{job="bao", instance="a"}'],
@@ -180,14 +182,14 @@ def test_a_killed_manager_alerts_while_another_is_scraped(expect, series, down):
 
 def test_a_cluster_whose_metrics_ended_alerts(expect):
     """Otherwise backups end in silence when a document is lost."""
-    series = {f"{READY}": "1x14", 'openbao_backup_state{namespace="vault", name="prod"}': "1 1 stale"}
+    series = {f"{READY_METRIC}": "1x14", 'openbao_backup_state{namespace="vault", name="prod"}': "1 1 stale"}
     expected = {'{alertname="BaoBackupClusterGone", name="prod"}': 1}
     expect(series, ("45m", f"count by (alertname, name) ({FIRING})", expected))
 
 
 def test_prometheus_accepts_the_metrics(promtool):
     """A finding that is given twice is one series."""
-    finding = found(next(iter(CODES)), START, "x", subject='a "quoted" \\ name')
+    finding = build_finding(next(iter(CODES)), START, "x", subject='a "quoted" \\ name')
     text = scrape(BackupStatus(), [finding, finding])
     done = subprocess.run(
         [promtool, "check", "metrics"], input=text, capture_output=True, text=True, check=False

@@ -22,11 +22,11 @@ from tests.deploy.rendering import (
 )
 
 from bao_backup.cli.commands.operator import operator_command
-from bao_backup.core.admission.allowlist import KEYS_OF_CLUSTERS, Allowlist, parse_allowlist
+from bao_backup.core.admission.allowlist import CLUSTER_KEY_SECRETS, Allowlist, parse_allowlist
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.target import Target
-from bao_backup.core.run.tasks import command_of
+from bao_backup.core.run.tasks import build_task_command
 from bao_backup.core.storage.providers import Provider
 
 pytestmark = pytest.mark.servers
@@ -265,14 +265,14 @@ def test_manager_and_policies_go_by_the_same_list() -> None:
         assert json.loads(variables["images"]) == ["^registry[.]example/.*$", "^registry[.]example/runs:1$"]
         assert json.loads(variables["tokenAudiences"]) == ["^openbao$"]
         assert json.loads(variables["endpoints"]) == ["^minio[.]storage[.]svc$"]
-        refused = [f"^{pattern.replace('*', '.*')}$" for pattern in KEYS_OF_CLUSTERS]
+        refused = [f"^{pattern.replace('*', '.*')}$" for pattern in CLUSTER_KEY_SECRETS]
         assert json.loads(variables["refusedSecrets"]) == refused
 
 
 def test_the_policies_let_each_run_start() -> None:
     """The manager's account may create Jobs with these commands, and no others."""
     backup = BackupSpec(schedule="@daily", target=Target(provider=Provider.FILE, path="/backups"))
-    tasks = {command_of(task, backup).arguments[0] for task in Task}
+    tasks = {build_task_command(task, backup).arguments[0] for task in Task}
     (policy,) = (p for p in of_kind(render({}), POLICY) if p["metadata"]["name"].startswith("manager."))
     expressions = " ".join(each["expression"] for each in policy["spec"]["validations"])
     (listed,) = re.findall(r"orValue\(\[''\]\)\[0\] in \[(.*?)\]", expressions)

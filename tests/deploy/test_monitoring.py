@@ -10,10 +10,17 @@ import pytest
 import yaml
 from tests.project.tree import ROOT
 
-from bao_backup.managers.metrics import COUNTERS, FINDINGS, GAUGES, HEALTH_GAUGES, READY, TARGET_GAUGES
+from bao_backup.managers.metrics import (
+    COUNTERS,
+    FINDING_GAUGES,
+    GAUGES,
+    HEALTH_GAUGES,
+    READY_METRIC,
+    TARGET_GAUGES,
+)
 
 FILES = ROOT / "deploy" / "chart" / "files"
-METRICS = {READY, *GAUGES, *COUNTERS, *HEALTH_GAUGES, *TARGET_GAUGES, *FINDINGS}
+METRICS = {READY_METRIC, *GAUGES, *COUNTERS, *HEALTH_GAUGES, *TARGET_GAUGES, *FINDING_GAUGES}
 PANELS = json.loads((FILES / "dashboard.json").read_text())["panels"]
 ALERTS = {
     rule["alert"]: rule["expr"]

@@ -35,9 +35,9 @@ class MemoryNode:
             storage_type=self.servers.storage_type,
         )
 
-    def is_alone(self):
+    def is_only_node_at_address(self):
         """As the port."""
-        with self.servers.call("is_alone"):
+        with self.servers.call("is_only_node_at_address"):
             return not self.servers.balanced
 
     def initialize(self, seal):
@@ -60,7 +60,7 @@ class MemoryNode:
         with self.servers.call("membership"):
             return Standby(name="node0", address=self.address, raft_address="node0:8201")
 
-    def load(self, chunks, size):
+    def force_restore(self, chunks, size):
         """As the port."""
         self.loads += 1
         with self.servers.call("load", lost=RestoreUnknownError):
@@ -70,9 +70,9 @@ class MemoryNode:
             if self.servers.seal_type == "shamir" or not self.servers.has_seal_key:
                 self.state = NodeState.SEALED
 
-    def knows_token(self):
+    def is_token_valid(self):
         """As the port."""
-        with self.servers.call("knows_token"):
+        with self.servers.call("is_token_valid"):
             return self.data == "empty"
 
     def join(self, leader_address):
@@ -96,7 +96,7 @@ class MemoryServers:
         self.calls = []
         self.fault, self.fault_at, self.fault_after = None, -1, False
 
-    def survey(self):
+    def fetch_statuses(self):
         """As the port."""
         return tuple(node.status() for node in self.nodes)
 

@@ -24,7 +24,7 @@ from bao_backup.executor.restore import RestorePorts, run_restore
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.ports import Bao, Store
 from bao_backup.terminal.progress import LogReporter
-from bao_backup.wiring import connect, store_of_location
+from bao_backup.wiring import connect, open_store_at
 
 CHUNK = 4096
 
@@ -93,14 +93,14 @@ def main() -> None:
     """Restore; arguments: point, kind of interruption, retry, the file of the result."""
     where, what, retry, result = sys.argv[1:]
     point = Point(where, what)
-    open_store: Callable[..., Store] = store_of_location
+    open_store: Callable[..., Store] = open_store_at
     with LogReporter() as reporter:
         ended = run_restore(
             lambda: from_environment(os.environ),
             environment=os.environ,
             result_file=Path(result),
             reporter=reporter,
-            agree=lambda _proposal, stop: stop.raise_if_cancelled(),
+            confirm=lambda _proposal, stop: stop.raise_if_cancelled(),
             hold=nullcontext,
             ports=RestorePorts(
                 lambda place, variables: cast("Store", Watched(open_store(place, variables), point)),

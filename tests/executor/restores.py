@@ -51,7 +51,7 @@ class RestoreRun:
             environment={"AWS_SECRET_ACCESS_KEY": SECRET},
             result_file=self.file,
             reporter=self.site.reporter,
-            agree=agree,
+            confirm=agree,
             hold=self._hold,
             ports=RestorePorts(self._open, lambda _settings: self.bao, self.retry, lambda: self.clock),
         )

@@ -15,11 +15,11 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import decode_result, failed
+from bao_backup.core.run.result import build_failure_result, decode_result
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.executor.backup import Ports, RunOutcome, execute_backup
-from bao_backup.executor.runner import run_framed
+from bao_backup.executor.runner import run_with_result
 from bao_backup.ports import Bao, Clock, Store
 
 SECRET = "hvs.do-not-tell"
@@ -53,13 +53,15 @@ class Run:
         """How it ended."""
         environment = {"AWS_SECRET_ACCESS_KEY": SECRET}
         ports = Ports(self._open, lambda _settings: self.bao)
-        return run_framed(
+        return run_with_result(
             load or (lambda: self.settings),
             lambda settings, context: execute_backup(settings, context, environment, ports),
-            lambda error, start, end: RunOutcome(failed(error, started=start, finished=end), error),
+            lambda error, start, end: RunOutcome(
+                build_failure_result(error, started=start, finished=end), error
+            ),
             doing="take a backup",
             result_file=self.file,
-            last=False,
+            exits_after=False,
             clock=self.clock,
             reporter=self.site.reporter,
         )

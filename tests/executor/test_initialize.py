@@ -13,9 +13,9 @@ from tests.flows.site import EARLIER
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.keys import KeysRefusedError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
-from bao_backup.core.restore.initialization import sort_nodes
+from bao_backup.core.restore.initialization import split_new_and_absent
 from bao_backup.core.restore.settings import BackupChoice
-from bao_backup.core.run.result import LARGEST_RESULT, decode_result, encode_result
+from bao_backup.core.run.result import MAX_RESULT_BYTES, decode_result, encode_result
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.writer import build_archive
@@ -29,9 +29,17 @@ QUICK = RestoreRetryPolicy(
     pause=0.001, leader_wait=0.05, settle_wait=0.05, join_wait=0.2, automatic_join_wait=0.02
 )
 SECRET = "hvs.do-not-tell"
-SHAMIR_CALLS = ["initialize", "is_alone", "unseal", "membership", "load", "unseal", "unseal"]
+SHAMIR_CALLS = ["initialize", "is_only_node_at_address", "unseal", "membership", "load", "unseal", "unseal"]
 SHAMIR_CALLS += ["join", "join", "unseal", "unseal"]
-STATIC_CALLS = ["initialize", "is_alone", "membership", "load", "knows_token", "join", "join"]
+STATIC_CALLS = [
+    "initialize",
+    "is_only_node_at_address",
+    "membership",
+    "load",
+    "is_token_valid",
+    "join",
+    "join",
+]
 
 
 class InitRun:
@@ -257,7 +265,7 @@ def test_without_keys_the_result_says_what_remains(run, document):
     assert f"`bao operator unseal -address=https://node0:8200{trust}`" in result.next_step
     assert ("operator unseal" in result.message) == (not document)
     body = encode_result(result)
-    assert len(body) <= LARGEST_RESULT
+    assert len(body) <= MAX_RESULT_BYTES
     assert decode_result(body).restored_node == result.restored_node
 
 
@@ -274,7 +282,7 @@ def test_both_families_of_a_host_are_one_node():
             ("https://b", "::1", new),
         ]
     ]
-    assert sort_nodes(answers) == ((answers[0], answers[4]), (answers[1],))
+    assert split_new_and_absent(answers) == ((answers[0], answers[4]), (answers[1],))
 
 
 @pytest.mark.parametrize(
@@ -295,7 +303,7 @@ def test_spellings_of_an_address_are_one_node(first, second, count):
         NodeStatus(address=address, ip="127.0.0.1", state=NodeState.NOT_INITIALISED)
         for address in (first, second)
     )
-    assert sort_nodes(answers) == (answers[:count], ())
+    assert split_new_and_absent(answers) == (answers[:count], ())
 
 
 def test_another_name_of_the_first_node_does_not_join_it(run):

@@ -14,10 +14,10 @@ from tests.flows.site import EARLIER, KEY, PREFIX, SLOT
 
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.names import backup_key, pin_key, receipt_key
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, decode_receipt, encode_receipt
+from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, decode_receipt, encode_receipt
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.flows.retention.plan import HELD, justified_plan
-from bao_backup.flows.retention.prune import carry_out, delete_orphaned_statements
+from bao_backup.flows.retention.plan import MAX_CACHED_RECEIPT_BYTES, build_justified_plan
+from bao_backup.flows.retention.prune import delete_orphaned_attestations, execute_plan
 
 
 class Counting(FaultyStore):
@@ -95,12 +95,12 @@ def test_deletions_of_a_large_catalogue_collect(run):
 
 def test_receipts_that_are_too_large_to_hold_are_read_again(run):
     """Anybody who writes to the bucket chooses their size."""
-    padding = MAXIMUM_RECEIPT_SIZE // 2
-    older = add_older(run.site, range(HELD // padding + 1), padding)
+    padding = MAX_RECEIPT_BYTES // 2
+    older = add_older(run.site, range(MAX_CACHED_RECEIPT_BYTES // padding + 1), padding)
     policy = RetentionPolicy(max_count=1)
-    plan, _, receipts = justified_plan(run.store, run.site.catalogue(), policy, run.site.clock.now())
-    assert sum(map(len, receipts.values())) <= HELD
-    assert sorted(carry_out(run.store, plan, receipts=receipts).dropped) == sorted(older)
+    plan, _, receipts = build_justified_plan(run.store, run.site.catalogue(), policy, run.site.clock.now())
+    assert sum(map(len, receipts.values())) <= MAX_CACHED_RECEIPT_BYTES
+    assert sorted(execute_plan(run.store, plan, receipts=receipts).dropped) == sorted(older)
 
 
 def test_a_run_deletes_orphaned_statements_without_another_listing(run):
@@ -116,5 +116,5 @@ def test_a_statement_stays_if_its_backup_arrived_after_the_listing(run):
     """`copy` may be at work in the folder."""
     pin = pin_key(EARLIER, FOREVER)
     run.site.store.create(pin, b"{}")
-    delete_orphaned_statements(run.store, PREFIX, run.site.clock.now(), {pin})
+    delete_orphaned_attestations(run.store, PREFIX, run.site.clock.now(), {pin})
     assert pin in run.site.visible()

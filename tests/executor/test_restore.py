@@ -40,7 +40,7 @@ def test_a_success_is_written_and_answered(run: RestoreRun) -> None:
     assert (result.trigger, result.tries, result.raft_index) == (Trigger.MANUAL, 1, 1)
     assert [result.safety_key] == run.site.way_back()
     assert run.site.data() == "old"
-    assert ended.may_be_new
+    assert ended.may_be_applied
     assert run.held == ["taken", "given back"]
 
 
@@ -96,7 +96,7 @@ def test_a_failure_is_written_and_answered(
     assert run.site.data() == "new"
     assert [ended.result.safety_key] == (run.site.way_back() or [""])
     assert bool(ended.result.safety_key) == bool(submitted)
-    assert ended.may_be_new == (code == 9)
+    assert ended.may_be_applied == (code == 9)
 
 
 def test_a_sealed_server_is_told_with_the_way_back(run: RestoreRun) -> None:
@@ -105,7 +105,7 @@ def test_a_sealed_server_is_told_with_the_way_back(run: RestoreRun) -> None:
     ended = run.end(force=True, accept_other_keys=True)
     assert (ended.result.exit_code, ended.result.reason) == (4, "RestoreSealed")
     assert [ended.result.safety_key] == run.site.way_back()
-    assert ended.may_be_new
+    assert ended.may_be_applied
 
 
 def test_a_backup_that_is_not_whole_is_refused_before_the_server_hears_of_it(run: RestoreRun) -> None:

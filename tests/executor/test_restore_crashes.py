@@ -16,7 +16,7 @@ from tests.harness.process import wait_until
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import SystemClock
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -95,7 +95,7 @@ class Site:
 
     def safety_keys(self) -> list[str]:
         """The proven safety backups."""
-        backups = catalogue(self.store.list(PREFIX), PREFIX)
+        backups = build_catalog(self.store.list(PREFIX), PREFIX)
         return [each.key for each in backups if each.kind == PRE_RESTORE_KIND and each.proven]
 
     def restore(self, where: str, what: str) -> RestoreProcess:

@@ -12,7 +12,7 @@ from tests.flows.site import KEY
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.result import decode_result
-from bao_backup.executor.runner import write_result
+from bao_backup.executor.runner import write_result_file
 
 
 @pytest.fixture
@@ -48,7 +48,7 @@ def test_a_pipe_gets_the_result(tmp_path: Path) -> None:
     os.mkfifo(pipe)
     reading = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
     try:
-        write_result(pipe, Run(tmp_path).end().result)
+        write_result_file(pipe, Run(tmp_path).end().result)
         result = decode_result(os.read(reading, 4096))
     finally:
         os.close(reading)

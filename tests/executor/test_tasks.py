@@ -71,7 +71,9 @@ def test_work_that_outlasts_its_deadline_is_abandoned(tmp_path):
     before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT)}
     try:
         with pytest.raises(DeadlineError) as caught:
-            run_task(hanging, dict, seconds=lambda: 0.01, result_file=tmp_path / "r", reporter=LogReporter())
+            run_task(
+                hanging, dict, read_timeout=lambda: 0.01, result_file=tmp_path / "r", reporter=LogReporter()
+            )
     finally:
         released.set()
         for number, handler in before.items():

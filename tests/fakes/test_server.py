@@ -23,7 +23,7 @@ from bao_backup.core.errors.server import (
     SnapshotError,
     SnapshotStalledError,
 )
-from bao_backup.core.server.auth_methods import LoginFacts
+from bao_backup.core.server.auth_methods import TokenInfo
 from bao_backup.core.server.nodes import Leader, NodeState
 from bao_backup.core.snapshot.writer import build_archive
 
@@ -149,7 +149,7 @@ def test_a_restore_is_applied_after_so_many_looks(looks: int) -> None:
     assert states == [NodeState.UNREACHABLE] * (looks - 1) + [NodeState.ACTIVE] * (looks > 0)
     assert bao.cluster.applied == [SUM]
     assert bao.cluster.submissions == 1
-    assert bao.login_facts(leader) == LoginFacts(known=False)
+    assert bao.look_up_token(leader) == TokenInfo(valid=False)
     bao.login(leader)
     assert b"".join(bao.snapshot(leader)) == ARCHIVE
 
@@ -159,11 +159,11 @@ def test_what_is_seen_while_it_is_applied() -> None:
     bao, leader = restoring()
     bao.cluster.looks_until_applied = 9
     send(bao, leader)
-    for ask in (bao.find_leader, lambda: bao.login_facts(leader), lambda: bao.seal(leader)):
+    for ask in (bao.find_leader, lambda: bao.look_up_token(leader), lambda: bao.seal(leader)):
         with pytest.raises((LeaderError, LeaderLostError)):
             ask()
     bao.cluster.while_applying = NodeState.ACTIVE
-    assert bao.login_facts(leader).known is True
+    assert bao.look_up_token(leader).valid is True
     assert bao.nodes()[0].applied_index == 100
     assert bao.cluster.applied == []
 
@@ -268,15 +268,15 @@ def test_a_corrupt_archive_is_refused() -> None:
 def test_what_is_said_of_a_login() -> None:
     """As configured in the cluster: its uses, and whether it may ask."""
     bao, leader = restoring()
-    assert bao.login_facts(leader) == LoginFacts(known=True)
+    assert bao.look_up_token(leader) == TokenInfo(valid=True)
     assert bao.members(leader) == (ONE, TWO)
     bao.cluster.token_uses = 6
-    assert bao.login_facts(leader) == LoginFacts(known=True, uses_left=6)
+    assert bao.look_up_token(leader) == TokenInfo(valid=True, uses_left=6)
     bao.cluster.allows_lookup = False
-    assert bao.login_facts(leader) == LoginFacts()
+    assert bao.look_up_token(leader) == TokenInfo()
     assert bao.members(leader) is None
     bao.cluster.tokens.clear()
-    assert bao.login_facts(leader) == LoginFacts(known=False)
+    assert bao.look_up_token(leader) == TokenInfo(valid=False)
 
 
 def test_what_was_accepted_may_be_lost() -> None:

@@ -15,7 +15,7 @@ from tests.flows.runs import run_to
 
 from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import parse_attestation_key, parse_history_key, parse_key, receipt_key
 from bao_backup.core.catalog.receipt import decode_receipt
 from bao_backup.core.retention.plan import Plan
@@ -23,7 +23,7 @@ from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.retention.plan import justified_plan
+from bao_backup.flows.retention.plan import build_justified_plan
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Store
 
@@ -80,7 +80,7 @@ class Listener:
             act, self.at_bytes = self.at_bytes[1], None
             act()
 
-    def waiting(self, whom: str) -> None:
+    def waiting(self, peer: str) -> None:
         """The messages are enough."""
 
 
@@ -189,7 +189,7 @@ class Site:
 
     def catalogue(self) -> tuple[StoredBackup, ...]:
         """The cluster's backups, newest first."""
-        return catalogue(self.store.list(PREFIX), PREFIX)
+        return build_catalog(self.store.list(PREFIX), PREFIX)
 
     def proven(self) -> set[str]:
         """The backups with a receipt."""
@@ -210,4 +210,4 @@ def _pieces(data: bytes) -> Iterator[bytes]:
 
 def plan_of(store: Store, policy: RetentionPolicy, now: datetime) -> Plan:
     """The justified plan for the backups of the site's cluster."""
-    return justified_plan(store, catalogue(store.list(PREFIX), PREFIX), policy, now).plan
+    return build_justified_plan(store, build_catalog(store.list(PREFIX), PREFIX), policy, now).plan

@@ -55,14 +55,14 @@ def test_the_time_that_a_person_takes_does_not_count() -> None:
     clock = Time()
     stop = Cancellation(clock, seconds=10)
     clock.pass_(4)
-    with stop.paused():
+    with stop.deadline_paused():
         clock.pass_(3600)
         stop.raise_if_cancelled()
         during = stop.remaining
     assert (during, stop.remaining) == (None, 6)
     clock.pass_(6)
     assert stop.remaining == 0
-    with stop.paused():
+    with stop.deadline_paused():
         stop.cancel("ended by SIGTERM")
         assert isinstance(stop.error(), InterruptedRunError)
 
@@ -71,7 +71,7 @@ def test_what_has_no_deadline_has_none_after_a_person_was_asked() -> None:
     """And continues."""
     clock = Time()
     stop = Cancellation(clock)
-    with stop.paused():
+    with stop.deadline_paused():
         clock.pass_(5)
     assert (stop.remaining, stop.error()) == (None, None)
 
@@ -120,19 +120,19 @@ def test_what_blocks_is_closed_by_a_request_and_only_while_it_blocks() -> None:
     """The closer of a finished stream is not called any more."""
     stop = Cancellation(Time())
     closed: list[str] = []
-    with stop.closing(lambda: closed.append("first")):
-        with stop.closing(lambda: closed.append("second")):
+    with stop.close_on_cancel(lambda: closed.append("first")):
+        with stop.close_on_cancel(lambda: closed.append("second")):
             stop.cancel("ended by SIGTERM")
         assert closed == ["first", "second"]
-        stop.wake()
-    stop.wake()
+        stop.interrupt_reads()
+    stop.interrupt_reads()
     assert closed == ["first", "second", "first"]
 
 
 def test_what_blocks_is_closed_at_the_deadline() -> None:
     """Without a request."""
     stop, closed = Cancellation(SystemClock(), seconds=0.05), threading.Event()
-    with stop.closing(closed.set):
+    with stop.close_on_cancel(closed.set):
         assert closed.wait(10)
     assert isinstance(stop.error(), DeadlineError)
 
@@ -141,7 +141,7 @@ def test_no_alarm_is_left_behind() -> None:
     """A thread that waits for a past deadline would keep the program from ending."""
     before = set(threading.enumerate())  # of other tests; they may end at any time
     stop = Cancellation(SystemClock(), seconds=3600)
-    with stop.closing(lambda: None):
+    with stop.close_on_cancel(lambda: None):
         (alarm,) = (new for new in set(threading.enumerate()) - before if isinstance(new, threading.Timer))
     alarm.join(60)
     assert not alarm.is_alive()
@@ -160,7 +160,7 @@ def test_work_that_asks_makes_progress(monkeypatch, ask):
         return "done"
 
     monkeypatch.setattr(cancellation, "time", SimpleNamespace(monotonic=lambda: now[0]))
-    stop.limit_pauses(100)
+    stop.set_stall_timeout(100)
     with pytest.raises(DeadlineError, match="no progress") if ask == "peek" else nullcontext():
         assert stop.wait_for(work, 0) == "done"
     ended.set()

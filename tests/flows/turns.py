@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.storage.settings import DEAD_AFTER
+from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS
 from bao_backup.ports import Store
 
 #: Seconds for the next call; only a test that is wrong waits so long.
@@ -107,7 +107,7 @@ class StoreInTurns:
         with self._turns.call(self._name, "delete"):
             return self._store.delete_many(keys)
 
-    def sweep(self, prefix: str, dead_after: float = DEAD_AFTER) -> int:
+    def sweep(self, prefix: str, dead_after: float = ABANDONED_AFTER_SECONDS) -> int:
         with self._turns.call(self._name, "sweep"):
             return self._store.sweep(prefix, dead_after)
 

@@ -17,7 +17,7 @@ from tests.harness.process import wait_until
 from tests.managers.serving import TIMEOUT, command
 from tests.managers.site import SELDOM
 
-from bao_backup.core.documents.status import BackupStatus, Condition, ObservedSchedule, UpkeepStatus
+from bao_backup.core.documents.status import BackupStatus, Condition, MaintenanceStatus, ObservedSchedule
 from bao_backup.core.schedule.credential_expiry import Expiry
 
 
@@ -34,7 +34,7 @@ def situations(second_target):
     now = datetime.now(UTC).replace(microsecond=0)
     # Its first slot is long past, and no run of it succeeded.
     schedule = ObservedSchedule(expression=SELDOM, time_zone="UTC", since=datetime(2001, 1, 1, tzinfo=UTC))
-    never = UpkeepStatus(schedule=schedule, last_scheduled_at=now)
+    never = MaintenanceStatus(schedule=schedule, last_scheduled_at=now)
     ends = (
         Expiry(subject="Token", time=now + timedelta(minutes=3)),
         Expiry(subject="CA", time=now + timedelta(days=2)),

@@ -93,9 +93,9 @@ class DyingRuns(RunTable):
 
     death: Death
 
-    def add(self, uid: str, name: str, begun: datetime, deadline: float) -> RunRow | None:
+    def add(self, uid: str, name: str, created_at: datetime, deadline: float) -> RunRow | None:
         self.death.enters("add")
-        row = super().add(uid, name, begun, deadline)
+        row = super().add(uid, name, created_at, deadline)
         self.death.leaves("add")
         return row
 
@@ -115,7 +115,7 @@ def main() -> None:
         state=Path(state),
         log=LineLog("text", verbose=True),
         grace=options["grace"],
-        most_runs=options["mostRuns"],
+        max_runs=options["mostRuns"],
         wrap=lambda runtime: DyingRuntime(runtime, death),
     )
     runs = DyingRuns(manager.runtime.database)

@@ -24,12 +24,12 @@ from tests.harness.process import wait_until
 from tests.harness.running import Running
 
 from bao_backup.adapters.devserver import DevelopmentServer
-from bao_backup.adapters.local.clusters import ClusterRow, Clusters
-from bao_backup.adapters.local.database import DATABASE, Database
-from bao_backup.adapters.local.events import EventRow, Events
+from bao_backup.adapters.local.clusters import ClusterRow, ClusterTable
+from bao_backup.adapters.local.database import DATABASE_FILE, Database
+from bao_backup.adapters.local.events import EventRow, EventTable
 from bao_backup.adapters.local.requests import TriggerRequests
 from bao_backup.adapters.local.run_folder import RunFolder
-from bao_backup.adapters.local.runtime import Environment, LocalRuntime
+from bao_backup.adapters.local.runtime import EnvironmentFactory, LocalRuntime
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.documents.status import BackupStatus, ObservedSchedule
 from bao_backup.core.reconcile.backup.observed import Health
@@ -58,7 +58,7 @@ class Site:
     def runtime(
         self,
         clock: Clock | None = None,
-        environment: Environment = lambda _, __: {},
+        environment: EnvironmentFactory = lambda _, __: {},
     ) -> LocalRuntime:
         """The runtime of a manager in this process, for which every document and server is good."""
         return LocalRuntime(
@@ -104,8 +104,8 @@ class Site:
         assert slot is not None
         since = ObservedSchedule(expression=SELDOM, time_zone="UTC", since=slot - timedelta(seconds=1))
         self.state.mkdir(exist_ok=True)
-        with closing(Database(self.state / DATABASE)) as database:
-            clusters, uid = Clusters(database), f"default/{name}"
+        with closing(Database(self.state / DATABASE_FILE)) as database:
+            clusters, uid = ClusterTable(database), f"default/{name}"
             clusters.put_document(uid, "default", name, "{}")
             row = clusters.get(uid)
             assert row is not None
@@ -124,17 +124,17 @@ class Site:
 
     def ask(self, name: str = "bao") -> str:
         """What `bao-backup trigger` writes."""
-        with closing(Database(self.state / DATABASE)) as database:
-            return TriggerRequests(database).ask(f"default/{name}")
+        with closing(Database(self.state / DATABASE_FILE)) as database:
+            return TriggerRequests(database).submit(f"default/{name}")
 
     # --- what there is -------------------------------------------------------------------------
 
     def row(self, name: str = "bao") -> ClusterRow | None:
         """The manager's stored state of the cluster; None if there is none yet."""
-        if not (self.state / DATABASE).exists():
+        if not (self.state / DATABASE_FILE).exists():
             return None
-        with closing(Database(self.state / DATABASE)) as database:
-            return Clusters(database).get(f"default/{name}")
+        with closing(Database(self.state / DATABASE_FILE)) as database:
+            return ClusterTable(database).get(f"default/{name}")
 
     def status(self, name: str = "bao") -> BackupStatus:
         """The cluster's status; empty before there is any."""
@@ -143,8 +143,8 @@ class Site:
 
     def events(self, name: str = "bao") -> list[EventRow]:
         """The events of the cluster."""
-        with closing(Database(self.state / DATABASE)) as database:
-            return Events(database).newest(f"default/{name}", 200)
+        with closing(Database(self.state / DATABASE_FILE)) as database:
+            return EventTable(database).newest(f"default/{name}", 200)
 
     def until_event(self, reason: str, words: str = "", *, name: str = "bao") -> EventRow:
         """Wait for an event with this reason and these words, and return the first one."""
@@ -187,7 +187,7 @@ class Site:
                 partial(_is_known, folder),
                 seconds=20,
             )
-            pid = folder.claimed_by()
+            pid = folder.holder_pid()
             if pid is not None:
                 with suppress(ProcessLookupError):  # it has just ended
                     os.kill(pid, signal.SIGKILL)
@@ -220,7 +220,7 @@ class Site:
 
 def _is_known(folder: RunFolder) -> bool:
     """Whether the run is unassigned, or its process is known."""
-    return not folder.is_claimed() or folder.claimed_by() is not None
+    return not folder.is_claimed() or folder.holder_pid() is not None
 
 
 class ManagerProcess(Running):

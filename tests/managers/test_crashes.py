@@ -9,7 +9,7 @@ import pytest
 from tests.managers.site import Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
-from bao_backup.adapters.local.database import DATABASE
+from bao_backup.adapters.local.database import DATABASE_FILE
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.run.result import decode_result
 
@@ -126,7 +126,7 @@ def test_outlived_without_memory(site: Site, server: DevelopmentServer) -> None:
     with site.start() as first:
         site.until("the stream to begin", site.streams)
         first.kill()
-    for file in site.state.glob(f"{DATABASE}*"):
+    for file in site.state.glob(f"{DATABASE_FILE}*"):
         file.unlink()
     with site.start():
         site.until("the cluster to be known", site.row)

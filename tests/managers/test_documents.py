@@ -63,22 +63,22 @@ def wrong(document: dict[str, Any]) -> dict[str, Any]:
 
 def test_changed(here: Site, runtime: LocalRuntime) -> None:
     """A changed document is used with a new generation; an unchanged one changes nothing."""
-    assert runtime.take_documents([here.document()], []) == {UID}
+    assert runtime.apply_documents([here.document()], []) == {UID}
     first = see(runtime)
-    assert runtime.take_documents([here.document()], []) == set()
+    assert runtime.apply_documents([here.document()], []) == set()
     assert see(runtime) == first
-    assert runtime.take_documents([here.document(schedule=SECOND)], []) == {UID}
+    assert runtime.apply_documents([here.document(schedule=SECOND)], []) == {UID}
     assert see(runtime).generation == first.generation + 1
     assert schedule_of(runtime) == SECOND
 
 
 def test_wrong(here: Site, runtime: LocalRuntime) -> None:
     """A wrong document leaves the last good one in use, and each wrong field is reported."""
-    runtime.take_documents([here.document(schedule=SECOND)], [])
-    assert runtime.take_documents([wrong(here.document())], []) == {UID}
+    runtime.apply_documents([here.document(schedule=SECOND)], [])
+    assert runtime.apply_documents([wrong(here.document())], []) == {UID}
     assert schedule_of(runtime) == SECOND
     assert [problem.path for problem in see(runtime).problems] == ["spec.backup.schedule"]
-    runtime.take_documents([here.document()], [])
+    runtime.apply_documents([here.document()], [])
     assert schedule_of(runtime) == SELDOM
     assert see(runtime).problems == ()
 
@@ -86,17 +86,17 @@ def test_wrong(here: Site, runtime: LocalRuntime) -> None:
 def test_wrong_over_a_restart(here: Site) -> None:
     """The last good document is in force after a restart, too, though only the wrong one is in a file."""
     with closing(here.runtime()) as runtime:
-        runtime.take_documents([here.document(schedule=SECOND)], [])
-        runtime.take_documents([wrong(here.document())], [])
+        runtime.apply_documents([here.document(schedule=SECOND)], [])
+        runtime.apply_documents([wrong(here.document())], [])
     with closing(here.runtime()) as runtime:
-        runtime.take_documents([wrong(here.document())], [])
+        runtime.apply_documents([wrong(here.document())], [])
         assert schedule_of(runtime) == SECOND
         assert see(runtime).problems
 
 
 def test_wrong_from_the_start(here: Site, runtime: LocalRuntime) -> None:
     """A cluster whose first document is wrong is known with its mistakes, and has no document in use."""
-    runtime.take_documents([wrong(here.document())], [])
+    runtime.apply_documents([wrong(here.document())], [])
     assert see(runtime).document is None
     assert see(runtime).problems
     asyncio.run(reconcile(runtime, SystemClock(), UID))
@@ -107,15 +107,15 @@ def test_wrong_from_the_start(here: Site, runtime: LocalRuntime) -> None:
 
 def test_two_of_one_name(here: Site, runtime: LocalRuntime) -> None:
     """Of two documents with one name neither is used: the previous one stays."""
-    runtime.take_documents([here.document()], [])
-    runtime.take_documents([here.document(schedule=SECOND), here.document(schedule="0 4 * * *")], [])
+    runtime.apply_documents([here.document()], [])
+    runtime.apply_documents([here.document(schedule=SECOND), here.document(schedule="0 4 * * *")], [])
     assert schedule_of(runtime) == SELDOM
     assert "found several" in see(runtime).problems[0].expected
 
 
 def test_two_of_one_name_from_the_start(here: Site, runtime: LocalRuntime) -> None:
     """Without a previous document, none of the two is used."""
-    runtime.take_documents([here.document(schedule=SECOND), here.document()], [])
+    runtime.apply_documents([here.document(schedule=SECOND), here.document()], [])
     assert see(runtime).document is None
 
 
@@ -123,15 +123,15 @@ def test_same_name_elsewhere(here: Site, runtime: LocalRuntime) -> None:
     """The same name in another namespace is another cluster."""
     other = here.document(schedule=SECOND)
     other["metadata"]["namespace"] = "staging"
-    runtime.take_documents([here.document(), other], [])
+    runtime.apply_documents([here.document(), other], [])
     assert schedule_of(runtime) == SELDOM
     assert schedule_of(runtime, "staging/bao") == SECOND
 
 
 def test_other_kinds(here: Site, runtime: LocalRuntime) -> None:
     """Documents of other kinds are left alone."""
-    runtime.take_documents([{"apiVersion": "v1", "kind": "ConfigMap"}, here.document()], [])
-    assert runtime.managed() == {UID}
+    runtime.apply_documents([{"apiVersion": "v1", "kind": "ConfigMap"}, here.document()], [])
+    assert runtime.managed_uids() == {UID}
 
 
 # --- files -------------------------------------------------------------------------------------
@@ -139,61 +139,61 @@ def test_other_kinds(here: Site, runtime: LocalRuntime) -> None:
 
 def test_unreadable_file(here: Site, runtime: LocalRuntime) -> None:
     """While a file cannot be read, its clusters keep their documents, and report it."""
-    runtime.take_documents([here.document(), here.document("other")], [])
-    runtime.take_documents([here.document("other")], ["read clusters.yaml: invalid YAML"])
+    runtime.apply_documents([here.document(), here.document("other")], [])
+    runtime.apply_documents([here.document("other")], ["read clusters.yaml: invalid YAML"])
     assert schedule_of(runtime) == SELDOM
     assert "invalid YAML" in see(runtime).problems[0].expected
     assert see(runtime, "default/other").problems == ()
-    assert runtime.database.complaints() == ("read clusters.yaml: invalid YAML",)
-    runtime.take_documents([here.document(), here.document("other")], [])
+    assert runtime.database.file_problems() == ("read clusters.yaml: invalid YAML",)
+    runtime.apply_documents([here.document(), here.document("other")], [])
     assert see(runtime).problems == ()
-    assert runtime.database.complaints() == ()
+    assert runtime.database.file_problems() == ()
 
 
 def test_unreadable_file_over_a_restart(here: Site) -> None:
     """The same after a restart: only the manager's state has the file's content."""
     with closing(here.runtime()) as runtime:
-        runtime.take_documents([here.document(schedule=SECOND)], [])
+        runtime.apply_documents([here.document(schedule=SECOND)], [])
     with closing(here.runtime()) as runtime:
-        runtime.take_documents([], ["read clusters.yaml: invalid YAML"])
+        runtime.apply_documents([], ["read clusters.yaml: invalid YAML"])
         assert schedule_of(runtime) == SECOND
-        assert runtime.managed() == {UID}
+        assert runtime.managed_uids() == {UID}
 
 
 def test_nameless(here: Site, runtime: LocalRuntime) -> None:
     """A document that lost its name is a complaint, and the cluster that is missing stays in force."""
-    runtime.take_documents([here.document()], [])
+    runtime.apply_documents([here.document()], [])
     nameless = here.document()
     del nameless["metadata"]["name"]
-    runtime.take_documents([nameless], [])
+    runtime.apply_documents([nameless], [])
     assert schedule_of(runtime) == SELDOM
-    assert "no metadata.name" in runtime.database.complaints()[0]
+    assert "no metadata.name" in runtime.database.file_problems()[0]
 
 
 def test_removed(here: Site, runtime: LocalRuntime) -> None:
     """A cluster without a document is removed with its requests; it returns with its history."""
-    runtime.take_documents([here.document()], [])
+    runtime.apply_documents([here.document()], [])
     asyncio.run(reconcile(runtime, SystemClock(), UID))
-    runtime.requests.ask(UID)
-    runtime.take_documents([], [])
-    assert runtime.managed() == {UID}
-    assert runtime.requests.oldest(UID) == ""
+    runtime.requests.submit(UID)
+    runtime.apply_documents([], [])
+    assert runtime.managed_uids() == {UID}
+    assert runtime.requests.oldest_pending(UID) == ""
     asyncio.run(reconcile(runtime, SystemClock(), UID))
     runtime.poll()
-    assert runtime.managed() == set()
+    assert runtime.managed_uids() == set()
     row = runtime.clusters.get(UID)
     assert row is not None
     assert row.state is ClusterState.GONE
     assert row.status.next_scheduled_backup is None
-    runtime.take_documents([here.document()], [])
-    assert runtime.managed() == {UID}
+    runtime.apply_documents([here.document()], [])
+    assert runtime.managed_uids() == {UID}
     assert schedule_of(runtime) == SELDOM
 
 
 def test_not_valid_any_more(here: Site) -> None:
     """A remembered document that this version does not take is not in force, and no crash."""
     with closing(here.runtime()) as runtime:
-        runtime.take_documents([here.document()], [])
+        runtime.apply_documents([here.document()], [])
         runtime.clusters.put_document(UID, "default", "bao", '{"kind": "OpenBaoCluster"}')
     with closing(here.runtime()) as runtime:
         assert runtime.documents.entries[UID] == ClusterEntry("default", "bao", None, None)
@@ -207,17 +207,17 @@ def test_watching(here: Site) -> None:
     here.configure(here.document())
     told: list[str] = []
     files = WatchedFiles(here.config, told.append)
-    first = files.changes()
+    first = files.poll_changes()
     assert first is not None
-    files.taken(first)
-    assert files.changes() is None
+    files.mark_applied(first)
+    assert files.poll_changes() is None
     here.configure(here.document(schedule=SECOND))
-    assert files.changes() is None
-    second = files.changes()
+    assert files.poll_changes() is None
+    second = files.poll_changes()
     assert second is not None
     assert second.contents[0]["spec"]["backup"]["schedule"] == SECOND
-    files.taken(second)
-    assert files.changes() is None
+    files.mark_applied(second)
+    assert files.poll_changes() is None
     assert told == []
 
 
@@ -225,16 +225,16 @@ def test_half_written(here: Site) -> None:
     """A file that is still being written is not used, even if its current content is YAML."""
     path = here.configure(here.document())
     files = WatchedFiles(here.config, lambda _: None)
-    first = files.changes()
+    first = files.poll_changes()
     assert first is not None
-    files.taken(first)
+    files.mark_applied(first)
     whole = path.read_text()
     for length in range(1, 6):
         path.write_text("kind: OpenBaoCluster\n"[:length])
-        assert files.changes() is None
+        assert files.poll_changes() is None
     path.write_text(whole + "\n")
-    assert files.changes() is None
-    last = files.changes()
+    assert files.poll_changes() is None
+    last = files.poll_changes()
     assert last is not None
     assert last.contents == first.contents
 
@@ -259,18 +259,18 @@ def test_no_yaml(here: Site, content: bytes, complaint: str) -> None:
     (here.config / "broken.yaml").write_bytes(content)
     told: list[str] = []
     files = WatchedFiles(here.config, told.append)
-    changes = files.changes()
+    changes = files.poll_changes()
     assert changes is not None
     assert len(changes.contents) == 1
-    files.taken(changes)
+    files.mark_applied(changes)
     assert len(told) == 1
     assert complaint in told[0]
     assert "broken.yaml" in told[0]
     here.configure(here.document(schedule=SECOND))
-    files.changes()
-    again = files.changes()
+    files.poll_changes()
+    again = files.poll_changes()
     assert again is not None
-    files.taken(again)
+    files.mark_applied(again)
     assert len(told) == 1
 
 
@@ -278,30 +278,30 @@ def test_permissions(here: Site) -> None:
     """A change of permissions alone is a change: a file that can be read at last is read."""
     path = here.configure(here.document())
     files = WatchedFiles(here.config, lambda _: None)
-    first = files.changes()
+    first = files.poll_changes()
     assert first is not None
-    files.taken(first)
+    files.mark_applied(first)
     before = path.stat().st_ctime_ns
     while path.stat().st_ctime_ns == before:  # the clock of files ticks every few milliseconds
         path.chmod(0o600)
-    files.changes()
-    assert files.changes() is not None
+    files.poll_changes()
+    assert files.poll_changes() is not None
 
 
 def test_empty_folder(here: Site) -> None:
     """A folder without documents is not an error; hidden files and other extensions are ignored."""
     (here.config / ".hidden.yaml").write_text("[")
     (here.config / "notes.txt").write_text("[")
-    changes = WatchedFiles(here.config, lambda _: None).changes()
+    changes = WatchedFiles(here.config, lambda _: None).poll_changes()
     assert changes is not None
-    assert (changes.contents, changes.complaints) == ([], [])
+    assert (changes.contents, changes.errors) == ([], [])
 
 
 def test_another_holders_lock_in_the_document_blocks(here: Site, runtime: LocalRuntime) -> None:
     """As long as it is there: it is never treated as ours, and not remembered afterwards."""
     document = here.document()
     lock = {"operation": "Upgrade", "holder": "openbaocluster/upgrade"}
-    runtime.take_documents([document | {"status": {"operationLock": lock}}], [])
+    runtime.apply_documents([document | {"status": {"operationLock": lock}}], [])
     here.ask()
     asyncio.run(reconcile(runtime, SystemClock(), UID))
     seen = see(runtime)
@@ -310,7 +310,7 @@ def test_another_holders_lock_in_the_document_blocks(here: Site, runtime: LocalR
     assert seen.status.waiting is not None
     assert seen.status.waiting.reason == "OperationLocked"
     assert not seen.runs
-    runtime.take_documents([document], [])
+    runtime.apply_documents([document], [])
     assert see(runtime).lock is None
     assert preflight(see(runtime), Trigger.MANUAL) in {None, HEALTH_UNKNOWN}
 
@@ -318,5 +318,5 @@ def test_another_holders_lock_in_the_document_blocks(here: Site, runtime: LocalR
 def test_our_own_lock_in_the_document_blocks_nothing(here: Site, runtime: LocalRuntime) -> None:
     """This manager, or an earlier one on Kubernetes, wrote it there."""
     lock = {"operation": "Backup", "holder": LOCK_HOLDER}
-    runtime.take_documents([here.document() | {"status": {"operationLock": lock}}], [])
+    runtime.apply_documents([here.document() | {"status": {"operationLock": lock}}], [])
     assert see(runtime).lock is None

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, World, _Clock
 
-from bao_backup.adapters.kubernetes.runtime.write_failures import PATIENCE, Refusals
+from bao_backup.adapters.kubernetes.runtime.write_failures import GRACE_PERIOD, WriteFailures
 from bao_backup.core.errors.kubernetes import (
     KubernetesDeniedError,
     KubernetesRefusedError,
     KubernetesUnreachableError,
 )
-from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import decode_findings, encode_findings
 from bao_backup.managers.health import HealthBoard, KnownCluster
 
@@ -45,7 +45,7 @@ def test_time_alone_changes_findings():
     """Also without any status, as when the loop hangs, and when the clock is set back."""
     world = World()
     board = HealthBoard(_Clock(world))
-    assert not board.fleet().leads
+    assert not board.fleet().is_leader
     source = board.source = OneCluster(world)
     for later, worst, reads in (
         (0 * HOUR, None, 1),
@@ -64,7 +64,7 @@ def test_own_findings_keep_their_beginning():
     """Commands read the same, and pass over what they do not know."""
     board = HealthBoard(_Clock(World()))
     for since in (MIDNIGHT, MIDNIGHT + HOUR):
-        board.report("notify", [found(Code.RECEIVER_FAILING, since, "no answer", subject="chat")])
+        board.report("notify", [build_finding(Code.RECEIVER_FAILING, since, "no answer", subject="chat")])
     (finding,) = board.fleet().findings
     assert finding.since == MIDNIGHT
     text = encode_findings([finding])
@@ -74,15 +74,15 @@ def test_own_findings_keep_their_beginning():
 def test_refused_writes():
     """An outage or a denial counts after a while, a refusal at once. A write that succeeds ends `total`."""
     world = World()
-    refusals = Refusals(_Clock(world))
-    refusals.refused("a", KubernetesUnreachableError("write", "no answer"))
-    refusals.refused("a", KubernetesDeniedError("write", "the API server has just started"))
-    assert (refusals.findings(), refusals.total) == ((), False)
-    world.now += PATIENCE
-    assert ([each.since for each in refusals.findings()], refusals.total) == ([MIDNIGHT], True)
-    refusals.written("a")
-    refusals.refused("b", KubernetesRefusedError("write", "a policy denies it"))
-    assert (len(refusals.findings()), refusals.total) == (1, True)
+    refusals = WriteFailures(_Clock(world))
+    refusals.record_failure("a", KubernetesUnreachableError("write", "no answer"))
+    refusals.record_failure("a", KubernetesDeniedError("write", "the API server has just started"))
+    assert (refusals.findings(), refusals.all_writes_fail) == ((), False)
+    world.now += GRACE_PERIOD
+    assert ([each.since for each in refusals.findings()], refusals.all_writes_fail) == ([MIDNIGHT], True)
+    refusals.record_success("a")
+    refusals.record_failure("b", KubernetesRefusedError("write", "a policy denies it"))
+    assert (len(refusals.findings()), refusals.all_writes_fail) == (1, True)
     world.now += HOUR
-    refusals.written("a")
-    assert (len(refusals.findings()), refusals.total) == (1, False)
+    refusals.record_success("a")
+    assert (len(refusals.findings()), refusals.all_writes_fail) == (1, False)

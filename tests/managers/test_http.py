@@ -10,7 +10,7 @@ import pytest
 from tests.harness.client import TIMEOUT
 from tests.harness.process import wait_until
 
-from bao_backup.managers.http import CONNECTIONS, LONGEST_REQUEST, serving_web
+from bao_backup.managers.http import MAX_CONNECTIONS, MAX_REQUEST_BYTES, serve_http
 
 
 @pytest.fixture
@@ -18,7 +18,7 @@ def address(request: pytest.FixtureRequest) -> Iterator[tuple[str, int]]:
     """The address of a ready manager. A parameter is its time limit for requests."""
     ready = {"alive": lambda: True, "ready": lambda: True}
     deadline = getattr(request, "param", 2 * TIMEOUT)
-    with serving_web("127.0.0.1:0", **ready, figures=list, deadline=deadline) as found:
+    with serve_http("127.0.0.1:0", **ready, read_metrics=list, deadline=deadline) as found:
         host, _, port = found.rpartition(":")
         yield host, int(port)
 
@@ -54,7 +54,7 @@ def test_each_request_gets_one_answer(address: tuple[str, int], request_: bytes,
 def test_a_long_request_is_cut_off(address: tuple[str, int]) -> None:
     """Before it fills the memory."""
     with socket.create_connection(address, timeout=TIMEOUT) as connection:
-        connection.sendall(b"GET /healthz HTTP/1.1\r\nA: " + b"a" * LONGEST_REQUEST)
+        connection.sendall(b"GET /healthz HTTP/1.1\r\nA: " + b"a" * MAX_REQUEST_BYTES)
         assert connection.recv(12) == b"HTTP/1.0 400"
 
 
@@ -70,7 +70,7 @@ def test_clients_that_wait_do_not_keep_out_others_for_long(
         return False
 
     with ExitStack() as waiting:
-        for _ in range(CONNECTIONS * 4):
+        for _ in range(MAX_CONNECTIONS * 4):
             waiting.enter_context(socket.create_connection(address, timeout=TIMEOUT))
         wait_until("an answer", is_answered, seconds=20)
     assert capfd.readouterr().err == ""

@@ -75,8 +75,8 @@ def leader_of(client: KubernetesApi, log: io.StringIO, *, check_data_every: floa
         options=JobOptions(image="registry.example/bao-backup:1"),
         clock=SystemClock(),
         log=LineLog("text", stream=log),
-        most_runs=0,
-        check_data_every=check_data_every,
+        max_runs=0,
+        data_check_interval=check_data_every,
     )
 
 
@@ -120,7 +120,7 @@ def test_a_crd_that_is_deleted_is_waited_for() -> None:
             api.objects.put(kind, again | {"metadata": again["metadata"] | {"name": "new"}})
             api.installed = True
             await until(lambda: api.watched == 2)
-            await until(lambda: [each.name for each in leader.figures()] == ["new"])
+            await until(lambda: [each.name for each in leader.cluster_metrics()] == ["new"])
             assert not managing.done()
             managing.cancel()
             await asyncio.gather(managing, return_exceptions=True)
@@ -143,10 +143,10 @@ def test_a_cluster_that_is_deleted_before_the_watch_begins() -> None:
             await leader.source.reconcile(api.objects.all(CLUSTERS)[0]["metadata"]["uid"])
             api.objects.remove(CLUSTERS, NAMESPACE, NAME)
             api.expired = True
-            assert len(leader.figures()) == 1
+            assert len(leader.cluster_metrics()) == 1
             writes = api.objects.asked("PATCH")
             managing = asyncio.create_task(leader.manage())
-            await until(lambda: not leader.figures())
+            await until(lambda: not leader.cluster_metrics())
             assert api.objects.asked("PATCH") == writes
             await until(lambda: api.watched == 1)
             managing.cancel()
@@ -157,7 +157,7 @@ def test_a_cluster_that_is_deleted_before_the_watch_begins() -> None:
 
 def test_a_group_that_is_installed_later_is_watched(monkeypatch) -> None:
     """The log says so."""
-    monkeypatch.setattr("bao_backup.managers.leader.SETTLE", 0.1)
+    monkeypatch.setattr("bao_backup.managers.leader.RELIST_DELAY", 0.1)
     api, log = WatchedApi(), io.StringIO()
     api.objects.put(CLUSTERS, cluster())
 

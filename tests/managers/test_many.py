@@ -154,7 +154,7 @@ def cpu_seconds(pid: int) -> float:
 def runtime(site: Site) -> Iterator[LocalRuntime]:
     """The runtime of a manager over one cluster, whose runs cannot succeed."""
     opened = site.runtime()
-    opened.take_documents([site.document()], [])
+    opened.apply_documents([site.document()], [])
     yield opened
     opened.close()
 
@@ -183,7 +183,7 @@ def full_disk(runtime: LocalRuntime) -> Iterator[None]:
 def test_full_disk(site: Site, runtime: LocalRuntime) -> None:
     """While the disk is full, the status cannot be written and no run starts; then the request is served."""
     assert look(runtime) is None
-    request = runtime.requests.ask(UID)
+    request = runtime.requests.submit(UID)
     with full_disk(runtime):
         for _ in range(3):
             error = look(runtime)
@@ -191,19 +191,19 @@ def test_full_disk(site: Site, runtime: LocalRuntime) -> None:
             assert error.reason == "InternalError"
             assert "disk" in error.hint
     assert site.run_logs() == []
-    assert runtime.requests.oldest(UID) == request
+    assert runtime.requests.oldest_pending(UID) == request
     assert look(runtime) is None
     observed, _ = asyncio.run(runtime.observe(UID))
     assert observed.status.last_handled_manual_trigger == request
     assert len(site.run_logs()) == 1
-    site.until("the run's end", lambda: not runtime.executors.is_under_way(*runtime.runs.open()))
+    site.until("the run's end", lambda: not runtime.executors.is_running(*runtime.runs.list_open()))
 
 
 def test_slots_of_a_full_disk_are_missed(site: Site) -> None:
     """Three pass while nothing can be written. They count afterwards, and the fourth is made up for."""
     clock = Time()
     runtime = site.runtime(clock)
-    runtime.take_documents([site.document(schedule="30 * * * *")], [])
+    runtime.apply_documents([site.document(schedule="30 * * * *")], [])
     assert look(runtime, clock) is None
     with full_disk(runtime):
         for _ in range(3):
@@ -215,5 +215,5 @@ def test_slots_of_a_full_disk_are_missed(site: Site) -> None:
     assert observed.status.consecutive_failures == 3
     assert observed.status.last_failure_reason == "SlotMissed"
     assert len(site.run_logs()) == 1
-    site.until("the run's end", lambda: not runtime.executors.is_under_way(*runtime.runs.open()))
+    site.until("the run's end", lambda: not runtime.executors.is_running(*runtime.runs.list_open()))
     runtime.close()

@@ -9,8 +9,8 @@ from tests.deploy.test_alerts import expect, promtool  # noqa: F401 - fixtures
 from tests.managers.never_silent import Person, document_of, situations
 from tests.managers.serving import serving
 
-from bao_backup.adapters.local.clusters import Clusters
-from bao_backup.adapters.local.database import DATABASE, Database
+from bao_backup.adapters.local.clusters import ClusterTable
+from bao_backup.adapters.local.database import DATABASE_FILE, Database
 
 pytestmark = pytest.mark.servers
 
@@ -24,10 +24,10 @@ def test_every_situation_reaches_a_person(site, expect):  # noqa: F811
     site.configure(*(document_of(site, *each) for each in clusters.items()))
     site.configure(site.document("new") | {"kind": "OpenbaoCluster"}, file="new.yaml")
     site.state.mkdir(mode=0o700)
-    with closing(Database(site.state / DATABASE)) as database:
+    with closing(Database(site.state / DATABASE_FILE)) as database:
         for name, situation in clusters.items():
-            Clusters(database).put_document(f"default/{name}", "default", name, "{}")
-            assert Clusters(database).save(f"default/{name}", 1, situation.status, None)
+            ClusterTable(database).put_document(f"default/{name}", "default", name, "{}")
+            assert ClusterTable(database).save(f"default/{name}", 1, situation.status, None)
     expected = {(name, code) for name, each in clusters.items() for code in each.codes}
     person = Person(expect, "--state", site.state)
     with person.receiver:

@@ -17,8 +17,8 @@ from tests.harness import client
 from tests.managers.site import UID, Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
-from bao_backup.adapters.local.database import DATABASE, SCHEMA_VERSION, Database
-from bao_backup.adapters.local.executors import KILL_AFTER
+from bao_backup.adapters.local.database import DATABASE_FILE, SCHEMA_VERSION, Database
+from bao_backup.adapters.local.executors import KILL_GRACE_SECONDS
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus, Condition, StartRun
 from bao_backup.core.errors.base import InternalError
@@ -26,10 +26,10 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.reconcile.backup.observed import DeleteRun, RunState
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import to_environment
-from bao_backup.managers.embedded import figures_of
-from bao_backup.managers.http import serving_web
+from bao_backup.managers.embedded import read_cluster_metrics
+from bao_backup.managers.http import serve_http
 from bao_backup.managers.logs import LineLog
-from bao_backup.managers.metrics import ClusterFigures, RestoreFigures, exposition
+from bao_backup.managers.metrics import ClusterMetrics, RestoreMetrics, render_metrics
 
 
 class SetClock:
@@ -61,22 +61,22 @@ def get(url: str) -> tuple[int, str]:
 )
 def test_probes(tmp_path: Path, alive: bool, ready: bool, answers: tuple[int, int]) -> None:
     """Each probe answers only its own question."""
-    with serving_web(
+    with serve_http(
         "127.0.0.1:0",
         alive=lambda: alive,
         ready=lambda: ready,
-        figures=lambda: figures_of(tmp_path / DATABASE),
+        read_metrics=lambda: read_cluster_metrics(tmp_path / DATABASE_FILE),
     ) as address:
         assert (get(f"http://{address}/healthz")[0], get(f"http://{address}/readyz?verbose")[0]) == answers
 
 
 def test_metrics_of_a_newer_version(tmp_path: Path) -> None:
     """Unreadable metrics are an error of the scrape with a message, not a page without figures."""
-    file = tmp_path / DATABASE
+    file = tmp_path / DATABASE_FILE
     with closing(Database(file)) as database:
-        database.change(f"PRAGMA user_version = {SCHEMA_VERSION + 1}")
-    with serving_web(
-        "127.0.0.1:0", alive=lambda: True, ready=lambda: True, figures=lambda: figures_of(file)
+        database.execute(f"PRAGMA user_version = {SCHEMA_VERSION + 1}")
+    with serve_http(
+        "127.0.0.1:0", alive=lambda: True, ready=lambda: True, read_metrics=lambda: read_cluster_metrics(file)
     ) as address:
         status, body = get(f"http://{address}/metrics")
     assert status == 500
@@ -85,7 +85,7 @@ def test_metrics_of_a_newer_version(tmp_path: Path) -> None:
 
 def test_metrics_of_an_odd_status() -> None:
     """A duration that another program wrote is omitted; everything else is reported."""
-    odd = ClusterFigures(
+    odd = ClusterMetrics(
         namespace="a",
         name="odd",
         status=BackupStatus(last_backup_duration="2 minutes", successful_backups=1),
@@ -93,7 +93,7 @@ def test_metrics_of_an_odd_status() -> None:
         failed=0,
         dropped=0,
     )
-    told = exposition(
+    told = render_metrics(
         lambda: [odd, odd._replace(name="other", status=BackupStatus(last_backup_duration="5s"))]
     )
     assert b'openbao_backup_last_duration_seconds{name="other",namespace="a"} 5.0' in told
@@ -103,7 +103,7 @@ def test_metrics_of_an_odd_status() -> None:
 
 def test_a_figure_out_of_all_bounds_costs_no_other_cluster_its_metrics() -> None:
     """A size of 400 digits has no form as a metric."""
-    good = ClusterFigures(
+    good = ClusterMetrics(
         namespace="a",
         name="good",
         status=BackupStatus(last_backup_time=datetime.now(UTC), last_backup_size=7),
@@ -112,22 +112,22 @@ def test_a_figure_out_of_all_bounds_costs_no_other_cluster_its_metrics() -> None
         dropped=0,
     )
     bad = replace(good.status, last_backup_size=10**400)
-    told = exposition(lambda: [good._replace(name="bad", status=bad), good])
+    told = render_metrics(lambda: [good._replace(name="bad", status=bad), good])
     assert b'openbao_backup_last_size_bytes{name="good",namespace="a"} 7.0' in told
     assert b'openbao_backup_last_size_bytes{name="bad"' not in told
 
 
 def test_metrics_of_restores() -> None:
     """Unknown and sealed are separate failures; without restores there is no metric."""
-    without = ClusterFigures(
+    without = ClusterMetrics(
         namespace="a", name="without", status=BackupStatus(), succeeded=0, failed=0, dropped=0
     )
-    figures = RestoreFigures(succeeded=3, failed=4, unknown=2, sealed=1, last_duration=timedelta(seconds=90))
-    told = exposition(
+    figures = RestoreMetrics(succeeded=3, failed=4, unknown=2, sealed=1, last_duration=timedelta(seconds=90))
+    told = render_metrics(
         lambda: [
             without,
             without._replace(name="some", restores=figures),
-            without._replace(name="none", restores=RestoreFigures(0, 0, 0, 0)),
+            without._replace(name="none", restores=RestoreMetrics(0, 0, 0, 0)),
         ]
     ).decode()
     values = dict(line.rsplit(" ", 1) for line in told.splitlines() if line.startswith("openbao_restore_"))
@@ -154,7 +154,7 @@ def test_metric_of_a_check(verdict: str, value: str | None) -> None:
         message="x",
         last_transition_time=datetime(2026, 11, 22, tzinfo=UTC),
     )
-    cluster = ClusterFigures(
+    cluster = ClusterMetrics(
         namespace="a",
         name="b",
         status=BackupStatus(conditions=(condition,)),
@@ -162,7 +162,7 @@ def test_metric_of_a_check(verdict: str, value: str | None) -> None:
         failed=0,
         dropped=0,
     )
-    lines = exposition(lambda: [cluster, cluster._replace(name="unchecked", status=BackupStatus())])
+    lines = render_metrics(lambda: [cluster, cluster._replace(name="unchecked", status=BackupStatus())])
     told = [each for each in lines.decode().splitlines() if each.startswith("openbao_backup_configuration")]
     name = 'openbao_backup_configuration_proven{name="b",namespace="a"}'
     assert told == ([f"{name} {value}"] if value else [])
@@ -170,13 +170,18 @@ def test_metric_of_a_check(verdict: str, value: str | None) -> None:
 
 def test_port_in_use(tmp_path: Path) -> None:
     """A port that is in use causes an error that says so."""
-    file = tmp_path / DATABASE
+    file = tmp_path / DATABASE_FILE
     with (
-        serving_web(
-            "127.0.0.1:0", alive=lambda: True, ready=lambda: True, figures=lambda: figures_of(file)
+        serve_http(
+            "127.0.0.1:0",
+            alive=lambda: True,
+            ready=lambda: True,
+            read_metrics=lambda: read_cluster_metrics(file),
         ) as address,
         pytest.raises(ConfigurationError) as caught,
-        serving_web(address, alive=lambda: True, ready=lambda: True, figures=lambda: figures_of(file)),
+        serve_http(
+            address, alive=lambda: True, ready=lambda: True, read_metrics=lambda: read_cluster_metrics(file)
+        ),
     ):
         pass
     assert address in caught.value.doing
@@ -242,14 +247,14 @@ def test_late_run(site: Site, server: DevelopmentServer) -> None:
 
     runtime = site.runtime(clock, environment)
     with closing(runtime):
-        runtime.take_documents([site.document(activeDeadlineSeconds=3600)], [])
+        runtime.apply_documents([site.document(activeDeadlineSeconds=3600)], [])
         asyncio.run(runtime.start(UID, a_run()))
         site.until("the stream", site.streams)
         assert runtime.poll() == set()
         clock.time += timedelta(days=400)
-        clock.seconds += 3600 + KILL_AFTER - 1
+        clock.seconds += 3600 + KILL_GRACE_SECONDS - 1
         assert runtime.poll() == set()
-        assert runtime.executors.folder_of(UID, a_run().name).is_claimed()
+        assert runtime.executors.run_folder(UID, a_run().name).is_claimed()
         clock.seconds += 2
         site.until("its end", runtime.poll)
         (run,) = asyncio.run(runtime.observe(UID))[0].runs
@@ -267,15 +272,15 @@ def test_pid_of_another(site: Site, server: DevelopmentServer) -> None:
     assert server.address
     runtime = site.runtime(SetClock())
     with closing(runtime):
-        folder = runtime.executors.folder_of(UID, a_run().name)
+        folder = runtime.executors.run_folder(UID, a_run().name)
         folder.path.mkdir(parents=True)
         (folder.path / "claim").write_text("1")
         assert not folder.is_claimed()
-        assert folder.claimed_by() is None
+        assert folder.holder_pid() is None
         claim = folder.claim()
         assert claim is not None
         assert folder.is_claimed()
-        assert folder.claimed_by() is None
+        assert folder.holder_pid() is None
         assert folder.claim() is None
         io.FileIO(claim).close()
         assert not folder.is_claimed()

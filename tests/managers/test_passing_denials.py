@@ -11,7 +11,7 @@ from tests.harness.kubernetes.api_rules import failure
 from tests.managers.test_leader import PATIENCE, until
 
 from bao_backup.adapters.kubernetes.runtime import write_failures
-from bao_backup.adapters.kubernetes.runtime.leader_election import Lease
+from bao_backup.adapters.kubernetes.runtime.leader_election import LeaderElector
 from bao_backup.managers import operator
 from bao_backup.managers.leader import OperatorLeader
 from bao_backup.managers.logs import LineLog
@@ -20,7 +20,7 @@ from bao_backup.managers.logs import LineLog
 def test_a_standby_that_is_denied_the_lease(monkeypatch):
     """The log has it at once, and the finding comes when it lasts."""
     site, clock, log = Site(), HandClock(), io.StringIO()
-    monkeypatch.setattr(operator, "SEE_EVERY", 0.01)
+    monkeypatch.setattr(operator, "LEASE_POLL_INTERVAL", 0.01)
     monkeypatch.setattr(operator, "SystemClock", lambda: clock)
     site.failing("GET", "leases", 403)
 
@@ -30,16 +30,16 @@ def test_a_standby_that_is_denied_the_lease(monkeypatch):
         )
         async with served(site.server.handle) as url, client_of(url, seconds=PATIENCE) as api:
             waiting = asyncio.create_task(
-                manager._acquire(Lease(api, "a", "b", "c", clock, retry_every=0.01))
+                manager._acquire_lease(LeaderElector(api, "a", "b", "c", clock, retry_period=0.01))
             )
             await until(lambda: "KubernetesDenied" in log.getvalue())
-            assert manager.health.own_findings() == ()
-            clock.advance(write_failures.PATIENCE.total_seconds())
-            await until(manager.health.own_findings)
-            assert [each.code for each in manager.health.own_findings()] == ["WritesRefused"]
+            assert manager.health.manager_findings() == ()
+            clock.advance(write_failures.GRACE_PERIOD.total_seconds())
+            await until(manager.health.manager_findings)
+            assert [each.code for each in manager.health.manager_findings()] == ["WritesRefused"]
             site.well()
             await waiting
-            assert manager.health.own_findings() == ()
+            assert manager.health.manager_findings() == ()
 
     asyncio.run(whole())
 
@@ -47,7 +47,7 @@ def test_a_standby_that_is_denied_the_lease(monkeypatch):
 def test_a_restart_that_takes_two_minutes(monkeypatch):
     """Neither the outage nor the denial after it is a finding. An outage that goes on is one."""
     site, clock, log = Site(), HandClock(), io.StringIO()
-    monkeypatch.setattr(operator, "SEE_EVERY", 0.01)
+    monkeypatch.setattr(operator, "LEASE_POLL_INTERVAL", 0.01)
     monkeypatch.setattr(operator, "SystemClock", lambda: clock)
 
     async def whole():
@@ -65,11 +65,11 @@ def test_a_restart_that_takes_two_minutes(monkeypatch):
 
             site.server.befall = fail
             await until(lambda: message in log.getvalue())
-            return [each.code for each in manager.health.own_findings()]
+            return [each.code for each in manager.health.manager_findings()]
 
         async with served(site.server.handle) as url, client_of(url, seconds=PATIENCE) as api:
             waiting = asyncio.create_task(
-                manager._acquire(Lease(api, "a", "b", "c", clock, retry_every=0.01))
+                manager._acquire_lease(LeaderElector(api, "a", "b", "c", clock, retry_period=0.01))
             )
             assert await findings_after(0, 503) == []
             assert await findings_after(120, 503) == []
@@ -77,7 +77,7 @@ def test_a_restart_that_takes_two_minutes(monkeypatch):
             assert await findings_after(60, 503) == ["WritesRefused"]
             site.well()
             await waiting
-            assert manager.health.own_findings() == ()
+            assert manager.health.manager_findings() == ()
 
     asyncio.run(whole())
 
@@ -93,11 +93,11 @@ def test_a_leader_that_is_denied_one_namespace():
         async with served(site.server.handle) as url, client_of(url, seconds=PATIENCE) as api:
             log = LineLog("text", stream=io.StringIO())
             leader = OperatorLeader(
-                api, [NAMESPACE, "other"], options=site.options, clock=clock, log=log, most_runs=0
+                api, [NAMESPACE, "other"], options=site.options, clock=clock, log=log, max_runs=0
             )
             await leader.begin()
             assert (leader.source.complete, leader.source.findings()) == (False, ())
-            clock.advance(write_failures.PATIENCE.total_seconds())
+            clock.advance(write_failures.GRACE_PERIOD.total_seconds())
             assert leader.source.complete
             assert [each.code for each in leader.source.findings()] == ["DocumentsUnreadable"]
 

@@ -18,10 +18,10 @@ from tests.managers.site import SELDOM, UID
 
 from bao_backup.adapters.devserver.records import Secret
 from bao_backup.adapters.keys.ed25519 import generate_key
-from bao_backup.adapters.local.clusters import Clusters
-from bao_backup.adapters.local.database import DATABASE, Database
+from bao_backup.adapters.local.clusters import ClusterTable
+from bao_backup.adapters.local.database import DATABASE_FILE, Database
 from bao_backup.cli.program import program
-from bao_backup.core.health.cluster import ENDED_BY_RUN
+from bao_backup.core.health.cluster import RESOLVED_BY_RUN
 from bao_backup.core.health.finding import CODES, Code
 
 #: A command in a sentence ends with the value of its last option.
@@ -149,8 +149,8 @@ def no_documents(person):
 def overdue(person):
     """The last backup is two days old."""
     person.site.state.mkdir()
-    with closing(Database(person.site.state / DATABASE)) as database:
-        clusters = Clusters(database)
+    with closing(Database(person.site.state / DATABASE_FILE)) as database:
+        clusters = ClusterTable(database)
         clusters.put_document(UID, "default", "bao", "{}")
         row, old = clusters.get(UID), datetime.now(UTC) - timedelta(days=2)
         clusters.save(UID, row.version, replace(row.status, last_backup_time=old), None)
@@ -445,5 +445,5 @@ def test_the_remedy_ends_the_finding(code, story, site, request):
 
 def test_each_finding_that_names_a_command_has_a_scenario():
     """Add one for a new finding."""
-    naming = {code for code, facts in CODES.items() if "bao-backup " in facts.remedy} | ENDED_BY_RUN
+    naming = {code for code, facts in CODES.items() if "bao-backup " in facts.remedy} | RESOLVED_BY_RUN
     assert naming - {scenario.values[0] for scenario in SCENARIOS} == set()

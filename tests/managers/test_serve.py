@@ -15,8 +15,8 @@ from tests.managers.serving import TIMEOUT, ask, command, serving
 from tests.managers.site import UID, Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
-from bao_backup.adapters.local.clusters import Clusters
-from bao_backup.adapters.local.database import DATABASE, Database
+from bao_backup.adapters.local.clusters import ClusterTable
+from bao_backup.adapters.local.database import DATABASE_FILE, Database
 from bao_backup.cli.commands.serve import serve_command
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import Attempt, WaitingSlot
@@ -237,10 +237,10 @@ def test_status_of_a_run_that_cannot_be_started(site: Site) -> None:
     slot = site.let_a_slot_be_due()
     attempt = Attempt(name="backup-bao", key="k", slot=slot, trigger=Trigger.SCHEDULED, accepted=slot)
     waiting = WaitingSlot(slot=slot, reason="KubernetesFailed", message="failed calling webhook")
-    with closing(Database(site.state / DATABASE)) as database:
-        row = Clusters(database).get(UID)
+    with closing(Database(site.state / DATABASE_FILE)) as database:
+        row = ClusterTable(database).get(UID)
         assert row is not None
         status = replace(row.status, attempt=attempt, waiting=waiting)
-        assert Clusters(database).save(UID, row.version, status, None)
+        assert ClusterTable(database).save(UID, row.version, status, None)
     line = ask(site, "status").stdout.splitlines()[1]
     assert re.match(r"default/bao +Blocked .*KubernetesFailed: failed calling webhook", line)

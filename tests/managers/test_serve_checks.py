@@ -7,14 +7,14 @@ from tests.managers.serving import ask, serving
 from tests.managers.site import Site
 
 from bao_backup.core.documents.status import Condition
-from bao_backup.core.reconcile.backup.config_check import CONDITION
+from bao_backup.core.reconcile.backup.config_check import CONFIGURATION_PROVEN
 
 pytestmark = pytest.mark.servers  # processes of their own, several a test
 
 
 def condition(site: Site) -> Condition | None:
     """The condition about the configuration."""
-    return site.status().condition(CONDITION)
+    return site.status().condition(CONFIGURATION_PROVEN)
 
 
 def verdict(site: Site) -> str:

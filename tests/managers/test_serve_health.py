@@ -62,8 +62,8 @@ def test_secrets_that_hang_block_the_backup_with_a_reason(site, monkeypatch):
     """The probe before a run looks at them."""
     site.configure(document := site.document())
     answers = threading.Event()
-    monkeypatch.setattr(embedded, "FILE_SECONDS", 0.01)
-    monkeypatch.setattr(embedded, "bao_of", lambda _settings: answers.wait(60))
+    monkeypatch.setattr(embedded, "SMALL_FILE_TIMEOUT", 0.01)
+    monkeypatch.setattr(embedded, "connect_for_run", lambda _settings: answers.wait(60))
     manager = embedded.LocalManager(
         config=site.config, secrets=str(site.secrets), state=site.state, log=LineLog("text")
     )

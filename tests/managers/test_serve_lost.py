@@ -8,7 +8,7 @@ import pytest
 from tests.harness.receivers import Hook
 from tests.managers.serving import ask, serving
 
-from bao_backup.adapters.local.locks import manager_runs
+from bao_backup.adapters.local.locks import is_manager_running
 from bao_backup.core.errors.base import InternalError
 
 pytestmark = pytest.mark.servers
@@ -21,7 +21,7 @@ def test_a_deleted_state_is_put_back(site):
         assert ask(site, "trigger", "bao", "--wait").returncode == 0
         site.state.rename(site.state.with_name("away"))
         site.until("the loss", lambda: hook.told() == [("firing", "StateLost", "")], seconds=60)
-        assert (manager_runs(site.state), site.status().successful_backups) == (True, 1)
+        assert (is_manager_running(site.state), site.status().successful_backups) == (True, 1)
         assert (site.state.stat().st_mode & 0o777, manager.get("/readyz")[0]) == (0o700, 200)
         assert ask(site, "trigger", "bao", "--wait").returncode == 0
 
@@ -50,13 +50,13 @@ def test_a_document_that_came_while_the_state_was_not_writable(site):
     """It is written once the state is."""
     runtime = site.runtime()
     try:
-        runtime.database.displaced = InternalError("write", "it is gone")
+        runtime.database.displaced_error = InternalError("write", "it is gone")
         with pytest.raises(InternalError):
-            runtime.take_documents([site.document()], [])
+            runtime.apply_documents([site.document()], [])
         shutil.rmtree(site.state)
-        assert runtime.put_state_back()
-        runtime.database.displaced = None
-        assert runtime.take_documents([site.document()], []) == {"default/bao"}
+        assert runtime.recreate_deleted_state()
+        runtime.database.displaced_error = None
+        assert runtime.apply_documents([site.document()], []) == {"default/bao"}
         assert site.row().generation == 1
     finally:
         runtime.close()

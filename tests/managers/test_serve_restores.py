@@ -44,7 +44,9 @@ def site(tmp_path: Path) -> Iterator[Site]:
 
 def locks(site: Site) -> RestoreLocks:
     """Of a restore into the cluster."""
-    return RestoreLocks(site.state, RestoreTarget("default", "bao", (site.server.address,), by_name=True))
+    return RestoreLocks(
+        site.state, RestoreTarget("default", "bao", (site.server.address,), match_by_name=True)
+    )
 
 
 def restore(site: Site) -> subprocess.Popen[str]:

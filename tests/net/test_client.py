@@ -16,7 +16,7 @@ from tests.adapters.scripted import DRIPPING
 from tests.harness.certificates import Authority
 from tests.harness.http_server import HttpResponse, HttpServer
 
-from bao_backup.net.client import LARGEST_ANSWER, Client, NoAnswerError
+from bao_backup.net.client import MAX_RESPONSE_BYTES, Client, NoResponseError
 from bao_backup.net.timed_response import TimedResponse
 
 Act = Callable[[socket.socket], None]
@@ -100,7 +100,7 @@ def test_an_answer_on_a_connection_that_stays_open() -> None:
 )
 def test_a_part_of_an_answer_is_none(answer: bytes) -> None:
     """An incomplete answer is an error, and the request may have had its effect."""
-    with serving(saying(answer)) as url, pytest.raises(NoAnswerError) as raised:
+    with serving(saying(answer)) as url, pytest.raises(NoResponseError) as raised:
         asked(url)
     assert isinstance(raised.value.cause, HTTPException)
     assert raised.value.sent
@@ -112,7 +112,7 @@ def test_an_answer_that_drips(part: str) -> None:
     drops = saying(*DRIPPING[part], between=0.1)
     with serving(drops) as url:
         begun = time.monotonic()
-        with pytest.raises(NoAnswerError, match="timed out"):
+        with pytest.raises(NoResponseError, match="timed out"):
             asked(url, timeout=0.5)
         assert time.monotonic() - begun < 10
 
@@ -120,7 +120,10 @@ def test_an_answer_that_drips(part: str) -> None:
 def test_an_endless_answer_is_refused() -> None:
     """An answer above the size limit is not read."""
     endless = saying(b"HTTP/1.1 200 OK\r\n\r\n", *[b"x" * (1 << 20)] * 20)
-    with serving(endless) as url, pytest.raises(NoAnswerError, match=f"limit of {LARGEST_ANSWER} bytes"):
+    with (
+        serving(endless) as url,
+        pytest.raises(NoResponseError, match=f"limit of {MAX_RESPONSE_BYTES} bytes"),
+    ):
         asked(url)
 
 
@@ -130,7 +133,7 @@ def test_the_connection_has_a_time_out_of_its_own(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listening:  # connected by the system, never accepted
         url = f"https://127.0.0.1:{listening.getsockname()[1]}/"
         begun = time.monotonic()
-        with pytest.raises(NoAnswerError, match="timed out") as raised:
+        with pytest.raises(NoResponseError, match="timed out") as raised:
             asked(url, 60, context, connect_timeout=0.3)
         assert not raised.value.sent
         assert time.monotonic() - begun < 30
@@ -154,7 +157,7 @@ def test_a_request_is_sent_as_it_is():
 @pytest.mark.parametrize(("path", "headers"), [("/a secret", {}), ("/", {"Token": "secret\nmore"})])
 def test_an_invalid_request_is_not_repeated_in_the_error(path, headers):
     """The library's own error quotes it."""
-    with HttpServer(lambda _: HttpResponse()) as server, pytest.raises(NoAnswerError) as raised:
+    with HttpServer(lambda _: HttpResponse()) as server, pytest.raises(NoResponseError) as raised:
         Client().request("GET", server.url + path, headers, timeout=60)
     assert "secret" not in f"{raised.value} {raised.value.__cause__} {raised.value.__context__}"
 

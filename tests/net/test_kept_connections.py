@@ -6,14 +6,14 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from tests.harness.http_server import HANG_UP, HttpResponse, HttpServer
 
-from bao_backup.net.client import Client, NoAnswerError
+from bao_backup.net.client import Client, NoResponseError
 
 FINE = HttpResponse(200, "fine")
 IDLE = 2
 
 
 def _client(now=lambda: 0, *, repeat=True):
-    return Client(proxy=None, keep=IDLE, repeat=repeat, now=now)
+    return Client(proxy=None, keep_alive=IDLE, retry_stale=repeat, now=now)
 
 
 def _get(kept, url, timeout=60):
@@ -38,7 +38,7 @@ def test_a_request_that_meets_the_end_of_a_kept_connection_is_sent_again():
     kept = _client()
     with HttpServer(lambda _: next(answers)) as server:
         assert [_get(kept, server.url) for _ in range(2)] == ["fine", "fine"]
-        with pytest.raises(NoAnswerError):
+        with pytest.raises(NoResponseError):
             _get(kept, server.url)
         assert (len(server.requests), server.connections) == (5, 3)
 
@@ -58,7 +58,7 @@ def test_a_write_is_never_sent_twice():
     answers, kept = iter([FINE, HANG_UP]), _client(repeat=False)
     with HttpServer(lambda _: next(answers)) as server:
         _get(kept, server.url)
-        with pytest.raises(NoAnswerError) as raised:
+        with pytest.raises(NoResponseError) as raised:
             _get(kept, server.url)
     assert (len(server.requests), raised.value.sent) == (2, True)
 
@@ -68,7 +68,7 @@ def test_a_timeout_is_not_waited_for_twice():
     kept, ended = _client(), threading.Event()
     with HttpServer(lambda request: (request.path == "/" or ended.wait(60)) and FINE) as server:
         _get(kept, server.url)
-        with pytest.raises(NoAnswerError, match="timed out"):
+        with pytest.raises(NoResponseError, match="timed out"):
             _get(kept, f"{server.url}/stall", 0.2)
         ended.set()
         assert server.connections == 1

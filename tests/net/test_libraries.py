@@ -11,7 +11,7 @@ import requests
 from tests.harness.certificates import Authority
 from tests.harness.http_server import HttpResponse, HttpServer
 
-from bao_backup.net.libraries import LARGEST_REPLY, guarded
+from bao_backup.net.libraries import MAX_LIBRARY_RESPONSE_BYTES, enforce_network_rules
 
 pytestmark = pytest.mark.filterwarnings("ignore:.imghdr. is deprecated")  # apprise imports it
 #: More than the limit and the buffers of the sockets together.
@@ -50,18 +50,18 @@ def flooding(start, line):
 )
 def test_an_endless_reply_is_not_read(url, start, line):
     """The notification fails, long before the server has sent all."""
-    with flooding(start, line) as (port, sent), guarded(60):
+    with flooding(start, line) as (port, sent), enforce_network_rules(60):
         assert not apprise.Apprise.instantiate(url.format(port)).notify("text")
     assert 0 < sent[0] < ENDLESS
 
 
 def test_a_reply_is_not_inflated():
     """Nobody asks for compression, and a small answer stays small."""
-    packed = gzip.compress(bytes(4 * LARGEST_REPLY))
+    packed = gzip.compress(bytes(4 * MAX_LIBRARY_RESPONSE_BYTES))
     with HttpServer(lambda _: HttpResponse(200, packed, {"Content-Encoding": "gzip"})) as server:
-        with guarded(60) as outcomes:
+        with enforce_network_rules(60) as outcomes:
             assert requests.get(server.url, timeout=60).content == packed
-        assert len(requests.get(server.url, timeout=60).content) == 4 * LARGEST_REPLY
+        assert len(requests.get(server.url, timeout=60).content) == 4 * MAX_LIBRARY_RESPONSE_BYTES
     assert [each.status for each in outcomes] == [200]
     assert server.requests[0].headers["accept-encoding"] == "identity"
 
@@ -73,7 +73,7 @@ def test_whose_cas_count(variable, monkeypatch, tmp_path):
     monkeypatch.setenv(variable, str(authority.ca_file))
     with (
         HttpServer(lambda _: HttpResponse(), context=authority.server_context("chat")) as server,
-        guarded(60),
+        enforce_network_rules(60),
     ):
         url = f"jsons://127.0.0.1:{server.port}"
         assert apprise.Apprise.instantiate(url).notify("text") is (variable != "OTHER")

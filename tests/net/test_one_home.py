@@ -67,7 +67,7 @@ def names_in(tree):
             ):
                 yield ast.unparse(node)
             case ast.Call(args=[ast.Constant(value=str(name)), *_]) if ast.unparse(node.func).endswith(
-                ("import_module", "_load")
+                ("import_module", "_import_extra")
             ):
                 yield name
             case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name)):

@@ -8,8 +8,8 @@ from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.proxies.forward_proxy import ForwardProxy
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.net.client import Client, NoAnswerError
-from bao_backup.net.proxy import proxy_for, read_proxy
+from bao_backup.net.client import Client, NoResponseError
+from bao_backup.net.proxy import parse_proxy, proxy_for
 
 PROXY = "http://proxy.example:3128"
 NAMES = ("http_proxy", "https_proxy", "all_proxy", "no_proxy")
@@ -83,7 +83,7 @@ def test_the_environments(monkeypatch: pytest.MonkeyPatch) -> None:
 )
 def test_a_password_is_not_shown(url, shown):
     """Errors name a proxy by its host and port, whose default is that of the proxy's scheme."""
-    proxy = read_proxy("HTTPS_PROXY", url)
+    proxy = parse_proxy("HTTPS_PROXY", url)
     assert (str(proxy), "secret" in repr(proxy)) == (shown, False)
 
 
@@ -116,7 +116,9 @@ def test_through_an_http_proxy(scheme, proxy_has_tls, tmp_path):
         HttpServer(lambda _: HttpResponse(200, "x" * 100_000), context=of_host) as host,
         ForwardProxy(host.url, of_proxy) as proxy,
     ):
-        client = Client(authority.client_context, proxy=proxy.url.replace("//", "//me:secret@"), keep=60)
+        client = Client(
+            authority.client_context, proxy=proxy.url.replace("//", "//me:secret@"), keep_alive=60
+        )
         answers = [client.request("GET", f"{scheme}://host.test:1/a", timeout=60) for _ in range(2)]
         client.close()
     assert [len(each.body) for each in answers] == [100_000] * 2
@@ -131,7 +133,7 @@ def test_a_proxy_that_is_not_trusted_gets_no_password(scheme, tmp_path):
     with HttpServer(lambda _: HttpResponse(), context=Authority(tmp_path).server_context("proxy")) as proxy:
         client = Client(proxy=proxy.url.replace("//", "//me:secret@"))
         with pytest.raises(
-            NoAnswerError, match=f"failed verification, through the proxy 127.0.0.1:{proxy.port}"
+            NoResponseError, match=f"failed verification, through the proxy 127.0.0.1:{proxy.port}"
         ):
             client.request("GET", f"{scheme}://host.test/", timeout=60)
     assert not proxy.requests
@@ -141,7 +143,7 @@ def test_a_proxy_that_opens_no_tunnel():
     """The error has its status."""
     with (
         HttpServer(lambda _: HttpResponse(407)) as proxy,
-        pytest.raises(NoAnswerError, match="407") as raised,
+        pytest.raises(NoResponseError, match="407") as raised,
     ):
         Client(proxy=proxy.url).request("GET", "https://host.test/", timeout=60)
     assert not raised.value.sent
@@ -149,6 +151,6 @@ def test_a_proxy_that_opens_no_tunnel():
 
 def test_a_host_with_an_international_name():
     """A webhook's URL has it escaped."""
-    with HttpServer(lambda _: HttpResponse(407)) as proxy, pytest.raises(NoAnswerError):
+    with HttpServer(lambda _: HttpResponse(407)) as proxy, pytest.raises(NoResponseError):
         Client(proxy=proxy.url).request("GET", "https://b%C3%BCcher.test/", timeout=60)
     assert proxy.requests[0].target == "xn--bcher-kva.test:443"

@@ -14,7 +14,7 @@ from tests.harness.chromium import DESKTOP, PHONE, Tab, chromium
 from bao_backup.core.attestations.predicates import DrilledBackup
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.documents.status import ObservedSchedule, WaitingSlot
-from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.report import report
 from bao_backup.core.retention.holds import Hold, HoldKind, Release
 from bao_backup.pages.report import format_page
@@ -82,7 +82,9 @@ def test_hostile_texts_in_the_status_page(tab: Tab) -> None:
         schedule=ObservedSchedule(expression=HOSTILE, time_zone=HOSTILE, since=NOW),
     )._replace(namespace=HOSTILE, name=HOSTILE)
     with showing([known], [Event(NOW, HOSTILE, HOSTILE, warning=True)]) as (url, health):
-        health.report("test", [found(Code.RECEIVER_FAILING, NOW, HOSTILE, remedy=HOSTILE, subject=HOSTILE)])
+        health.report(
+            "test", [build_finding(Code.RECEIVER_FAILING, NOW, HOSTILE, remedy=HOSTILE, subject=HOSTILE)]
+        )
         check(tab, url, 8)
         link = tab.value("document.querySelector('tbody a').href")
         check(tab, f"{url}?q={link.rpartition('=')[2]}", 8)
@@ -99,8 +101,8 @@ def test_hostile_texts_in_the_report(tab: Tab, tmp_path: Path) -> None:
         time=NOW, passed=True, level=HOSTILE, seconds=1, server_version=HOSTILE, tool=HOSTILE
     )
     checks = (
-        report.Finding(kind=AttestationKind.VERIFIED, time=NOW, passed=False, message=HOSTILE),
-        report.Finding(kind=AttestationKind.DRILLED, time=NOW, signed_by=HOSTILE, drill=drill),
+        report.ReportedCheck(kind=AttestationKind.VERIFIED, time=NOW, passed=False, message=HOSTILE),
+        report.ReportedCheck(kind=AttestationKind.DRILLED, time=NOW, signed_by=HOSTILE, drill=drill),
     )
     texts = dict.fromkeys(("key", "sha256", "why", "signed_by", "cluster_id"), HOSTILE)
     backups = (report.ReportedBackup(taken=NOW, size=1, good=True, findings=checks, **texts),)
@@ -111,11 +113,11 @@ def test_hostile_texts_in_the_report(tab: Tab, tmp_path: Path) -> None:
         since=since,
         until=NOW,
         trusted_keys=(HOSTILE,),
-        totals=report.totals(backups, since),
-        recovery_point=report.recovery_point([NOW], since, NOW),
-        recovery_time=report.recovery_time(backups),
+        totals=report.count_totals(backups, since),
+        recovery_point=report.recovery_point_from_times([NOW], since, NOW),
+        recovery_time=report.measure_recovery_time(backups),
         backups=backups,
-        rejected=(report.RejectedStatement(key=HOSTILE, why=HOSTILE),),
+        rejected=(report.RejectedAttestation(key=HOSTILE, why=HOSTILE),),
         holds=(Hold(kind=HoldKind.PINNED, **said),),
         releases=(Release(kind=AttestationKind.UNPINNED, time=NOW, ended=(HOSTILE,), **said),),
     )

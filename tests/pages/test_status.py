@@ -16,11 +16,11 @@ from tests.managers.conftest import server, site  # noqa: F401 - fixtures
 from tests.managers.serving import ask, command, serving
 
 from bao_backup.core.documents.status import WaitingSlot
-from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import Delivery
 from bao_backup.managers.http import is_loopback
-from bao_backup.managers.page import SHOWN_EVENTS, RememberingLog
-from bao_backup.pages.status import ROWS
+from bao_backup.managers.page import MAX_SHOWN_EVENTS, EventRecordingLog
+from bao_backup.pages.status import ROWS_PER_PAGE
 
 NOW = datetime.now(UTC)
 
@@ -40,11 +40,13 @@ def names(page: str) -> list[str]:
 def test_filters_and_pages() -> None:
     """The worst is first although its name is last, and no filter hides it from the verdict."""
     good = cluster("a/b")
-    known = [good._replace(name=f"{number:03}") for number in range(ROWS + 5)] + [cluster("z/z", failures=3)]
+    known = [good._replace(name=f"{number:03}") for number in range(ROWS_PER_PAGE + 5)] + [
+        cluster("z/z", failures=3)
+    ]
     with showing(known) as (url, _):
         first, second = names(get(url)), names(get(f"{url}?page=2"))
-        assert first + second == ["z/z", *(f"a/{number:03}" for number in range(ROWS + 5))]
-        assert len(first) == ROWS
+        assert first + second == ["z/z", *(f"a/{number:03}" for number in range(ROWS_PER_PAGE + 5))]
+        assert len(first) == ROWS_PER_PAGE
         for query, expected in {
             "state=critical": ["z/z"],
             "q=overdue+Z": ["z/z"],
@@ -63,8 +65,8 @@ def test_filters_and_pages() -> None:
 def test_the_headline_counts_critical_clusters_beside_the_managers_trouble() -> None:
     """And each page refreshes by itself."""
     with showing([*clusters(), cluster("z/z", failures=3)]) as (url, health):
-        removed = found(Code.DOCUMENT_REMOVED, NOW, "it is gone", subject="old/bao")
-        health.report("test", [found(Code.DOCUMENTS_UNREADABLE, NOW, "a typo"), removed])
+        removed = build_finding(Code.DOCUMENT_REMOVED, NOW, "it is gone", subject="old/bao")
+        health.report("test", [build_finding(Code.DOCUMENTS_UNREADABLE, NOW, "a typo"), removed])
         headline = re.search(r"<h1>(.*)</h1>", get(url), re.DOTALL)[1].strip().split("; ")
         assert headline == [
             "The manager needs attention now",
@@ -112,7 +114,7 @@ def test_what_the_manager_does_not_know_is_not_healthy() -> None:
     """It has no backup yet, cannot write its statuses, or does not lead."""
     with showing([cluster("a/b", last_backup_time=None, first_seen=NOW)]) as (url, health):
         assert "1 cluster has no known backup" in get(url)
-        health.report("test", [found(Code.WRITES_REFUSED, NOW, "the disk is full")])
+        health.report("test", [build_finding(Code.WRITES_REFUSED, NOW, "the disk is full")])
         assert "The manager needs attention now" in get(url)
         assert names(get(f"{url}?state=unknown")) == ["a/b"]
         assert 'class="verdict unknown"' in get(f"{url}cluster?namespace=a&name=b")
@@ -139,12 +141,12 @@ def test_loopback(address: str, expected: bool) -> None:
 
 def test_the_operator_remembers_few_events() -> None:
     """The last ones of each cluster."""
-    log = RememberingLog("text")
+    log = EventRecordingLog("text")
     for number in range(50):
         log.write(str(number), cluster="identity/openbao")
     with showing(clusters()) as (_, health):
         first, second, *_ = health.fleet().clusters
-    assert [each.message for each in log.events(first)] == [str(n) for n in range(50 - SHOWN_EVENTS, 50)]
+    assert [each.message for each in log.events(first)] == [str(n) for n in range(50 - MAX_SHOWN_EVENTS, 50)]
     assert not log.events(second)
 
 

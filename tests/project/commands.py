@@ -8,7 +8,7 @@ import click
 from tests.project.tree import ROOT
 
 from bao_backup.cli.command_table import COMMANDS
-from bao_backup.cli.program import NAME, program
+from bao_backup.cli.program import PROGRAM_NAME, program
 
 PAGE = ROOT / "docs/reference/commands.md"
 HEAD = """\
@@ -22,7 +22,7 @@ common options. The page is generated.
 
 def page() -> str:
     """The whole page."""
-    context = click.Context(program, info_name=NAME, terminal_width=80, **program.context_settings)
+    context = click.Context(program, info_name=PROGRAM_NAME, terminal_width=80, **program.context_settings)
     parts = [HEAD]
     for name in COMMANDS:
         command = program.get_command(context, name)
@@ -33,7 +33,7 @@ def page() -> str:
 
 def sections(command: click.Command, context: click.Context) -> Iterator[str]:
     """The command's part of the page, with its subcommands."""
-    path = context.command_path.removeprefix(f"{NAME} ")
+    path = context.command_path.removeprefix(f"{PROGRAM_NAME} ")
     yield f"## {path}\n\n```text\n{command.get_help(context)}\n```\n"
     if isinstance(command, click.Group):
         for name in command.list_commands(context):

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from bao_backup.adapters.kubernetes.crds.schema import schema_of
+from bao_backup.adapters.kubernetes.crds.schema import build_schema
 from bao_backup.core.documents.cluster import ClusterSpec
 from bao_backup.core.documents.restore import RestoreSpec
 from bao_backup.core.values import Value
@@ -82,7 +82,7 @@ def page() -> str:
     """The whole page."""
     parts = [HEAD]
     for title, (struct, field) in PARTS.items():
-        schema = schema_of(struct, wholly=True)
+        schema = build_schema(struct, strict=True)
         schema = schema["properties"][field] if field else schema
         # A restore has some parts of the cluster's document: they are explained once.
         explained = () if field else ("target", "auth", "jobTemplate")

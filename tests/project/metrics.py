@@ -10,11 +10,11 @@ from tests.project.tree import ROOT
 
 from bao_backup.managers.metrics import (
     COUNTERS,
-    FINDINGS,
+    FINDING_GAUGES,
     GAUGES,
     HEALTH_GAUGES,
-    MANAGER_FINDING,
-    READY,
+    MANAGER_FINDING_METRIC,
+    READY_METRIC,
     TARGET_GAUGES,
 )
 
@@ -37,8 +37,8 @@ and a table of the findings.
 
 ## Series
 
-Each metric has the labels `namespace` and `name`: those of the cluster, also for restores. `{READY}`
-and `{MANAGER_FINDING}` do not; the first is 1 while `/readyz` answers 200. The series of a finding
+Each metric has the labels `namespace` and `name`: those of the cluster, also for restores. `{READY_METRIC}`
+and `{MANAGER_FINDING_METRIC}` do not; the first is 1 while `/readyz` answers 200. The series of a finding
 also has `code`, `severity` and `subject`.
 
 Counters begin at 0 when a manager on Kubernetes starts. `bao-backup serve` keeps its counters, and counts no
@@ -64,7 +64,7 @@ def runbooks() -> str:
 
 def page() -> str:
     """The whole page."""
-    rows = [f"| `{name}` | gauge | {words} |" for name, words in FINDINGS.items()]
+    rows = [f"| `{name}` | gauge | {words} |" for name, words in FINDING_GAUGES.items()]
     rows += [
         f"| `{name}` | gauge | {words} |"
         for name, (words, _) in (HEALTH_GAUGES | GAUGES | TARGET_GAUGES).items()

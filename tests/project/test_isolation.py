@@ -9,7 +9,7 @@ from pathlib import Path
 from tests.harness import forks, isolation
 from tests.project.tree import ROOT
 
-WHERE = "from bao_backup.managers.folders import default_state; print(default_state())"
+WHERE = "from bao_backup.managers.folders import default_state_directory; print(default_state_directory())"
 #: Each catches its error, as the program might. They run on a "machine" whose home is a temporary folder.
 OFFENDERS = """
 import contextlib, os, sqlite3, sys

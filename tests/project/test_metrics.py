@@ -6,7 +6,14 @@ import re
 
 from tests.project.metrics import PAGE, page
 
-from bao_backup.managers.metrics import COUNTERS, FINDINGS, GAUGES, HEALTH_GAUGES, READY, TARGET_GAUGES
+from bao_backup.managers.metrics import (
+    COUNTERS,
+    FINDING_GAUGES,
+    GAUGES,
+    HEALTH_GAUGES,
+    READY_METRIC,
+    TARGET_GAUGES,
+)
 
 
 def test_the_page_is_up_to_date() -> None:
@@ -17,4 +24,4 @@ def test_the_page_is_up_to_date() -> None:
 def test_its_alerts_name_metrics_that_exist() -> None:
     """An alert on any other name never fires."""
     named = set(re.findall(r"openbao_[a-z_]+", page()))
-    assert named == {*GAUGES, *COUNTERS, *HEALTH_GAUGES, *TARGET_GAUGES, *FINDINGS, READY}
+    assert named == {*GAUGES, *COUNTERS, *HEALTH_GAUGES, *TARGET_GAUGES, *FINDING_GAUGES, READY_METRIC}

@@ -21,7 +21,7 @@ TRAY = ProviderFacts(
     scheme="tray",
     url="tray://BUCKET/PREFIX",
     url_options={},
-    own_fields=(),
+    exclusive_fields=(),
     lacks={"tags": "trays have none"},
 )
 """,
@@ -64,7 +64,7 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.configuration import DocumentError
-from bao_backup.core.policies.from_document import request_of_document
+from bao_backup.core.policies.from_document import policy_request_for_document
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, Purpose
 
@@ -86,7 +86,7 @@ print([stored.key for stored in store.list("")])
 print(format_target_url(parse_target_url("tray://b/x/y")))
 print(refusal(tags={"a": "b"}))
 print(refusal(azure={"storageAccount": "a"}))
-request = request_of_document(document, Purpose.BACKUP, Accounts("a", "b"))
+request = policy_request_for_document(document, Purpose.BACKUP, Accounts("a", "b"))
 print([make(request).subject for make in SUBJECTS.values()])
 """
 

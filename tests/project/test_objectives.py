@@ -46,13 +46,13 @@ def test_only_one_module_reads_the_objectives(modules):
 
 def test_whoever_calls_something_overdue_has_asked_it(modules):
     """No module calculates a deadline of its own."""
-    judges = using(modules, "judge_objectives")
+    judges = using(modules, "evaluate_objectives")
     assert judges >= {"core/health/cluster.py", "core/health/targets.py", "core/health/objectives.py"}
     finders = {
         module
         for module, tree in modules.items()
         for node in ast.walk(tree)
-        if isinstance(node, ast.Call) and ast.unparse(node.func) == "found"
+        if isinstance(node, ast.Call) and ast.unparse(node.func) == "build_finding"
         if "overdue" in ast.unparse(node.args[0]).lower()
     }
     assert finders

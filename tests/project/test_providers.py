@@ -22,7 +22,7 @@ def test_a_provider_is_whole(provider: Provider) -> None:
     facts = provider.facts
     fields = {field.encode_name for field in structs.fields(Target)}
     by_url = {path.partition(".")[0] for path in facts.url_options.values()}
-    assert {*facts.own_fields, *facts.lacks, *by_url} <= fields
+    assert {*facts.exclusive_fields, *facts.unsupported_fields, *by_url} <= fields
 
 
 def test_schemes_differ() -> None:
@@ -36,7 +36,9 @@ def test_the_page_of_options_follows_the_records() -> None:
     table = page.partition("| field | S3 | Google Cloud | Azure | folder |\n")[2].partition("\n\n")[0]
     rows = [line.strip("| ").split(" | ") for line in table.splitlines()]
     columns = (Provider.S3, Provider.GCS, Provider.AZURE, Provider.FILE)
-    for option in {option for provider in Provider for option in provider.facts.lacks}:
+    for option in {option for provider in Provider for option in provider.facts.unsupported_fields}:
         [cells] = [cells for names, *cells in rows if f"`{option}" in names]
         dashed = {provider for provider, cell in zip(columns, cells, strict=True) if cell.startswith("-")}
-        assert dashed == {provider for provider in Provider if option in provider.facts.lacks}, option
+        assert dashed == {provider for provider in Provider if option in provider.facts.unsupported_fields}, (
+            option
+        )

@@ -19,7 +19,7 @@ REASONS: dict[str, frozenset[str]] = {
     "the same object as each runtime keeps it, as a decision sees it, and as people are shown it": frozenset(
         {
             *("CachedCluster", "CachedRestore", "ClusterRow"),
-            *("Observed", "ObservedRestore", "ClusterView", "SeenRestore", "ClusterFigures"),
+            *("Observed", "ObservedRestore", "ClusterView", "RestoreView", "ClusterMetrics"),
             "KnownCluster",
         }
     ),
@@ -56,9 +56,9 @@ REASONS: dict[str, frozenset[str]] = {
     "metadata as any object of Kubernetes has it, and as documents are read": frozenset(
         {"ObjectMetadata", "Metadata"}
     ),
-    "conditions that others wrote, and ours": frozenset({"ConditionFact", "Condition"}),
+    "conditions that others wrote, and ours": frozenset({"ObjectCondition", "Condition"}),
     "two kinds of status, by the conventions of Kubernetes": frozenset({"PodStatus", "RestoreStatus"}),
-    "what one address answered, and the node that it shows": frozenset({"HealthAnswer", "Node"}),
+    "what one address answered, and the node that it shows": frozenset({"ProbeResult", "Node"}),
     "a node that is not initialised has a version, too, and is no leader": frozenset(
         {"Leader", "NodeStatus"}
     ),
@@ -67,7 +67,7 @@ REASONS: dict[str, frozenset[str]] = {
         {"RestoreChoice", "BackupChoice", "RestoreSettings"}
     ),
     "a restore that waits for a yes knows the backup that was proven for it": frozenset(
-        {"Proposal", "InitProposal", "ProvenBackup"}
+        {"Proposal", "InitProposal", "VerifiedSource"}
     ),
     "what is said of the servers before a restore, after it, and by --find-out": frozenset(
         {"Proposal", "InitProposal", "CompletedRestore", "CompletedInit", "FindOutResult"}

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from bao_backup.terminal.long_output import ROWS, print_json_list, print_long_table
+from bao_backup.terminal.long_output import MAX_FITTED_ROWS, print_json_list, print_long_table
 from bao_backup.terminal.output import print_json, print_table
 
 
-@pytest.mark.parametrize("count", [0, 1, ROWS + 1])
+@pytest.mark.parametrize("count", [0, 1, MAX_FITTED_ROWS + 1])
 def test_the_same_text(count: int, capsys: pytest.CaptureFixture[str]) -> None:
     """Tables, lists, and objects that end with a list."""
     rows = [(f"a\n{{{number}}}[]", str(number), "") for number in range(count)]
@@ -18,5 +18,5 @@ def test_the_same_text(count: int, capsys: pytest.CaptureFixture[str]) -> None:
     expected = capsys.readouterr().out
     print_long_table(("A", "B", "C"), rows, tuple, right=("B",))
     print_json_list(rows)
-    print_json_list(rows, name="last", before={"first": []})
+    print_json_list(rows, name="last", header={"first": []})
     assert capsys.readouterr().out == expected

@@ -15,11 +15,11 @@ from tests.harness.process import SLOWER
 
 ASK = """
 from bao_backup.core.errors.base import InterruptedRunError
-from bao_backup.terminal.secret_prompt import ask_hidden
-from bao_backup.wiring import stopped_by_signals
-with stopped_by_signals() as stop:
+from bao_backup.terminal.secret_prompt import prompt_secret
+from bao_backup.wiring import cancel_on_signals
+with cancel_on_signals() as stop:
     try:
-        print("length", len(ask_hidden("Key:", stop)))
+        print("length", len(prompt_secret("Key:", stop)))
     except InterruptedRunError:
         print("interrupted")
 """

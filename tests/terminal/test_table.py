@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from bao_backup.core.check.report import LineState
 from bao_backup.core.documents.restore import RestorePhase
 from bao_backup.flows.verify.verify import VerifyVerdict
-from bao_backup.terminal.table import COLOURS, LEAST_TEXT, SHORTENED, Layout, format_table
+from bao_backup.terminal.table import MIN_TEXT_WIDTH, SHORTENED_NOTICE, STATE_COLOURS, Layout, format_table
 
 KEY = "default/prod/2026-11-22T02-00-00Z-5c7ad90e.snap"
 COLUMNS = ("TAKEN", "SIZE", "STATE", "KEY")
@@ -37,7 +37,7 @@ def test_a_key_that_does_not_fit_becomes_its_short_id() -> None:
     """The columns come back that the key stood for, and a line says how to see it whole."""
     _, row, *note = plain(format_table(COLUMNS, ROWS, LAYOUT, 54))
     assert row == "2026-11-22 02:00:00Z  1.5 KiB  stored  5c7ad90e"
-    assert " ".join(note) == SHORTENED
+    assert " ".join(note) == SHORTENED_NOTICE
 
 
 def test_rows_that_cannot_fit_become_blocks() -> None:
@@ -62,7 +62,7 @@ def test_every_state_has_a_colour() -> None:
         *LineState,
         *(verdict.label for verdict in VerifyVerdict),
         *RestorePhase,
-    } - COLOURS.keys() == set()
+    } - STATE_COLOURS.keys() == set()
 
 
 def test_text_is_folded_below_itself() -> None:
@@ -103,4 +103,4 @@ def test_states_have_colours(state: str, colour: str) -> None:
 def test_no_line_is_wider_than_the_terminal_where_that_is_possible(width: int, text: str) -> None:
     """The text column shrinks to its minimum width."""
     lines = plain(format_table(("STATE", "WHY"), [("keep", text)], Layout(text="WHY"), width))
-    assert max(map(len, lines)) <= max(width, len("STATE  ") + LEAST_TEXT)
+    assert max(map(len, lines)) <= max(width, len("STATE  ") + MIN_TEXT_WIDTH)

@@ -10,9 +10,9 @@ from tests.cli.world import start
 from tests.harness.process import wait_until
 from tests.upgrades.releases import RELEASES, having, listed, lost, unpack
 
-from bao_backup.adapters.local.clusters import Clusters
+from bao_backup.adapters.local.clusters import ClusterTable
 from bao_backup.adapters.local.database import Access, Database
-from bao_backup.adapters.local.locks import hold
+from bao_backup.adapters.local.locks import lock_state_directory
 from bao_backup.adapters.local.migrations import SCHEMA_VERSION
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.core.errors.base import InternalError
@@ -75,18 +75,18 @@ def test_status_shows_all_and_writes_nothing(command, commit, file):
     assert lost(written, shown) == []
     assert file.read_bytes() == before
     with closing(Database(file, Access.READ)) as database, pytest.raises(InternalError, match="readonly"):
-        database.put_complaints(("written",))
+        database.set_file_problems(("written",))
 
 
 @pytest.mark.parametrize("commit", [LATER])
 def test_requests_and_locks_leave_the_schema_and_the_status(command, file, request):
     """They are for the manager that runs, which is the older one."""
-    held = open(hold(file.parent), "rb")  # noqa: SIM115 - closed after the test
+    held = open(lock_state_directory(file.parent), "rb")  # noqa: SIM115 - closed after the test
     request.addfinalizer(held.close)
     status = query(file, "SELECT status FROM cluster")
     assert command("trigger", "prod", "--output", "json", config=None).json == {"request": "request-2"}
     assert query(file, "SELECT count(*) FROM request WHERE cleared = 0") == [(1,)]
-    with RestoreLocks(file.parent, RestoreTarget("default", "prod", (), by_name=True)).hold(
+    with RestoreLocks(file.parent, RestoreTarget("default", "prod", (), match_by_name=True)).hold(
         datetime.now(UTC)
     ):
         assert "Restore" in query(file, "SELECT lock FROM cluster")[0][0]
@@ -108,7 +108,7 @@ def test_the_first_layout_under_the_second_version_is_completed(file):
     with closing(sqlite3.connect(file)) as connection:
         connection.executescript("CREATE TABLE secret (value TEXT NOT NULL); PRAGMA user_version = 2")
     with closing(Database(file)) as database:
-        assert [row.name for row in Clusters(database).present()] == ["prod"]
+        assert [row.name for row in ClusterTable(database).list_present()] == ["prod"]
 
 
 def test_a_command_leaves_an_emptied_file_to_the_manager(command, world):

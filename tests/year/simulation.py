@@ -25,19 +25,19 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.result import decode_result, encode_result, failed
+from bao_backup.core.run.result import build_failure_result, decode_result, encode_result
 from bao_backup.core.verify.scrub import ScrubPolicy
 from bao_backup.executor.backup import Ports, execute_backup
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
-from bao_backup.executor.tasks.drill import DrillOrder
-from bao_backup.executor.tasks.scrub import ScrubOrder
+from bao_backup.executor.tasks.drill import DrillRequest
+from bao_backup.executor.tasks.scrub import ScrubRequest
 from bao_backup.executor.tasks.table import DRILL, SCRUB
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.report.report import ReportFlow
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.flows.verify.source import SnapshotSource
-from bao_backup.wiring import trusted_keys_of
+from bao_backup.wiring import parse_trusted_keys
 
 #: The objectives are those of the manual.
 DOCUMENT = {
@@ -89,7 +89,7 @@ class Year:
             OpenTarget(self.store, self.settings.target, self.settings.credentials),
             self.settings.namespace,
             self.settings.name,
-            trusted=trusted_keys_of(self.settings.trusted_keys),
+            trusted=parse_trusted_keys(self.settings.trusted_keys),
             signing_file=self.settings.signing_key,
             settings=self.settings,
         )
@@ -139,7 +139,7 @@ class Year:
     def report(self, days):
         """The auditor's report."""
         flow = ReportFlow(self.store, self.selected.trusted, self.now() - days * DAY, self.now())
-        return flow.make(self.selected.prefix, self.selected.backups())
+        return flow.build(self.selected.prefix, self.selected.backups())
 
     def drill(self, key):
         """Drill a backup, as a manager or a person does. Returns the result."""
@@ -148,7 +148,7 @@ class Year:
             stored, receipt = self.store.head(key), read_receipt(self.store, key)
             return SnapshotSource(self.store, stored, context, receipt, self.selected.recorder)
 
-        result = self._task(DRILL, DrillOrder(source, self.selected))[1]
+        result = self._task(DRILL, DrillRequest(source, self.selected))[1]
         self.drills.append((key, self.now(), result.succeeded))
         return result
 
@@ -167,7 +167,7 @@ class Year:
         if task is Task.DRILL:
             result = self.drill(self.selected.find("latest").key)
         elif task is Task.SCRUB:
-            outcome, result = self._task(SCRUB, ScrubOrder(self.selected, ScrubPolicy()))
+            outcome, result = self._task(SCRUB, ScrubRequest(self.selected, ScrubPolicy()))
             self.verified |= {each.key for each in outcome.backups if not each.reason}
         else:
             result = self._back_up(self.world.started[-1])
@@ -187,5 +187,5 @@ class Year:
         try:
             done = kind.run(order, self.context)
         except BaoBackupError as error:
-            return None, failed(error, started=started, finished=self.now())
-        return done, kind.result_of(done, started, self.now())
+            return None, build_failure_result(error, started=started, finished=self.now())
+        return done, kind.build_result(done, started, self.now())

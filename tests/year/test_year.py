@@ -12,10 +12,10 @@ from tests.year.simulation import Year
 
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.errors.drill import DrillFailedError
-from bao_backup.core.health.objectives import verdict_of
+from bao_backup.core.health.objectives import evaluate_report
 from bao_backup.executor.discard import discard_backup
 from bao_backup.executor.tasks import drill
-from bao_backup.flows.retention.release import release
+from bao_backup.flows.retention.release import release_hold
 from bao_backup.flows.verify.verify import VerifyFlow
 
 pytestmark = pytest.mark.servers
@@ -63,7 +63,7 @@ def begin(busy_of, tmp_path, monkeypatch):
 
 def assert_agreement(year):
     """The report misses the very objectives that the manager finds overdue."""
-    rows = verdict_of(year.report(40), year.world.document).objectives
+    rows = evaluate_report(year.report(40), year.world.document).objectives
     missed = {OVERDUE[each.subject] for each in rows if each.state in {"warning", "critical"}}
     assert missed == year.findings.keys() & OVERDUE.values()
 
@@ -97,7 +97,7 @@ def test_a_healthy_year_raises_no_finding(begin):
     report = assert_true_report(year)
     assert (len(report.backups), report.totals.taken, report.totals.drilled) == (5, 365, 12)
     assert (report.totals.failed, report.recovery_time.seconds) == (0, max(year.servers.seconds))
-    assert verdict_of(report, year.world.document).state == "healthy"
+    assert evaluate_report(report, year.world.document).state == "healthy"
     readings = sorted(each.time for _, each in report.checks if each.kind == "verified")
     assert max(later - earlier for earlier, later in pairwise(readings)) < 8 * DAY
     assert len(readings) < 365 / 3, "a scrub reads what the objective needs, and not a backup a day"
@@ -137,10 +137,16 @@ def failed_drill(year, day):
     key = year.drills[-1][0]
 
     def order_of(source):
-        return drill.DrillOrder(lambda _: source, year.selected)
+        return drill.DrillRequest(lambda _: source, year.selected)
 
     discard_backup(
-        year.selected, key, year.context, order_of=order_of, confirm=lambda *_: None, by="bo", reason="bad"
+        year.selected,
+        key,
+        year.context,
+        drill_request_for=order_of,
+        confirm=lambda *_: None,
+        by="bo",
+        reason="bad",
     )
     year.drills.append((key, year.now(), False))
     year.bad.add(key)
@@ -156,7 +162,7 @@ def loss(year, day):
     year.until(day + 2)
     (marked,) = (each for each in year.selected.backups() if each.shrunk)
     signing_key = year.selected.signing_key
-    release(
+    release_hold(
         year.store,
         marked,
         AttestationKind.ACCEPTED,

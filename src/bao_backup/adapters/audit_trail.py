@@ -17,18 +17,18 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
-from bao_backup.blocking import FILE_SECONDS, within
+from bao_backup.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.ownership import open_file, why_of
+from bao_backup.ownership import describe_os_error, open_file
 
-FILE = "BAO_BACKUP_AUDIT_FILE"
+AUDIT_FILE_VARIABLE = "BAO_BACKUP_AUDIT_FILE"
 #: A pod's ServiceAccount tokens: the one that Kubernetes mounts, and the one for OpenBao.
-ACCOUNT_TOKENS = (
+SERVICE_ACCOUNT_TOKEN_FILES = (
     Path("/var/run/secrets/kubernetes.io/serviceaccount/token"),
     Path("/var/run/secrets/tokens/openbao-token"),
 )
-_LONGEST = 1000
+_MAX_VALUE_LENGTH = 1000
 
 
 def current_user() -> str:
@@ -36,8 +36,8 @@ def current_user() -> str:
 
     Outside a pod, root can forge this name.
     """
-    for file in ACCOUNT_TOKENS:
-        if account := _subject(file):
+    for file in SERVICE_ACCOUNT_TOKEN_FILES:
+        if account := _read_jwt_subject(file):
             return account
     try:
         user = pwd.getpwuid(os.getuid()).pw_name
@@ -49,7 +49,7 @@ def current_user() -> str:
     return f"{user}@{socket.gethostname()}"
 
 
-def write_record(command: str, about: Mapping[str, object], outcome: str) -> None:
+def write_audit_record(command: str, parameters: Mapping[str, object], outcome: str) -> None:
     """Record that the current user ran this command.
 
     Args:
@@ -59,7 +59,7 @@ def write_record(command: str, about: Mapping[str, object], outcome: str) -> Non
 
     Raises ConfigurationError if the file cannot be written: no command runs without its record.
     """
-    sanitized = {name: one_line(str(value))[:_LONGEST] for name, value in about.items()}
+    sanitized = {name: one_line(str(value))[:_MAX_VALUE_LENGTH] for name, value in parameters.items()}
     record = {
         "time": datetime.now(UTC).isoformat(timespec="seconds").replace("+00:00", "Z"),
         "by": current_user(),
@@ -70,15 +70,17 @@ def write_record(command: str, about: Mapping[str, object], outcome: str) -> Non
     line = json.dumps(record)
     syslog.openlog("bao-backup", syslog.LOG_PID, syslog.LOG_AUTH)
     syslog.syslog(syslog.LOG_NOTICE, line)
-    if file := os.environ.get(FILE, ""):
+    if file := os.environ.get(AUDIT_FILE_VARIABLE, ""):
         try:
-            within(FILE_SECONDS, lambda: _append(file, line))
+            call_with_timeout(SMALL_FILE_TIMEOUT, lambda: _append(file, line))
         except OSError as error:
-            why = f"{file}: {why_of(error, Path(file))}"
+            why = f"{file}: {describe_os_error(error, Path(file))}"
             raise ConfigurationError(
                 "write the audit trail",
                 why,
-                hint=f"correct {FILE}; if the disk is full, point it to a file on another disk",
+                hint=(
+                    f"correct {AUDIT_FILE_VARIABLE}; if the disk is full, point it to a file on another disk"
+                ),
             ) from error
 
 
@@ -88,11 +90,11 @@ def _append(file: str, line: str) -> None:
         trail.write(line.encode() + b"\n")
 
 
-def _subject(token: Path) -> str:
+def _read_jwt_subject(token_file: Path) -> str:
     """Return the subject of a JWT (RFC 7519), or "" without a token. The signature is not verified."""
     try:
-        _, payload, _ = token.read_text(encoding="utf-8").split(".")
+        _, payload, _ = token_file.read_text(encoding="utf-8").split(".")
         claims = json.loads(urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
     except (OSError, ValueError):
         return ""
-    return one_line(str(claims.get("sub", "")))[:_LONGEST] if isinstance(claims, dict) else ""
+    return one_line(str(claims.get("sub", "")))[:_MAX_VALUE_LENGTH] if isinstance(claims, dict) else ""

@@ -14,23 +14,23 @@ from typing import Any, NamedTuple, TextIO
 
 import yaml
 
-from bao_backup.core.decoding import LimitError, name_look_alike
+from bao_backup.core.decoding import LimitError, describe_look_alike
 from bao_backup.core.documents.api_groups import GROUPS
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.restore import RESTORE_KIND
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
-from bao_backup.file_names import shown_name
-from bao_backup.user_input import DOCUMENTS, load_json, load_yaml, read_text, unreadable
+from bao_backup.file_names import redact_path
+from bao_backup.user_input import MAX_DOCUMENT_BYTES, load_json, load_yaml, read_text, unreadable_file_error
 
-ENDINGS = (".yaml", ".yml", ".json")
+DOCUMENT_SUFFIXES = (".yaml", ".yml", ".json")
 #: Stands for the standard input.
 STANDARD_INPUT = Path("-")
-_MERGE = "tag:yaml.org,2002:merge"
-_INT = "tag:yaml.org,2002:int"
+_MERGE_TAG = "tag:yaml.org,2002:merge"
+_INT_TAG = "tag:yaml.org,2002:int"
 #: Subtrees with Kubernetes fields, where octal is intended, as in a volume's mode.
-_OF_KUBERNETES = ("jobTemplate", "status")
+_KUBERNETES_FIELDS = ("jobTemplate", "status")
 #: How many lines are searched for the cause of an error that has no line.
-_SEARCHED_LINES = 1000
+_MAX_SEARCHED_LINES = 1000
 #: The header of every document file that this program writes.
 SCHEMA_COMMENT = """\
 # The JSON schema describes every field. For completion in your editor, run
@@ -56,10 +56,10 @@ class Document(NamedTuple):
     #: Its path in a `List`, such as "items[2].". Empty outside of one.
     item: str = ""
 
-    def with_places(self, problems: Iterable[Problem]) -> list[Problem]:
+    def with_line_numbers(self, problems: Iterable[Problem]) -> list[Problem]:
         """Prefix each problem with the file and line of its field, or of the field's nearest ancestor."""
         return [
-            Problem(f"{self._place_of(problem.path)}: {problem.path}", problem.expected)
+            Problem(f"{self._locate_field(problem.path)}: {problem.path}", problem.expected)
             for problem in problems
         ]
 
@@ -70,9 +70,13 @@ class Document(NamedTuple):
             problems.append(Problem("kind", f"this document is ignored; did you mean {CLUSTER_KIND}?"))
         if self.content.get("kind") == RESTORE_KIND:
             problems.append(Problem("kind", _RESTORE_IGNORED))
-        if self.content.get("kind") == CLUSTER_KIND and _may_surprise(self.text) and (node := self._node()):
-            problems += _surprises(find_node(node, self.item)[1], "")
-        return self.with_places(problems)
+        if (
+            self.content.get("kind") == CLUSTER_KIND
+            and _may_have_pitfalls(self.text)
+            and (node := self._root_node())
+        ):
+            problems += _find_pitfalls(find_node(node, self.item)[1], "")
+        return self.with_line_numbers(problems)
 
     @property
     def has_mistyped_kind(self) -> bool:
@@ -85,12 +89,12 @@ class Document(NamedTuple):
         configures_backups = in_our_api_group and isinstance(spec, dict) and "backup" in spec
         return configures_backups or SequenceMatcher(None, kind.lower(), CLUSTER_KIND.lower()).ratio() > 0.9
 
-    def _place_of(self, field: str) -> str:
-        node = self._node()
+    def _locate_field(self, field: str) -> str:
+        node = self._root_node()
         return f"{self.source}:{find_node(node, self.item + field)[0]}" if node else str(self.source)
 
-    def _node(self) -> yaml.Node | None:
-        nodes = _compose(self.text)
+    def _root_node(self) -> yaml.Node | None:
+        nodes = _compose_nodes(self.text)
         return nodes[self.number] if nodes else None
 
 
@@ -104,17 +108,17 @@ def document_files(path: Path) -> list[Path]:
             candidates = (
                 entry
                 for entry in path.iterdir()
-                if entry.suffix in ENDINGS and not entry.name.startswith(".")
+                if entry.suffix in DOCUMENT_SUFFIXES and not entry.name.startswith(".")
             )
             return sorted(entry for entry in candidates if entry.is_file())
     except OSError as error:
-        raise unreadable(path, f"read the folder {path}", error) from error
+        raise unreadable_file_error(path, f"read the folder {path}", error) from error
     if path.is_fifo():
         hint = "pass a file or a folder; single commands can read standard input with --config -"
         raise ConfigurationError(f"read {path}", "the path is a pipe, which can be read only once", hint=hint)
     if not path.is_file():
         hint = "correct --config, or create a document with bao-backup init"
-        raise ConfigurationError(f"read {shown_name(path)}", "no such file or folder", hint=hint)
+        raise ConfigurationError(f"read {redact_path(path)}", "no such file or folder", hint=hint)
     return [path]
 
 
@@ -124,7 +128,7 @@ def read_documents(path: Path) -> list[Document]:
     Raises ConfigurationError when the file is not readable or not YAML.
     """
     doing = f"read {path}"
-    text = _standard_input(sys.stdin) if path == STANDARD_INPUT else _text_of(path, doing)
+    text = _read_standard_input(sys.stdin) if path == STANDARD_INPUT else _read_document_text(path, doing)
     try:
         # YAML refuses an escaped emoji, which JSON writes as a surrogate pair.
         loaded = [_load_json(text)] if path.suffix == ".json" else load_yaml(text, _Loader)
@@ -135,13 +139,13 @@ def read_documents(path: Path) -> list[Document]:
     except json.JSONDecodeError as error:
         position = f"line {error.lineno}, column {error.colno}"
         raise ConfigurationError(
-            doing, f"invalid JSON: {error.msg} ({position})", hint=_advice(text, error.lineno - 1)
+            doing, f"invalid JSON: {error.msg} ({position})", hint=_syntax_hint(text, error.lineno - 1)
         ) from error
     except yaml.YAMLError as error:
         marks = (getattr(error, name, None) for name in ("context_mark", "problem_mark"))
-        hint = _advice(text, *(mark.line for mark in marks if mark))
+        hint = _syntax_hint(text, *(mark.line for mark in marks if mark))
         hint = hint or "check the indentation and the quotes of that line, and of the one before it"
-        raise ConfigurationError(doing, f"invalid YAML: {_where(error)}", hint=hint) from error
+        raise ConfigurationError(doing, f"invalid YAML: {_format_yaml_error(error)}", hint=hint) from error
     except (ValueError, KeyError):  # as for "0x_" or "!!bool maybe"; the cause would quote the value
         raise ConfigurationError(
             doing, "a value is invalid for its YAML type", hint="put the value in quotes"
@@ -149,16 +153,16 @@ def read_documents(path: Path) -> list[Document]:
     documents = []
     for number, content in enumerate(loaded):
         if content is not None:
-            documents += _unpack(Document(path, content, text, number))
+            documents += _flatten_list(Document(path, content, text, number))
     return documents
 
 
-def _unpack(document: Document) -> list[Document]:
+def _flatten_list(document: Document) -> list[Document]:
     """Return the items of a `List`, which kubectl prints for several objects, or else the document."""
     doing = f"read {document.source}"
     content: object = document.content
     if not isinstance(content, dict):
-        hint = _advice(document.text, *range(_SEARCHED_LINES))
+        hint = _syntax_hint(document.text, *range(_MAX_SEARCHED_LINES))
         raise ConfigurationError(
             doing, "a document in the file is not a mapping of keys to values", hint=hint
         )
@@ -167,7 +171,7 @@ def _unpack(document: Document) -> list[Document]:
         return [document]
     documents = []
     for number, item in enumerate(content["items"]):
-        documents += _unpack(document._replace(content=item, item=f"{document.item}items[{number}]."))
+        documents += _flatten_list(document._replace(content=item, item=f"{document.item}items[{number}]."))
     return documents
 
 
@@ -181,13 +185,13 @@ def _is_list_of_objects(content: dict[str, Any]) -> bool:
     return is_known_list or all(isinstance(item, dict) and "kind" in item for item in items)
 
 
-def _advice(text: str, *numbers: int) -> str | None:
+def _syntax_hint(text: str, *line_indexes: int) -> str | None:
     """Return a hint if these lines (zero-based), or the preceding ones, have a common syntax mistake."""
-    lines = text.split("\n", max(numbers, default=0) + 1)
-    preceding = [number - 1 for number in numbers]
-    for number in (*reversed(numbers), *preceding):
+    lines = text.split("\n", max(line_indexes, default=0) + 1)
+    preceding = [number - 1 for number in line_indexes]
+    for number in (*reversed(line_indexes), *preceding):
         line = lines[number] if 0 <= number < len(lines) else ""
-        if name := name_look_alike(line.partition(" #")[0]):
+        if name := describe_look_alike(line.partition(" #")[0]):
             return f"line {number + 1} contains {name}: retype it"
         if re.search(r": +[*@]", line):
             return 'quote a value that begins with * or @, as in schedule: "*/5 * * * *"'
@@ -199,25 +203,25 @@ def _advice(text: str, *numbers: int) -> str | None:
 
 
 @functools.lru_cache(maxsize=1)
-def _may_surprise(text: str) -> bool:
+def _may_have_pitfalls(text: str) -> bool:
     """Whether `_find_pitfalls` could find anything in this text.
 
     This cheap check avoids composing the nodes, which take gigabytes for 10,000 clusters.
     """
     non_decimal = r"""(?:[\s,\[]|["']:)(?:0[0-7]+|[0-9]+(?::[0-9]+)+)(?![\w"':])"""
-    return bool(name_look_alike(text) or re.search(r"\\[xuU_]", text) or re.search(non_decimal, text))
+    return bool(describe_look_alike(text) or re.search(r"\\[xuU_]", text) or re.search(non_decimal, text))
 
 
-def _surprises(node: yaml.Node, path: str) -> Iterator[Problem]:
+def _find_pitfalls(node: yaml.Node, path: str) -> Iterator[Problem]:
     """Yield a problem for each non-decimal number, and each key with a look-alike space or quote."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
             field = f"{path}.{key.value}" if path else str(key.value)
-            if name := name_look_alike(str(key.value)):
+            if name := describe_look_alike(str(key.value)):
                 yield Problem(field, f"this field is ignored: its name contains {name}")
-            elif key.value not in _OF_KUBERNETES:
-                yield from _surprises(value, field)
-    elif node.tag == _INT and re.fullmatch(r"0[0-7]+|[0-9]+(?::[0-9]+)+", node.value):
+            elif key.value not in _KUBERNETES_FIELDS:
+                yield from _find_pitfalls(value, field)
+    elif node.tag == _INT_TAG and re.fullmatch(r"0[0-7]+|[0-9]+(?::[0-9]+)+", node.value):
         number = yaml.safe_load(node.value)
         if str(number) != (node.value.lstrip("0") or "0"):
             yield Problem(
@@ -226,7 +230,7 @@ def _surprises(node: yaml.Node, path: str) -> Iterator[Problem]:
 
 
 @functools.lru_cache(maxsize=1)
-def _compose(text: str) -> list[yaml.Node]:
+def _compose_nodes(text: str) -> list[yaml.Node]:
     """Return the root node of each document, for line numbers. Empty for JSON that is not valid YAML."""
     try:
         return list(yaml.compose_all(text, Loader=_Loader))
@@ -234,14 +238,14 @@ def _compose(text: str) -> list[yaml.Node]:
         return []
 
 
-def _text_of(file: Path | None, doing: str) -> str:
-    return read_text(file, doing, limit=DOCUMENTS, strict=True)
+def _read_document_text(file: Path | None, doing: str) -> str:
+    return read_text(file, doing, limit=MAX_DOCUMENT_BYTES, strict=True)
 
 
 @functools.cache
-def _standard_input(_stream: TextIO) -> str:
+def _read_standard_input(_stream: TextIO) -> str:
     """Read the standard input once: a command may need its documents twice."""
-    return _text_of(None, f"read {STANDARD_INPUT}")
+    return _read_document_text(None, f"read {STANDARD_INPUT}")
 
 
 def _check_json_values(content: dict[Any, Any], doing: str) -> None:
@@ -259,13 +263,13 @@ def _load_json(text: str) -> Any:
         names = Counter(name for name, _ in pairs)
         duplicate = next((name for name, count in names.items() if count > 1), None)
         if duplicate is not None:
-            raise json.JSONDecodeError(_twice(duplicate), text, text.rindex(f'"{duplicate}"'))
+            raise json.JSONDecodeError(_duplicate_key_message(duplicate), text, text.rindex(f'"{duplicate}"'))
         return dict(pairs)
 
     return load_json(text, build_mapping) if text.strip() else None
 
 
-def _twice(name: object) -> str:
+def _duplicate_key_message(name: object) -> str:
     """Return the error message for a duplicate key, whose last value would otherwise win silently."""
     return f"duplicate key {name}"
 
@@ -288,7 +292,7 @@ def find_node(node: yaml.Node, field: str) -> tuple[int, yaml.Node]:
     return int(line) + 1, node
 
 
-def _where(error: yaml.YAMLError) -> str:
+def _format_yaml_error(error: yaml.YAMLError) -> str:
     mark = getattr(error, "problem_mark", None)
     problem = getattr(error, "problem", None) or "the text cannot be parsed"
     return f"{problem} (line {mark.line + 1}, column {mark.column + 1})" if mark else str(problem)
@@ -300,9 +304,11 @@ class _Loader(yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader):  
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
         names: set[str] = set()
         for key, _ in node.value:
-            if isinstance(key, yaml.ScalarNode) and key.tag != _MERGE:
+            if isinstance(key, yaml.ScalarNode) and key.tag != _MERGE_TAG:
                 if key.value in names:
-                    raise yaml.constructor.ConstructorError(None, None, _twice(key.value), key.start_mark)
+                    raise yaml.constructor.ConstructorError(
+                        None, None, _duplicate_key_message(key.value), key.start_mark
+                    )
                 names.add(key.value)
         mapping: dict[Any, Any] = super().construct_mapping(node, deep)
         return mapping

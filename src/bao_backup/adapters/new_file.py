@@ -11,10 +11,10 @@ from typing import BinaryIO
 
 from bao_backup.core.errors.configuration import ConfigurationError
 
-_HINT = "choose a writable location with enough free space"
+_WRITE_HINT = "choose a writable location with enough free space"
 
 
-def check_new_file(file: Path, *, overwrite: bool, option: str = "") -> None:
+def check_new_file(file: Path, *, overwrite: bool, overwrite_option: str = "") -> None:
     """Raise ConfigurationError if the file cannot be created, before any work is done for it.
 
     `overwrite_option` is the command's option for overwriting, if it has one; the hint names it.
@@ -34,15 +34,15 @@ def check_new_file(file: Path, *, overwrite: bool, option: str = "") -> None:
         )
     if os.path.lexists(file) and not overwrite:
         hint = (
-            f"choose another name, or use {option}"
-            if option
+            f"choose another name, or use {overwrite_option}"
+            if overwrite_option
             else "choose another name, or move the existing file"
         )
         raise ConfigurationError(doing, "the file already exists", hint=hint)
 
 
 @contextmanager
-def new_file(file: Path, *, overwrite: bool) -> Iterator[tuple[BinaryIO, Path]]:
+def create_atomically(file: Path, *, overwrite: bool) -> Iterator[tuple[BinaryIO, Path]]:
     """Yield an open temporary file and its path. Move it to `file` on success; delete it otherwise.
 
     Raises ConfigurationError if it cannot be written.
@@ -59,7 +59,7 @@ def new_file(file: Path, *, overwrite: bool) -> Iterator[tuple[BinaryIO, Path]]:
         _publish(temporary, file, overwrite=overwrite)
     except OSError as error:
         why = (error.strerror or "failed").lower()
-        raise ConfigurationError(f"write {file}", why, hint=_HINT) from error
+        raise ConfigurationError(f"write {file}", why, hint=_WRITE_HINT) from error
     finally:
         if temporary is not None:
             with suppress(OSError):  # the disk became read-only; report the first error

@@ -12,8 +12,8 @@ from typing import BinaryIO
 from bao_backup.core.errors.storage import ObjectChangedError, ObjectNotFoundError, StorageError
 from bao_backup.core.storage.objects import Stored
 
-CHUNK = 1 << 20
-_HINT = "pass a complete snapshot file, such as one written by the download command"
+CHUNK_BYTES = 1 << 20
+_SNAPSHOT_FILE_HINT = "pass a complete snapshot file, such as one written by the download command"
 
 
 class SnapshotFile:
@@ -33,55 +33,55 @@ class SnapshotFile:
     def head(self, key: str) -> Stored:
         """Return the file's current metadata."""
         doing = f"inspect the file {self._path}"
-        self._check(doing, key)
+        self._check_key(doing, key)
         try:
             file_stat = os.stat(self._path)
         except OSError as error:
-            raise _failed(doing, error) from error
+            raise _storage_error(doing, error) from error
         if not stat.S_ISREG(file_stat.st_mode):
             # A pipe can be read only once, and opening one without a writer blocks for ever.
             why = "the path is not a regular file, but the snapshot must be read twice"
             raise StorageError(doing, why, hint="save the snapshot to a file first, and pass that file")
-        return self._stored(file_stat)
+        return self._metadata(file_stat)
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
         """Yield chunks of 1 MiB. Raises ObjectChangedError if the file changed before or meanwhile."""
         doing = f"read the file {self._path}"
-        self._check(doing, key)
+        self._check_key(doing, key)
         try:
             with self._path.open("rb", buffering=0) as file:
-                self._compare(doing, file, etag)
-                while chunk := file.read(CHUNK):
+                self._check_unchanged(doing, file, etag)
+                while chunk := file.read(CHUNK_BYTES):
                     yield chunk
-                self._compare(doing, file, etag)
+                self._check_unchanged(doing, file, etag)
         except OSError as error:
-            raise _failed(doing, error) from error
+            raise _storage_error(doing, error) from error
 
     def list(self, prefix: str) -> Iterator[Stored]:
         """Yield the file if it is under `prefix`."""
         if not prefix or str(self._path).startswith(f"{prefix}/"):
             yield self.head(str(self._path))
 
-    def _check(self, doing: str, key: str) -> None:
+    def _check_key(self, doing: str, key: str) -> None:
         if key != str(self._path):
-            raise ObjectNotFoundError(doing, f"the file is not {key}", hint=_HINT)
+            raise ObjectNotFoundError(doing, f"the file is not {key}", hint=_SNAPSHOT_FILE_HINT)
 
-    def _stored(self, found: os.stat_result) -> Stored:
+    def _metadata(self, file_stat: os.stat_result) -> Stored:
         return Stored(
             key=str(self._path),
-            size=found.st_size,
-            modified=datetime.fromtimestamp(found.st_mtime, UTC),
-            etag=f"{found.st_dev:x}-{found.st_ino:x}-{found.st_size:x}-{found.st_mtime_ns:x}",
+            size=file_stat.st_size,
+            modified=datetime.fromtimestamp(file_stat.st_mtime, UTC),
+            etag=f"{file_stat.st_dev:x}-{file_stat.st_ino:x}-{file_stat.st_size:x}-{file_stat.st_mtime_ns:x}",
         )
 
-    def _compare(self, doing: str, file: BinaryIO, etag: str | None) -> None:
-        if etag not in (None, self._stored(os.fstat(file.fileno())).etag):
+    def _check_unchanged(self, doing: str, file: BinaryIO, etag: str | None) -> None:
+        if etag not in (None, self._metadata(os.fstat(file.fileno())).etag):
             hint = "restore again when no other program is writing to the file"
             raise ObjectChangedError(doing, "the file was modified in the meantime", hint=hint)
 
 
-def _failed(doing: str, error: OSError) -> StorageError:
+def _storage_error(doing: str, error: OSError) -> StorageError:
     why = (error.strerror or "failed").lower()
     if isinstance(error, FileNotFoundError):
-        return ObjectNotFoundError(doing, why, hint=_HINT)
-    return StorageError(doing, why, hint=_HINT)
+        return ObjectNotFoundError(doing, why, hint=_SNAPSHOT_FILE_HINT)
+    return StorageError(doing, why, hint=_SNAPSHOT_FILE_HINT)

@@ -14,7 +14,7 @@ from pathlib import Path
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.credential_files import parse_credentials
 from bao_backup.core.storage.settings import KNOWN_CREDENTIALS, find_credentials
-from bao_backup.user_input import read_text, unreadable
+from bao_backup.user_input import read_text, unreadable_file_error
 
 #: mallopt's parameters (malloc.h of glibc).
 M_MMAP_THRESHOLD = -3
@@ -46,7 +46,7 @@ def read_secret_folder(folder: str) -> Mapping[str, str]:
         names = sorted(KNOWN_CREDENTIALS & {file.name for file in path.iterdir()})
     except OSError as error:
         hint = "create the folder with one file for each key, such as accessKeyId and secretAccessKey"
-        raise unreadable(folder, doing, error, hint=hint) from error
+        raise unreadable_file_error(folder, doing, error, hint=hint) from error
     return {name: read_text(path / name, f"read {name} in {folder}", strict=True) for name in names}
 
 
@@ -101,7 +101,7 @@ def keep_memory_private() -> None:
         prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
 
 
-def tell_systemd_ready() -> None:
+def notify_systemd_ready() -> None:
     """Notify systemd that the service is ready (sd_notify(3)). Does nothing without systemd."""
     if address := os.environ.pop("NOTIFY_SOCKET", ""):
         import socket  # noqa: PLC0415 - only the service needs it

@@ -15,20 +15,20 @@ from bao_backup.adapters.local.restore_lock import RestoreTarget
 from bao_backup.adapters.new_file import check_new_file
 from bao_backup.api import tasks
 from bao_backup.api.drills import Keys, drill
-from bao_backup.api.operation import OnProgress, operation, paths_of
-from bao_backup.api.restores import key_check, plan_cluster_restore, restore_cluster
+from bao_backup.api.operation import OnProgress, as_paths, operation
+from bao_backup.api.restores import build_key_check, plan_cluster_restore, restore_cluster
 from bao_backup.api.secrets import OpenBackup
 from bao_backup.api.secrets_history import find_changes
-from bao_backup.api.server_access import Server, access_of
-from bao_backup.api.targets import ClusterTargets, OpenPlace, ProgramAdvice
+from bao_backup.api.server_access import Server, build_server_access
+from bao_backup.api.targets import ApiHints, ClusterTargets, OpenLocation
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.name_matching import key_in
+from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.name_matching import qualify_key
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.selection import ORDINARY, Selection
+from bao_backup.core.catalog.selection import ORDINARY_CLASS, Selection
 from bao_backup.core.check.report import CheckReport
-from bao_backup.core.documents.encryption import read_recipients
+from bao_backup.core.documents.encryption import parse_recipients
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.drill.result import DrillResult
@@ -38,30 +38,30 @@ from bao_backup.core.restore.settings import BackupChoice, BackupLocation, Resto
 from bao_backup.core.retention.plan import Plan as RetentionPlan
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Result, RetentionOutcome
-from bao_backup.core.run.request import kind_of_trigger, trigger_of_class
+from bao_backup.core.run.request import kind_for_trigger, trigger_for_class
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.core.verify.scrub import DEFAULT_EVERY_DAYS, ScrubPolicy
+from bao_backup.core.verify.scrub import DEFAULT_SCRUB_INTERVAL_DAYS, ScrubPolicy
 from bao_backup.executor.backup import Ports, execute_backup
 from bao_backup.executor.download import download_to
 from bao_backup.executor.restore import RestorePorts
-from bao_backup.executor.targets.enclosing import refuse_cluster_folder
+from bao_backup.executor.targets.enclosing import check_not_cluster_folder
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.check import prepare_check
-from bao_backup.file_names import absolute_name
+from bao_backup.file_names import absolute_unless_secret
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
 from bao_backup.flows.catalog.latest_checks import find_fork, find_replacement
 from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.history import History
 from bao_backup.flows.storage.read import read_receipt
-from bao_backup.flows.targets.failover import Copies
+from bao_backup.flows.targets.failover import FailoverCopies
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.flows.verify.scrub import ScrubOutcome
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow
 from bao_backup.ports import Reporter
-from bao_backup.wiring import identities_in, read_trusted_keys, store_of_location, trusted_keys_of
+from bao_backup.wiring import load_identities, open_store_at, parse_trusted_keys, read_trusted_keys
 
 
 class Catalogue:
@@ -82,19 +82,19 @@ class Catalogue:
         fallbacks: Sequence[str] = (),
     ) -> None:
         self._identity_files = tuple(map(str, identities))
-        self._identities = identities_in(identities)
+        self._identities = load_identities(identities)
         self._namespace = namespace
         self._name = name
         self._location = location
         self._environment = environment
         self._trusted_keys = trusted
         self._copy_warnings: tuple[str, ...] = ()
-        self._trusted = trusted_keys_of(trusted)
-        self._store = store_of_location(location, environment)
+        self._trusted = parse_trusted_keys(trusted)
+        self._store = open_store_at(location, environment)
         others = (secondary_targets or {}).items()
         secondaries = {name: other._targets.primary for name, other in others}  # noqa: SLF001 - its own class
         self._targets: ClusterTargets = ClusterTargets(
-            OpenPlace(location, self._store), secondaries, fallbacks
+            OpenLocation(location, self._store), secondaries, fallbacks
         )
 
     @property
@@ -113,8 +113,8 @@ class Catalogue:
         """List the cluster's backups, newest first and without duplicates. Lists each target once."""
         with operation(None) as context:
             if lookup := self._targets.lookup(self._trusted, context):
-                return tuple(copies.current.backup for copies in lookup.each_once(Selection()))
-        return catalogue(self._store.list(self._location.prefix), self._location.prefix)
+                return tuple(copies.current.backup for copies in lookup.find_all(Selection()))
+        return build_catalog(self._store.list(self._location.prefix), self._location.prefix)
 
     def find(self, key: str = "latest", *, progress: OnProgress | None = None) -> StoredBackup:
         """Find the backup that `key` names: an ID or ID prefix, a key, a URL, or "latest"."""
@@ -132,20 +132,26 @@ class Catalogue:
     def verify(self, key: str = "latest", *, progress: OnProgress | None = None) -> VerifiedBackup:
         """Read a backup back, and compare it with its checksums and receipt. Writes a missing receipt."""
         with operation(progress) as context:
-            selected = self._selected()
+            selected = self._select_backups()
             flow = VerifyFlow(
-                self._namespace, self._name, self._store, self._keyed(context), recorder=selected.recorder
+                self._namespace,
+                self._name,
+                self._store,
+                self._with_identities(context),
+                recorder=selected.recorder,
             )
-            backup = selected.find_readable(key, context.reporter)
+            backup = selected.find_backup_or_foreign(key, context.reporter)
             return flow.verify(backup.key, damaged=backup.damaged)
 
     def download(
         self, key: str, file: Path, *, overwrite: bool = False, progress: OnProgress | None = None
     ) -> Contents:
         """Download a backup into a file, which appears only after the whole backup is verified."""
-        check_new_file(file, overwrite=overwrite, option="overwrite=True")
+        check_new_file(file, overwrite=overwrite, overwrite_option="overwrite=True")
         with operation(progress) as context:
-            return download_to(file, self._find(key, context), self._keyed(context), overwrite=overwrite)
+            return download_to(
+                file, self._find(key, context), self._with_identities(context), overwrite=overwrite
+            )
 
     def open_backup(self, key: str, keys: Keys, *, progress: OnProgress | None = None) -> OpenBackup:
         """Open a backup with its keys, to read and restore secrets.
@@ -171,16 +177,22 @@ class Catalogue:
         Check the result's `not_opened` for backups that could not be opened.
         """
         lookup = partial(self._targets.lookup, self._trusted)
-        return find_changes(self._selected(), lookup, path, keys, (since, until), progress, values=values)
+        return find_changes(
+            self._select_backups(), lookup, path, keys, (since, until), progress, values=values
+        )
 
     # --- maintenance ---------------------------------------------------------------------------
 
     def scrub(
-        self, *, every_days: int = DEFAULT_EVERY_DAYS, max_bytes: int = 0, progress: OnProgress | None = None
+        self,
+        *,
+        every_days: int = DEFAULT_SCRUB_INTERVAL_DAYS,
+        max_bytes: int = 0,
+        progress: OnProgress | None = None,
     ) -> ScrubOutcome:
         """Verify the backups that were not read for `every_days`, up to `max_bytes` (0: no limit)."""
         return tasks.scrub(
-            self._selected(), ScrubPolicy(every_days=every_days, max_bytes=max_bytes), progress
+            self._select_backups(), ScrubPolicy(every_days=every_days, max_bytes=max_bytes), progress
         )
 
     def copy(
@@ -198,18 +210,23 @@ class Catalogue:
         # A primary target does not inherit from its secondary ones.
         is_repair = any(other.location == self._location for other in into._targets.other_sources)
         return tasks.copy(
-            self._selected(), into._selected(), since, progress, save_warnings, inherits=not is_repair
+            self._select_backups(),
+            into._select_backups(),
+            since,
+            progress,
+            save_warnings,
+            inherit_recipients=not is_repair,
         )
 
     def plan_prune(self, policy: RetentionPolicy, *, cluster_id: str = "") -> RetentionPlan:
         """Return which backups `prune` would keep and delete, and why. Deletes nothing."""
-        return tasks.plan_prune(self._selected(), policy, cluster_id)
+        return tasks.plan_prune(self._select_backups(), policy, cluster_id)
 
     def prune(
         self, policy: RetentionPolicy, *, cluster_id: str = "", progress: OnProgress | None = None
     ) -> RetentionOutcome:
         """Delete the backups that the policy drops. `cluster_id` chooses among clusters in one folder."""
-        return tasks.prune(self._selected(), policy, cluster_id, progress)
+        return tasks.prune(self._select_backups(), policy, cluster_id, progress)
 
     def drill(
         self,
@@ -221,28 +238,30 @@ class Catalogue:
         progress: OnProgress | None = None,
     ) -> DrillResult:
         """Restore a backup into an isolated server, and check its data. A canary is "PATH[=SHA256]"."""
-        return drill(self._selected(), key, keys, canaries, server_binary, progress)
+        return drill(self._select_backups(), key, keys, canaries, server_binary, progress)
 
     # --- server operations ---------------------------------------------------------------------
 
-    def back_up(self, server: Server, *, kind: str = ORDINARY, progress: OnProgress | None = None) -> Result:
+    def back_up(
+        self, server: Server, *, kind: str = ORDINARY_CLASS, progress: OnProgress | None = None
+    ) -> Result:
         """Back up the cluster now. Only a complete backup becomes visible in the target.
 
         `kind` is the backup's class: "ordinary" or "pre-upgrade".
         """
-        trigger = trigger_of_class(kind)
+        trigger = trigger_for_class(kind)
         settings = RunSettings(
             namespace=self._namespace,
             name=self._name,
-            kind=kind_of_trigger(trigger),
+            kind=kind_for_trigger(trigger),
             trigger=trigger,
-            bao=access_of(server),
+            bao=build_server_access(server),
             target=self._location.target,
             credentials=self._location.credentials,
             trusted_keys=self._trusted_keys,
         )
         with operation(progress, settings.deadline_seconds) as context:
-            refuse_cluster_folder(self._selected().target)
+            check_not_cluster_folder(self._select_backups().target)
             result, error = execute_backup(settings, context, self._environment, Ports())
             if error is not None:
                 raise error
@@ -253,11 +272,11 @@ class Catalogue:
 
         Failures are lines of the report, not exceptions. Without a server, only the target is tested.
         """
-        bao = None if server is None else access_of(server)
+        bao = None if server is None else build_server_access(server)
         prepared = prepare_check(self._namespace, self._name, self._location, bao)
         prepared = prepared._replace(identities=self._identities, trusted=self._trusted)
         with operation(progress) as context:
-            return prepared.flow(context, self._environment).run()
+            return prepared.build_flow(context, self._environment).run()
 
     def restore(
         self,
@@ -283,7 +302,7 @@ class Catalogue:
         Raises BaoBackupError. With exit code 9, it is not known whether the server took the snapshot: do not
         send it again, but use `bao-backup restore --find-out`.
         """
-        target, settings, ports = self._restore_request(key, server, force=force, safety_backup=safety_backup)
+        target, settings, ports = self._prepare_restore(key, server, force=force, safety_backup=safety_backup)
         return restore_cluster(target, settings, self._environment, confirm, progress, ports)
 
     def plan_restore(
@@ -299,7 +318,7 @@ class Catalogue:
 
         Raises BaoBackupError if `restore` would be refused.
         """
-        target, settings, ports = self._restore_request(key, server, force=force, safety_backup=safety_backup)
+        target, settings, ports = self._prepare_restore(key, server, force=force, safety_backup=safety_backup)
         return plan_cluster_restore(target, settings, self._environment, progress, ports)
 
     def initialize(
@@ -323,8 +342,8 @@ class Catalogue:
 
         Raises BaoBackupError. Its hint says which state the server is in, and what to do.
         """
-        check_keys = key_check(unseal_keys)
-        target, settings, ports = self._restore_request(key, server, initialize=True, check_keys=check_keys)
+        check_keys = build_key_check(unseal_keys)
+        target, settings, ports = self._prepare_restore(key, server, initialize=True, check_keys=check_keys)
         completed = restore_cluster(
             target,
             settings,
@@ -336,7 +355,7 @@ class Catalogue:
         assert isinstance(completed, CompletedInit)  # noqa: S101 - the settings ask for it
         return completed
 
-    def _restore_request(
+    def _prepare_restore(
         self,
         key: str,
         server: Server,
@@ -347,8 +366,8 @@ class Catalogue:
         check_keys: CheckKeys | None = None,
     ) -> tuple[RestoreTarget, Callable[[RunContext], RestoreSettings], RestorePorts]:
         """Return the restore's target, a function that builds its settings, and its ports."""
-        bao = access_of(server)
-        target = RestoreTarget(self._namespace, self._name, bao.connection.addresses, by_name=False)
+        bao = build_server_access(server)
+        target = RestoreTarget(self._namespace, self._name, bao.connection.addresses, match_by_name=False)
         others = self._targets.other_sources
 
         def settings(context: RunContext) -> RestoreSettings:
@@ -367,7 +386,7 @@ class Catalogue:
                 trusted_keys=self._trusted_keys,
             )
 
-        ports = RestorePorts(store=self._targets.store_at, advice=ProgramAdvice(), check_keys=check_keys)
+        ports = RestorePorts(store=self._targets.store_at, advice=ApiHints(), check_keys=check_keys)
         return target, settings, ports
 
     def _restore_choice(self, key: str, context: RunContext) -> BackupChoice:
@@ -377,20 +396,20 @@ class Catalogue:
         warnings.
         """
         if not self._targets.other_sources or key in {OLDEST, RANDOM}:
-            selected = self._selected()
-            backup = selected.find_readable(key, context.reporter)
+            selected = self._select_backups()
+            backup = selected.find_backup_or_foreign(key, context.reporter)
             if key == LATEST:
                 backups = selected.backups()
                 replacement = find_replacement(self._store, backup, backups, self._trusted)
                 if doubt := replacement or find_fork(self._store, backup, backups):
-                    raise doubt.refusal(ProgramAdvice())
+                    raise doubt.to_error(ApiHints())
             return BackupChoice(key=backup.key)
         if key == LATEST:
             return BackupChoice(latest=True)
-        self._selected().refuse_other_store(key)
-        return BackupChoice(key=key_in(self._location.prefix, key))
+        self._select_backups().check_url_matches_store(key)
+        return BackupChoice(key=qualify_key(self._location.prefix, key))
 
-    def _selected(self) -> SelectedBackups:
+    def _select_backups(self) -> SelectedBackups:
         target = OpenTarget(self._store, self._location.target, self._location.credentials)
 
         @cache
@@ -407,22 +426,24 @@ class Catalogue:
             lookup=lookup,
         )
 
-    def _keyed(self, context: RunContext) -> RunContext:
+    def _with_identities(self, context: RunContext) -> RunContext:
         return context._replace(identities=self._identities)
 
     def _find(
         self,
         key: str,
         context: RunContext,
-        find_here: Callable[[SelectedBackups, str, Reporter], StoredBackup] = SelectedBackups.find_readable,
+        find_in_primary: Callable[
+            [SelectedBackups, str, Reporter], StoredBackup
+        ] = SelectedBackups.find_backup_or_foreign,
         warn: Callable[[str], None] | None = None,
-    ) -> Copies:
+    ) -> FailoverCopies:
         """Find a backup and its copies in all targets. Falls back to `find_in_primary`."""
         lookup = None if key in {OLDEST, RANDOM} else self._targets.lookup(self._trusted, context, warn)
-        selected = self._selected()
+        selected = self._select_backups()
         if lookup and (copies := lookup.find(key)):
             return copies
-        return selected.only_copy(find_here(selected, key, context.reporter))
+        return selected.without_failover(find_in_primary(selected, key, context.reporter))
 
 
 def open_catalogue(
@@ -455,11 +476,11 @@ def open_catalogue(
     """
     namespace, _, name = cluster.rpartition("/")
     texts = [encrypt_to] if isinstance(encrypt_to, str) else map(str, encrypt_to)
-    parsed = parse_target_url(target).encrypting_to(read_recipients(texts, "encrypt_to"))
+    parsed = parse_target_url(target).encrypting_to(parse_recipients(texts, "encrypt_to"))
     location = BackupLocation(
         target=parsed,
         credentials=CredentialFiles(
-            folder=absolute_name(credentials) if isinstance(credentials, Path) else ""
+            folder=absolute_unless_secret(credentials) if isinstance(credentials, Path) else ""
         ),
         prefix=cluster_prefix(parsed.path_prefix, namespace or "default", name),
     )
@@ -469,8 +490,8 @@ def open_catalogue(
         name,
         location,
         environment,
-        read_trusted_keys(paths_of(trusted_keys)),
-        paths_of(identities),
+        read_trusted_keys(as_paths(trusted_keys)),
+        as_paths(identities),
         secondary_targets,
         fallbacks,
     )

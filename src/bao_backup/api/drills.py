@@ -13,9 +13,9 @@ from bao_backup.core.drill.result import DrillResult
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.executor.tasks.drill import DrillOrder
+from bao_backup.executor.tasks.drill import DrillRequest
 from bao_backup.executor.tasks.table import DRILL
-from bao_backup.file_names import absolute_name
+from bao_backup.file_names import absolute_unless_secret
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.source import SnapshotSource
 
@@ -51,33 +51,35 @@ def drill(
         raise ConfigurationError("read the canaries", "expected a list of paths, not one string", hint="")
 
     def source(context: RunContext) -> SnapshotSource:
-        copy = selected.only_copy(selected.find_readable(key, context.reporter)).current
-        return copy.source(context._replace(identities=selected.identities))
+        copy = selected.without_failover(selected.find_backup_or_foreign(key, context.reporter)).current
+        return copy.open(context._replace(identities=selected.identities))
 
     parsed_canaries = tuple(parse_canary(text) for text in canaries)
-    key_source = None if keys is None else source_of(keys)
-    request = DrillOrder(source, selected, server_binary, key_source, parsed_canaries)
+    key_source = None if keys is None else build_key_source(keys)
+    request = DrillRequest(source, selected, server_binary, key_source, parsed_canaries)
     with operation(progress) as context:
         return DRILL.run(request, context)
 
 
-def _place(file: object) -> str:
+def _key_location(file: object) -> str:
     """Return a key file's absolute path for a `KeySource`. "-" names a file here: the API never prompts."""
     if not isinstance(file, str | PathLike):
         why = f"expected the path of a file, not a {type(file).__name__}"
         raise ConfigurationError("read the unseal keys", why, hint="write the keys into a file, one per line")
-    return str(Path(file).absolute()) if str(file) == "-" else absolute_name(Path(file))
+    return str(Path(file).absolute()) if str(file) == "-" else absolute_unless_secret(Path(file))
 
 
-def source_of(keys: Keys) -> KeySource:
+def build_key_source(keys: Keys) -> KeySource:
     """Convert the API's `Keys` into the executor's `KeySource`."""
     return KeySource(
-        unseal_keys=(_place(keys.unseal_keys),) if keys.unseal_keys else (),
+        unseal_keys=(_key_location(keys.unseal_keys),) if keys.unseal_keys else (),
         static_key=(keys.static_key,) if keys.static_key else (),
         transit=(keys.transit,) if keys.transit else (),
         transit_token=keys.transit_token,
         transit_ca=keys.transit_ca,
         kms=(keys.kms,) if keys.kms else (),
         kms_endpoint=keys.kms_endpoint or None,
-        namespaces=tuple((path.strip("/"), _place(file)) for path, file in keys.namespace_keys.items()),
+        namespaces=tuple(
+            (path.strip("/"), _key_location(file)) for path, file in keys.namespace_keys.items()
+        ),
     )

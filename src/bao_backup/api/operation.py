@@ -47,7 +47,7 @@ class _CallbackReporter:
     def progress(self, size: int, total: int | None = None) -> None:
         self._call(Progress(size=size, total=total))
 
-    def waiting(self, whom: str) -> None:
+    def waiting(self, peer: str) -> None:
         """Do nothing: the reported messages already say what the run is doing."""
 
     def _call(self, progress: Progress) -> None:
@@ -61,10 +61,10 @@ class _CallbackReporter:
 
 
 @contextmanager
-def operation(progress: OnProgress | None, seconds: float | None = None) -> Iterator[RunContext]:
+def operation(progress: OnProgress | None, timeout: float | None = None) -> Iterator[RunContext]:
     """Yield the `RunContext` of one operation. Whatever aborts the operation also stops its threads."""
     clock = SystemClock()
-    cancellation = Cancellation(clock, seconds)
+    cancellation = Cancellation(clock, timeout)
     reporter = _CallbackReporter(progress, cancellation)
     try:
         yield RunContext(clock, cancellation, reporter)
@@ -77,6 +77,6 @@ def operation(progress: OnProgress | None, seconds: float | None = None) -> Iter
         raise
 
 
-def paths_of(given: Iterable[Path] | Path | str) -> tuple[Path, ...]:
+def as_paths(paths: Iterable[Path] | Path | str) -> tuple[Path, ...]:
     """Convert one path or several into a tuple. A single string is not split into its characters."""
-    return (Path(given),) if isinstance(given, str | os.PathLike) else tuple(map(Path, given))
+    return (Path(paths),) if isinstance(paths, str | os.PathLike) else tuple(map(Path, paths))

@@ -10,7 +10,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
-from bao_backup.api.drills import Keys, source_of
+from bao_backup.api.drills import Keys, build_key_source
 from bao_backup.api.operation import OnProgress, operation
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -21,15 +21,15 @@ from bao_backup.executor.restore import RestorePorts, execute_restore, plan_rest
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.flows.run_context import RunContext
-from bao_backup.managers.folders import default_state
+from bao_backup.managers.folders import default_state_directory
 from bao_backup.terminal.progress import LogReporter
 
 
-def key_check(unseal_keys: Path | None) -> CheckKeys | None:
+def build_key_check(unseal_keys: Path | None) -> CheckKeys | None:
     """Return a function that checks the unseal keys in this file or folder against a backup, or None."""
     if unseal_keys is None:
         return None
-    locations = source_of(Keys(unseal_keys=unseal_keys)).unseal_keys
+    locations = build_key_source(Keys(unseal_keys=unseal_keys)).unseal_keys
     require_key_files(locations)
     return partial(check_unseal_keys, locations, LogReporter())
 
@@ -42,10 +42,10 @@ def plan_cluster_restore(
     ports: RestorePorts,
 ) -> Proposal:
     """Run the checks of `restore_cluster`, and return the proposal. See `Catalogue.plan_restore`."""
-    RestoreLocks(default_state(), target).check()
+    RestoreLocks(default_state_directory(), target).check()
     with operation(progress) as context:
         settings = find_settings(context)
-        context.cancellation.limit(settings.deadline_seconds)
+        context.cancellation.set_timeout(settings.deadline_seconds)
         outcome = plan_restore(settings, context, environment, lambda _proposal, _stop: None, ports)
         if outcome.plan is None:
             assert outcome.error is not None  # noqa: S101 - it has one of the two
@@ -62,7 +62,7 @@ def restore_cluster(
     ports: RestorePorts,
 ) -> CompletedRestore:
     """Restore under the target's lock. See `Catalogue.restore`."""
-    locks = RestoreLocks(default_state(), target)
+    locks = RestoreLocks(default_state_directory(), target)
     locks.check()
     with operation(progress) as context:
         settings = find_settings(context)
@@ -79,7 +79,7 @@ def restore_cluster(
             if confirmed is not True:
                 raise ConfigurationError(doing, "confirm did not return True", hint=hint)
 
-        context.cancellation.limit(settings.deadline_seconds)
+        context.cancellation.set_timeout(settings.deadline_seconds)
         outcome = execute_restore(
             settings, context, environment, require_confirmation, lambda: locks.hold(datetime.now(UTC)), ports
         )

@@ -13,29 +13,34 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 import msgspec
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
-from bao_backup.api.drills import Keys, source_of
-from bao_backup.api.operation import OnProgress, operation, paths_of
-from bao_backup.api.server_access import Server, access_of
+from bao_backup.api.drills import Keys, build_key_source
+from bao_backup.api.operation import OnProgress, as_paths, operation
+from bao_backup.api.server_access import Server, build_server_access
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.executor.browse import BackupServer, serve_backup
-from bao_backup.executor.secrets.restore import ItemRequest, ItemRestore, RestorePlan, plan_of
+from bao_backup.executor.secrets.restore import (
+    RestorePlan,
+    SecretsRestore,
+    SecretsRestoreRequest,
+    to_restore_plan,
+)
 from bao_backup.flows.barrier.entries import raise_if_damaged
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.secrets.bulk_restore import ManyRestore
+from bao_backup.flows.secrets.bulk_restore import BulkRestore
 from bao_backup.flows.secrets.diff import ComparedBackup, compare_secrets
 from bao_backup.flows.secrets.diff_structure import compare_structure, has_path
-from bao_backup.flows.secrets.get import check_named, locate, read_secret
+from bao_backup.flows.secrets.get import locate_mount, read_secret, require_named_items
 from bao_backup.flows.secrets.listing import ListedSecret, list_secrets
-from bao_backup.flows.secrets.single_restore import OneRestore
+from bao_backup.flows.secrets.single_restore import SingleRestore
 from bao_backup.flows.secrets.spill import Repeatable
-from bao_backup.flows.targets.failover import Copies, read_any
-from bao_backup.flows.verify.reader import unless_damaged, verify_listed
+from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
+from bao_backup.flows.verify.reader import verify_after_listing, verify_on_error
 from bao_backup.flows.verify.source import SnapshotSource, open_source
 from bao_backup.terminal.progress import LogReporter
-from bao_backup.wiring import identities_in
+from bao_backup.wiring import load_identities
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -79,14 +84,14 @@ class SecretDifference:
     note: str = ""
 
 
-def _with_any_copy(
+def _with_failover(
     method: Callable[Concatenate[OpenBackup, P], T],
 ) -> Callable[Concatenate[OpenBackup, P], T]:
     """Decorate a method to retry with another copy if the backup turns out to be damaged or lost."""
 
     @wraps(method)
     def wrapper(self: OpenBackup, /, *arguments: P.args, **options: P.kwargs) -> T:
-        return read_any(self._copies, lambda: method(self, *arguments, **options))
+        return read_with_failover(self._copies, lambda: method(self, *arguments, **options))
 
     return wrapper
 
@@ -104,7 +109,7 @@ class OpenBackup:
 
     def __init__(
         self,
-        find: Callable[[RunContext, Callable[[str], None]], Copies | SnapshotSource],
+        find: Callable[[RunContext, Callable[[str], None]], FailoverCopies | SnapshotSource],
         keys: Keys,
         progress: OnProgress | None,
         identities: tuple[object, ...] = (),
@@ -114,31 +119,31 @@ class OpenBackup:
         self._keys = keys
         self._identities = identities
         with operation(progress) as context:
-            self._found = find(context, self._warn)
-            self._copies = [self._found] if isinstance(self._found, Copies) else []
-            read_any(self._copies, lambda: self._open(context))
+            self._backup = find(context, self._warn)
+            self._copies = [self._backup] if isinstance(self._backup, FailoverCopies) else []
+            read_with_failover(self._copies, lambda: self._open(context))
 
-    @_with_any_copy
+    @_with_failover
     def secrets(self, path: str) -> Iterable[SecretEntry]:
         """List the secrets below a path, sorted. Verifies the backup. The list need not fit into memory."""
-        with self._reading() as source:
+        with self._read_operation() as source:
             mount, subpath = self._locate(source, path, values=False)
             gaps = Gaps()
             listing = list_secrets(source, self._keyrings, mount, subpath, gaps)
-            self._finish(source, gaps)
+            self._finish_read(source, gaps)
             now = source.context.clock.now()
 
         def to_entry(secret: ListedSecret) -> SecretEntry:
-            state = secret.metadata.find(0) if secret.metadata else None
+            state = secret.metadata.find_version(0) if secret.metadata else None
             version = secret.metadata.current if secret.metadata else None
-            return SecretEntry(mount.full_path + secret.name, version, secret.stock.describe(state, now))
+            return SecretEntry(mount.full_path + secret.name, version, secret.status.describe(state, now))
 
         return Repeatable(lambda: map(to_entry, listing))
 
-    @_with_any_copy
+    @_with_failover
     def get(self, path: str, *, version: int = 0) -> SecretValue:
         """Read one secret or policy. `version` 0 is the current one."""
-        with self._reading() as source:
+        with self._read_operation() as source:
             secret = read_secret(source, self._keyrings, *self._locate(source, path), version)
             state = secret.state
             now = source.context.clock.now()
@@ -148,15 +153,15 @@ class OpenBackup:
 
     def diff(self, newer: OpenBackup, path: str = "") -> Iterable[SecretDifference]:
         """Return the differences below a path between this backup and a newer one."""
-        return read_any([*self._copies, *newer._copies], lambda: self._diff(newer, path))
+        return read_with_failover([*self._copies, *newer._copies], lambda: self._diff(newer, path))
 
     def _diff(self, newer: OpenBackup, path: str) -> Iterable[SecretDifference]:
-        with self._reading() as source, newer._reading() as newer_source:
+        with self._read_operation() as source, newer._read_operation() as newer_source:
             old = ComparedBackup(source, self._keyrings)
             new = ComparedBackup(newer_source, newer._keyrings)
             differences, compared = compare_secrets(old, new, path.lstrip("/"))
-            self._finish(source, old.gaps)
-            self._finish(newer_source, new.gaps)
+            self._finish_read(source, old.gaps)
+            self._finish_read(newer_source, new.gaps)
             prefix = path.lstrip("/")
             if prefix and not (compared or has_path(old, prefix) or has_path(new, prefix)):
                 raise SecretNotInBackupError(f"compare {path}", "neither backup has a secret at this path")
@@ -170,7 +175,7 @@ class OpenBackup:
             )
         )
 
-    @_with_any_copy
+    @_with_failover
     def plan_restore(  # noqa: PLR0913 - the command's options
         self,
         path: str,
@@ -185,11 +190,13 @@ class OpenBackup:
         allow_lost_restrictions: bool = False,
     ) -> RestorePlan:
         """Return the plan of what `restore` would write. Writes nothing."""
-        request = ItemRequest(path, recursive, overwrite, into, version, "", enable, allow_lost_restrictions)
-        with self._planned(request, server, server_binary) as restore:
-            return plan_of(restore)
+        request = SecretsRestoreRequest(
+            path, recursive, overwrite, into, version, "", enable, allow_lost_restrictions
+        )
+        with self._restore_session(request, server, server_binary) as restore:
+            return to_restore_plan(restore)
 
-    @_with_any_copy
+    @_with_failover
     def restore(  # noqa: PLR0913 - the command's options
         self,
         path: str,
@@ -209,10 +216,12 @@ class OpenBackup:
         Nothing is written unless `confirm` returns True for the plan. Returns the plan once all of it is
         done, and raises BaoBackupError otherwise. Repeating the call then resumes the restore.
         """
-        request = ItemRequest(path, recursive, overwrite, into, version, "", enable, allow_lost_restrictions)
-        with self._planned(request, server, server_binary) as restore:
-            restore.check_rights()
-            plan = plan_of(restore)
+        request = SecretsRestoreRequest(
+            path, recursive, overwrite, into, version, "", enable, allow_lost_restrictions
+        )
+        with self._restore_session(request, server, server_binary) as restore:
+            restore.check_capabilities()
+            plan = to_restore_plan(restore)
             if confirm(plan) is not True:
                 raise ConfigurationError(
                     f"restore {path}", "confirm did not return True", hint="nothing was written"
@@ -226,54 +235,57 @@ class OpenBackup:
         with ExitStack() as stack:
 
             def serve() -> BackupServer:
-                with self._reading() as source:
+                with self._read_operation() as source:
                     return stack.enter_context(serve_backup(source, self._unsealed, server_binary))
 
-            yield read_any(self._copies, serve)
+            yield read_with_failover(self._copies, serve)
 
     @contextmanager
-    def _planned(
-        self, request: ItemRequest, server: Server, binary: Path | None
-    ) -> Iterator[OneRestore | ManyRestore]:
+    def _restore_session(
+        self, request: SecretsRestoreRequest, server: Server, binary: Path | None
+    ) -> Iterator[SingleRestore | BulkRestore]:
         """Plan a restore, and yield it while the session with the server is open."""
-        with self._reading() as source, closing(ItemRestore(request, access_of(server))) as items:
+        with (
+            self._read_operation() as source,
+            closing(SecretsRestore(request, build_server_access(server))) as items,
+        ):
             yield items.plan(source, self._unsealed, binary, self._warn)
 
     @contextmanager
-    def _reading(self) -> Iterator[SnapshotSource]:
+    def _read_operation(self) -> Iterator[SnapshotSource]:
         """Start an operation, and yield the snapshot to read. Reopens the backup after a failover."""
         with operation(self._progress) as context:
-            if self._read_from != [copies.current for copies in self._copies]:
+            if self._opened_copies != [copies.current for copies in self._copies]:
                 self._open(context)
             source = replace(self._source, context=context._replace(identities=self._identities))
-            with unless_damaged(source, SecretNotInBackupError, SealUnsupportedError):
+            with verify_on_error(source, SecretNotInBackupError, SealUnsupportedError):
                 yield source
 
     def _open(self, context: RunContext) -> None:
         """Open the file, or the current copy of the backup."""
         read_context = context._replace(identities=self._identities)
-        if isinstance(self._found, Copies):
-            source = self._found.open(lambda copy: copy.source(read_context), partly=True)
+        if isinstance(self._backup, FailoverCopies):
+            source = self._backup.open(lambda copy: copy.open(read_context), partial_read=True)
         else:
-            source = self._found
-        (self._unsealed,) = source_of(self._keys).unseal_all(
+            source = self._backup
+        (self._unsealed,) = build_key_source(self._keys).unseal_all(
             [source], context.cancellation, LogReporter(), self._warn
         )
         self._source = source
         self._keyrings = self._unsealed.keyrings
-        self._read_from = [copies.current for copies in self._copies]
+        self._opened_copies = [copies.current for copies in self._copies]
 
     def _locate(self, source: SnapshotSource, path: str, *, values: bool = True) -> tuple[Mount, str]:
-        mount, name = locate(source, self._keyrings, "", path, self._warn)
-        check_named(mount, values=values)
+        mount, name = locate_mount(source, self._keyrings, "", path, self._warn)
+        require_named_items(mount, values=values)
         return mount, name
 
-    def _finish(self, source: SnapshotSource, gaps: Gaps) -> None:
+    def _finish_read(self, source: SnapshotSource, gaps: Gaps) -> None:
         """Warn of what a read skipped, and verify the backup. Raises if it is damaged."""
         for warning in gaps.warnings:
             self._warn(f"{source.name}: {warning}")
         raise_if_damaged(source, gaps)
-        verify_listed(source)
+        verify_after_listing(source)
 
     def _warn(self, message: str) -> None:
         self.warnings.append(message.removeprefix("warning: "))
@@ -287,7 +299,7 @@ def open_snapshot(
     `identities` are files with the private keys that decrypt an encrypted backup.
     """
     snapshot = SnapshotFile(file)
-    loaded_identities = identities_in(paths_of(identities))
+    loaded_identities = load_identities(as_paths(identities))
 
     def find(context: RunContext, _warn: Callable[[str], None]) -> SnapshotSource:
         return open_source(snapshot, snapshot.head(str(file)), context._replace(identities=loaded_identities))

@@ -9,7 +9,7 @@ from datetime import datetime
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.api.drills import Keys, source_of
+from bao_backup.api.drills import Keys, build_key_source
 from bao_backup.api.operation import OnProgress, operation
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -43,7 +43,7 @@ def find_changes(
             selected,
             Selection(since=times[0], until=times[1]),
             path.lstrip("/"),
-            source_of(keys),
+            build_key_source(keys),
             values=values,
             context=context._replace(identities=selected.identities),
             prompts=LogReporter(quiet=True),

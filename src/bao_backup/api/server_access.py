@@ -9,7 +9,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
-from bao_backup.file_names import absolute_name
+from bao_backup.file_names import absolute_unless_secret
 
 
 @dataclass(frozen=True)
@@ -28,20 +28,21 @@ class Server:
     client_certificate: tuple[Path, Path] | None = None
 
 
-def access_of(server: Server) -> ServerAccess:
+def build_server_access(server: Server) -> ServerAccess:
     """Convert the API's `Server` into run settings. Raises ConfigurationError for an invalid address."""
     for address in server.addresses:
         parse_address(address)
     auth = Auth(
-        method=AuthMethod.TOKEN, file="" if server.token_file is None else absolute_name(server.token_file)
+        method=AuthMethod.TOKEN,
+        file="" if server.token_file is None else absolute_unless_secret(server.token_file),
     )
     certificate = key = ""
     if server.client_certificate:
-        certificate, key = map(absolute_name, server.client_certificate)
+        certificate, key = map(absolute_unless_secret, server.client_certificate)
     return ServerAccess(
         connection=ConnectionSpec(
             addresses=server.addresses,
-            ca_file="" if server.ca_file is None else absolute_name(server.ca_file),
+            ca_file="" if server.ca_file is None else absolute_unless_secret(server.ca_file),
             server_name=server.server_name,
             client_cert_file=certificate,
             client_key_file=key,

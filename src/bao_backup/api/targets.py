@@ -11,19 +11,19 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.settings import BackupLocation, OtherSource
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.targets.listings import NamedTarget, Targets
+from bao_backup.flows.targets.listings import NamedTarget, TargetListings
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.ports import Store
 
 
-class OpenPlace(NamedTuple):
+class OpenLocation(NamedTuple):
     """A cluster's folder in a target, with the open store."""
 
     location: BackupLocation
     store: Store
 
 
-class ProgramAdvice:
+class ApiHints:
     """`LookupHints` for the API: they name method calls instead of commands."""
 
     def read_from(self, target: str) -> str:
@@ -47,7 +47,7 @@ class ClusterTargets:
     """
 
     def __init__(
-        self, primary: OpenPlace, secondaries: Mapping[str, OpenPlace], fallbacks: Sequence[str]
+        self, primary: OpenLocation, secondaries: Mapping[str, OpenLocation], fallbacks: Sequence[str]
     ) -> None:
         doing = "open the secondary targets"
         prefix = primary.location.prefix
@@ -62,32 +62,34 @@ class ClusterTargets:
                 why = f"a copy keeps its key, which begins with {prefix}/"
                 raise ConfigurationError(doing, why, hint=f"open {name} with this prefix and cluster")
         self.primary = primary
-        self._places = {PRIMARY: primary, **secondaries}
-        self._deciding = {PRIMARY, *fallbacks}
+        self._targets = {PRIMARY: primary, **secondaries}
+        self._authoritative = {PRIMARY, *fallbacks}
 
     @property
     def other_sources(self) -> tuple[OtherSource, ...]:
         """The secondary targets, for a restore."""
         return tuple(
-            OtherSource(name=name, location=target.location, fallback=name in self._deciding)
-            for name, target in self._places.items()
+            OtherSource(name=name, location=target.location, fallback=name in self._authoritative)
+            for name, target in self._targets.items()
             if name != PRIMARY
         )
 
     def store_at(self, location: BackupLocation, _environment: Mapping[str, str]) -> Store:
         """Return the already open store of a target, since each target has its own credentials."""
-        return next(target.store for target in self._places.values() if target.location == location)
+        return next(target.store for target in self._targets.values() if target.location == location)
 
     def lookup(
         self, trusted: Sequence[PublicKey], context: RunContext, warn: Callable[[str], None] | None = None
     ) -> Lookup | None:
         """Start listing all targets, and return the lookup. None if there is only the primary one."""
-        if len(self._places) == 1:
+        if len(self._targets) == 1:
             return None
 
-        def to_named_target(name: str, opened: OpenPlace) -> NamedTarget:
-            return NamedTarget(name, opened.location.target, lambda: opened.store, name in self._deciding)
+        def to_named_target(name: str, opened: OpenLocation) -> NamedTarget:
+            return NamedTarget(
+                name, opened.location.target, lambda: opened.store, name in self._authoritative
+            )
 
-        named_targets = [to_named_target(name, opened) for name, opened in self._places.items()]
-        targets = Targets(named_targets, self.primary.location.prefix, context, warn=warn)
-        return Lookup(targets, trusted, ProgramAdvice())
+        named_targets = [to_named_target(name, opened) for name, opened in self._targets.items()]
+        targets = TargetListings(named_targets, self.primary.location.prefix, context, warn=warn)
+        return Lookup(targets, trusted, ApiHints())

@@ -12,26 +12,26 @@ from itertools import islice
 
 import click
 
-from bao_backup.cli.printed_commands import Part, find_command, options_by_name, split_arguments
+from bao_backup.cli.printed_commands import CommandPart, find_command, options_by_name, split_arguments
 from bao_backup.cli.suggestions import is_foreign_option
-from bao_backup.cli.unquoted_secrets import refuse_split_secret
+from bao_backup.cli.unquoted_secrets import reject_split_secret
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: Option -> its alias, in every command that has the option. The help lists both.
 OPTION_ALIASES = {"--yes": "-y", "--max-count": "--keep-last"}
-JSON = "--json"
-LATEST = "--latest"
-_HELP = frozenset({"help", "-help"})
+JSON_FLAG = "--json"
+LATEST_FLAG = "--latest"
+_HELP_ALIASES = frozenset({"help", "-help"})
 #: The parameters of arguments that name a backup.
 _BACKUP_ARGUMENTS = frozenset({"key", "what", "old", "new", "first", "second"})
 #: A short ID, the start of a backup's name, or a key. Any other word may be a secret that lost its option.
-_BACKUP_NAME = re.compile(
+_BACKUP_NAME_PATTERN = re.compile(
     r"(break-glass-)?[0-9a-fA-F]{1,8}|(pre-[a-z]+-|break-glass-)?\d{4}-\d\d[\w: -]*"
     r"|.*\.snap(\.age)?([\w.-]*\.json)?/?(\?.*)?"
 )
 
 #: For the help of the program.
-SUMMARY = """\
+ALIASES_HELP = """\
 Aliases:
   help [COMMAND]  Same as --help.
   version         Same as --version.
@@ -57,10 +57,10 @@ def describe_aliases(command: click.Command) -> dict[str, tuple[str, str]]:
     """Return the aliases that are not click options, as alias -> (option it stands for, help text)."""
     options = options_by_name(command)
     aliases = {}
-    if LATEST not in options and _backup_arguments(command):
-        aliases[LATEST] = "", 'Same as the backup name "latest".'
+    if LATEST_FLAG not in options and _backup_arguments(command):
+        aliases[LATEST_FLAG] = "", 'Same as the backup name "latest".'
     if "--output" in options:
-        aliases[JSON] = "--output", "Same as --output json."
+        aliases[JSON_FLAG] = "--output", "Same as --output json."
     return aliases
 
 
@@ -68,29 +68,34 @@ def expand_aliases(program: click.Group, arguments: Sequence[str]) -> list[str]:
     """Rewrite the aliases in a command line. Everything else is left unchanged, even if it is invalid."""
     if arguments[:1] and arguments[0] in {"version", "-version"}:
         return ["--version", *arguments[1:]]
-    arguments = _with_command_first(program, arguments)
+    arguments = _move_command_first(program, arguments)
     path, command = find_command(program, arguments)
     if isinstance(command, click.Group):
         rest = arguments[len(path) :]
-        if rest and rest[0] in _HELP:
-            return [*path, *(word for word in rest if word not in _HELP), "--help"]
+        if rest and rest[0] in _HELP_ALIASES:
+            return [*path, *(word for word in rest if word not in _HELP_ALIASES), "--help"]
         return list(arguments)
-    arguments = [*path, *_with_two_dashes(arguments[len(path) :], command)]
+    arguments = [*path, *_normalize_dashes(arguments[len(path) :], command)]
     parts = list(split_arguments(arguments[len(path) :], command))
-    _refuse_restic_union(parts)
+    _reject_keep_last_with_max_age(parts)
     options = options_by_name(command)
     expanded = parts
     if "--output" in options:
-        expanded = [Part("output", ("--output", "json")) if _is(part, JSON) else part for part in expanded]
-    if LATEST not in options:
-        expanded = _with_latest_argument(expanded, command)
+        expanded = [
+            CommandPart("output", ("--output", "json")) if _is_alias_flag(part, JSON_FLAG) else part
+            for part in expanded
+        ]
+    if LATEST_FLAG not in options:
+        expanded = _expand_latest_flag(expanded, command)
     if path == ("restore",):
-        refuse_split_secret(command, _words(expanded))  # before a stray word becomes the value of an option
+        reject_split_secret(
+            command, _flatten_parts(expanded)
+        )  # before a stray word becomes the value of an option
         expanded = list(map(_as_restore_option, expanded))
-    return list(arguments) if expanded == parts else [*path, *_words(expanded)]
+    return list(arguments) if expanded == parts else [*path, *_flatten_parts(expanded)]
 
 
-def _with_command_first(program: click.Group, arguments: Sequence[str]) -> Sequence[str]:
+def _move_command_first(program: click.Group, arguments: Sequence[str]) -> Sequence[str]:
     """Move the options that precede a command or subcommand to after it."""
     group_path, group = find_command(program, arguments)
     rest = arguments[len(group_path) :]
@@ -101,20 +106,23 @@ def _with_command_first(program: click.Group, arguments: Sequence[str]) -> Seque
         if not path:
             continue
         # The last part shows whether the command's name is in fact the value of an option.
-        *leading, last = split_arguments([*_with_two_dashes(rest[: start + 1], command)], command)
+        *leading, last = split_arguments([*_normalize_dashes(rest[: start + 1], command)], command)
         if last.parameter:
             continue
         # An unsupported option moves too, so that the command itself explains the mistake.
-        unknown = next((part.words[0] for part in leading if not (part.parameter or _is(part, JSON))), None)
+        unknown = next(
+            (part.words[0] for part in leading if not (part.parameter or _is_alias_flag(part, JSON_FLAG))),
+            None,
+        )
         if unknown is None or unknown == "-h" or is_foreign_option(unknown.partition("=")[0]):
             return [*group_path, *path, *rest[:start], *rest[start + len(path) :]]
     return arguments
 
 
-def _with_two_dashes(arguments: Sequence[str], command: click.Command) -> Iterator[str]:
+def _normalize_dashes(arguments: Sequence[str], command: click.Command) -> Iterator[str]:
     """Turn vault's -field=password into --field=password. Values of options stay as they are."""
     options = options_by_name(command)
-    option_names = {*options, JSON, LATEST, "--help"}
+    option_names = {*options, JSON_FLAG, LATEST_FLAG, "--help"}
     words = iter(arguments)
     for typed in words:
         if typed == "--":
@@ -130,13 +138,13 @@ def _with_two_dashes(arguments: Sequence[str], command: click.Command) -> Iterat
             yield from islice(words, 1)
 
 
-def _with_latest_argument(parts: list[Part], command: click.Command) -> list[Part]:
+def _expand_latest_flag(parts: list[CommandPart], command: click.Command) -> list[CommandPart]:
     """Turn --latest into the argument `latest`."""
     backup_arguments = _backup_arguments(command)
-    latest = Part("", ("latest",))
+    latest = CommandPart("", ("latest",))
     if len(backup_arguments) > 1:  # the position decides which argument it is
-        return [latest if _is(part, LATEST) else part for part in parts]
-    others = [part for part in parts if not _is(part, LATEST)]
+        return [latest if _is_alias_flag(part, LATEST_FLAG) else part for part in parts]
+    others = [part for part in parts if not _is_alias_flag(part, LATEST_FLAG)]
     return [latest, *others] if backup_arguments and others != parts else parts
 
 
@@ -145,13 +153,13 @@ def _backup_arguments(command: click.Command) -> frozenset[str]:
     return _BACKUP_ARGUMENTS.intersection(names)
 
 
-def _as_restore_option(part: Part) -> Part:
+def _as_restore_option(part: CommandPart) -> CommandPart:
     """Turn the argument of `restore BACKUP` into the option that selects this backup."""
     word = part.words[0]
     if part.parameter or word.startswith("-"):
         return part
     if word == "latest":
-        return Part("latest", (LATEST,))
+        return CommandPart("latest", (LATEST_FLAG,))
     if os.path.isfile(word):
         from bao_backup.core.catalog.name_matching import is_id
 
@@ -159,21 +167,21 @@ def _as_restore_option(part: Part) -> Part:
             why = f"{word} is a file in this folder, and may also be the ID of a stored backup"
             hint = f"give --key {word} for the stored backup, or --from {word} for the file"
             raise ConfigurationError("choose the backup to restore", why, hint=hint)
-        return Part("file", ("--from", word))
-    return Part("key", ("--key", word)) if _BACKUP_NAME.fullmatch(word) else part
+        return CommandPart("file", ("--from", word))
+    return CommandPart("key", ("--key", word)) if _BACKUP_NAME_PATTERN.fullmatch(word) else part
 
 
-def _refuse_restic_union(parts: Sequence[Part]) -> None:
+def _reject_keep_last_with_max_age(parts: Sequence[CommandPart]) -> None:
     if {"--keep-last", "--max-age"} <= {part.words[0] for part in parts if part.parameter}:
         why = "restic keeps a backup that matches either rule, but bao-backup requires both to match"
         hint = "use --min-keep N to keep the newest N at any age, or --max-count N to keep at most N"
         raise ConfigurationError("combine --keep-last with --max-age", why, hint=hint)
 
 
-def _is(part: Part, flag: str) -> bool:
+def _is_alias_flag(part: CommandPart, flag: str) -> bool:
     """Whether the part is `flag`, and matched none of the command's own options."""
-    return part == Part("", (flag,))
+    return part == CommandPart("", (flag,))
 
 
-def _words(parts: Sequence[Part]) -> list[str]:
+def _flatten_parts(parts: Sequence[CommandPart]) -> list[str]:
     return [word for part in parts for word in part.words]

@@ -11,7 +11,7 @@ import click
 from bao_backup.core.errors.base import BaoBackupError
 
 #: Commands that add, change or delete backups, read secrets, or change a server.
-AUDITED = frozenset(
+AUDITED_COMMANDS = frozenset(
     {
         "backup",
         "restore",
@@ -36,7 +36,7 @@ AUDITED = frozenset(
 )
 #: Parameters that hold no secret: which backup and secret is meant, and what was overridden. No URL is here,
 #: since somebody may write a password into it.
-SHOWN = frozenset(
+RECORDED_PARAMETERS = frozenset(
     {
         "cluster",
         "key",
@@ -76,24 +76,24 @@ def add_audit(command: click.Command, name: str) -> None:
         for subcommand in command.commands.values():
             add_audit(subcommand, f"{name} {subcommand.name}")
     callback = command.callback
-    if name in AUDITED and callback is not None and not hasattr(callback, "audited"):
-        command.callback = _audited(callback, name)
+    if name in AUDITED_COMMANDS and callback is not None and not hasattr(callback, "audited"):
+        command.callback = _wrap_with_audit(callback, name)
 
 
-def _audited(callback: Callable[..., Any], name: str) -> Callable[..., Any]:
+def _wrap_with_audit(callback: Callable[..., Any], name: str) -> Callable[..., Any]:
     @functools.wraps(callback)
     def with_trail(*arguments: Any, **options: Any) -> Any:
-        from bao_backup.adapters.audit_trail import write_record
+        from bao_backup.adapters.audit_trail import write_audit_record
 
         parameters = click.get_current_context().params
-        recorded = {key: value for key, value in parameters.items() if key in SHOWN and value}
-        write_record(name, recorded, "started")
+        recorded = {key: value for key, value in parameters.items() if key in RECORDED_PARAMETERS and value}
+        write_audit_record(name, recorded, "started")
         try:
             code = callback(*arguments, **options)
         except BaoBackupError as error:
-            write_record(name, recorded, error.reason)
+            write_audit_record(name, recorded, error.reason)
             raise
-        write_record(name, recorded, f"exit code {code}" if code else "done")
+        write_audit_record(name, recorded, f"exit code {code}" if code else "done")
         return code
 
     with_trail.audited = True  # type: ignore[attr-defined]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 #: Task -> command -> its module, and its line in the help. The order is that of a new user's needs.
-TASKS = {
+COMMANDS_BY_TASK = {
     "Get started": {
         "init": ("init.command", "Create a configuration, and test each answer."),
         "check": ("check", "Test the server, login and store of a configuration."),
@@ -56,7 +56,7 @@ TASKS = {
         "dev-server": ("dev_server", "Run a stand-in for OpenBao, to try bao-backup offline."),
     },
 }
-COMMANDS = {name: entry for commands in TASKS.values() for name, entry in commands.items()}
+COMMANDS = {name: entry for commands in COMMANDS_BY_TASK.values() for name, entry in commands.items()}
 #: The commands that `bao-backup -h` describes. It only names the others.
 COMMON_COMMANDS = (
     "init",

@@ -8,17 +8,17 @@ from pathlib import Path
 
 #: A build or `git archive` writes the commit into this file. In a checkout it has a placeholder.
 RECORD = Path(__file__).parents[1] / "COMMIT"
-_COMMIT = re.compile(r"([0-9a-f]{8})[0-9a-f]*(-dirty)?")
+_COMMIT_PATTERN = re.compile(r"([0-9a-f]{8})[0-9a-f]*(-dirty)?")
 
 
 def commit() -> str:
     """Return the commit as eight hex digits, plus "-dirty" for a modified checkout, or "" if unknown."""
     recorded = RECORD.read_text(encoding="utf-8").strip() if RECORD.is_file() else ""
-    match = _COMMIT.fullmatch(recorded) or _COMMIT.fullmatch(_ask_git())
+    match = _COMMIT_PATTERN.fullmatch(recorded) or _COMMIT_PATTERN.fullmatch(_git_describe())
     return "".join(match.groups("")) if match else ""
 
 
-def _ask_git() -> str:
+def _git_describe() -> str:
     source = RECORD.parents[1]
     # An installed package may lie inside another project's repository.
     if source.name != "src" or not (source.parent / ".git").exists():

@@ -12,24 +12,30 @@ from typing import NamedTuple
 
 import click
 
-from bao_backup.cli.printed_commands import PROGRAM, CommandLine, find_command, format_words, options_by_name
+from bao_backup.cli.printed_commands import (
+    PROGRAM,
+    CommandLine,
+    find_command,
+    options_by_name,
+    quote_arguments,
+)
 
 #: A command after "run: ", or on an indented line of its own, was built in full by `printed_commands`.
-_MENTION = re.compile(rf"(?<![\w/`-])(?<!run: )(?<!^  ){PROGRAM}(?= [a-z])")
+_MENTION_PATTERN = re.compile(rf"(?<![\w/`-])(?<!run: )(?<!^  ){PROGRAM}(?= [a-z])")
 _END_OF_CLAUSE = re.compile(rf"; |\n|{PROGRAM} ")
 #: The next word, without the punctuation of the sentence around it.
 _NEXT_WORD = re.compile(r" ((?:'[^']*'|[^\s,;()'])*(?:'[^']*'|[^\s,;()'.:]))")
 #: An argument in a hint is a placeholder, a path or a backup's name. Any other word belongs to the sentence.
-_ARGUMENT = re.compile(r"[A-Z]{3,}|ID|latest|(break-glass-)?[0-9a-f]{8}|\S*/\S*|\S+\.snap(\.age)?")
+_ARGUMENT_PATTERN = re.compile(r"[A-Z]{3,}|ID|latest|(break-glass-)?[0-9a-f]{8}|\S*/\S*|\S+\.snap(\.age)?")
 
-_DOCUMENT = frozenset({"config", "secrets", "target_name"})
-_URL = frozenset({"target", "credentials"})
-_MANAGER = frozenset({"kubernetes", "kubeconfig", "kube_context", "state"})
+_DOCUMENT_PARAMETERS = frozenset({"config", "secrets", "target_name"})
+_URL_PARAMETERS = frozenset({"target", "credentials"})
+_MANAGER_PARAMETERS = frozenset({"kubernetes", "kubeconfig", "kube_context", "state"})
 #: The parameters that say where a cluster's backups are. A hint that has one is complete.
-_LOCATIONS = frozenset({"config", "target"}) | _MANAGER
+_LOCATION_PARAMETERS = frozenset({"config", "target"}) | _MANAGER_PARAMETERS
 #: The parameters that select the cluster, and open its backups.
-_SELECTION = frozenset({"cluster", "trusted_keys"})
-_KEYS = frozenset(
+_SELECTION_PARAMETERS = frozenset({"cluster", "trusted_keys"})
+_KEY_PARAMETERS = frozenset(
     {
         "identity_files",
         "unseal_keys",
@@ -43,7 +49,7 @@ _KEYS = frozenset(
     }
 )
 #: The options of these commands do not select one cluster's backups.
-_WITHOUT_SELECTION = frozenset({"init", "serve", "operator"})
+_COMMANDS_WITHOUT_SELECTION = frozenset({"init", "serve", "operator"})
 
 
 class _Mention(NamedTuple):
@@ -54,7 +60,7 @@ class _Mention(NamedTuple):
     #: The parameters of the options that the clause names.
     parameters: frozenset[str]
     #: How many arguments the text has.
-    arguments: int
+    argument_count: int
     #: Where the command ends in the text.
     end: int
 
@@ -72,13 +78,13 @@ class HintCompleter:
 
     def __call__(self, text: str) -> str:
         """Complete the commands in the text, except those that already specify a location."""
-        for match in reversed(list(_MENTION.finditer(text))):
-            mention = self._read_mention(text, match.end())
+        for match in reversed(list(_MENTION_PATTERN.finditer(text))):
+            mention = self._parse_mention(text, match.end())
             if mention is not None and (options := self._options_for(mention, text)):
-                text = f"{text[: mention.end]} {format_words(options)}{text[mention.end :]}"
+                text = f"{text[: mention.end]} {quote_arguments(options)}{text[mention.end :]}"
         return text
 
-    def _read_mention(self, text: str, start: int) -> _Mention | None:
+    def _parse_mention(self, text: str, start: int) -> _Mention | None:
         """Parse the command after the program's name. Return None if the text means the program itself."""
         matches: list[re.Match[str]] = []
         position = start
@@ -90,7 +96,7 @@ class HintCompleter:
         if isinstance(command, click.Group):
             return None
         options = options_by_name(command)
-        choices = _choices_of_arguments(command)
+        choices = _argument_choices(command)
         clause = _END_OF_CLAUSE.split(text[start:], maxsplit=1)[0]
         mentioned_options = (options.get(name) for name in re.findall(r"(?<= )--?[a-z][a-z-]*", clause))
         parameters = frozenset(option.name for option in mentioned_options if option and option.name)
@@ -100,7 +106,7 @@ class HintCompleter:
             word = words[length]
             if option := options.get(word):
                 length += 1 if option.is_flag else 2
-            elif word in choices or _ARGUMENT.fullmatch(word):
+            elif word in choices or _ARGUMENT_PATTERN.fullmatch(word):
                 length += 1
                 argument_count += 1
             else:
@@ -113,10 +119,10 @@ class HintCompleter:
         if self._selection is not None and mention.path[0] in {"init", "notify"}:
             return _options_for_manager(mention, self._selection)
         path, command = find_command(self._program, self._arguments)
-        has_selection = self._selection is not None or (path and path[0] not in _WITHOUT_SELECTION)
+        has_selection = self._selection is not None or (path and path[0] not in _COMMANDS_WITHOUT_SELECTION)
         # True after a mistyped option, for example.
         is_about_usage = f"{PROGRAM} {' '.join(mention.path)} --help" in text
-        if not has_selection or is_about_usage or mention.parameters & _LOCATIONS:
+        if not has_selection or is_about_usage or mention.parameters & _LOCATION_PARAMETERS:
             return []
         current = self._selection or CommandLine.parse(self._arguments[len(path) :], command)
         if mention.path == path and text.startswith(" again", mention.end):
@@ -127,7 +133,7 @@ class HintCompleter:
         carried = _carried_parameters(path, mention) & accepted
         arguments = _missing_arguments(mention, command, current)
         if "config" in accepted and _needs_document(current, carried):
-            return [*arguments, "--config", "FILE", *current.options(carried & _SELECTION)]
+            return [*arguments, "--config", "FILE", *current.options(carried & _SELECTION_PARAMETERS)]
         return [*arguments, *current.options(carried)]
 
 
@@ -141,48 +147,50 @@ def _options_for_manager(mention: _Mention, selection: CommandLine) -> list[str]
     return ["--file", config if config.endswith((".yaml", ".yml", ".json")) else f"{config}/clusters.yaml"]
 
 
-def _missing_arguments(mention: _Mention, command: click.Command, ran: CommandLine) -> list[str]:
+def _missing_arguments(mention: _Mention, command: click.Command, current: CommandLine) -> list[str]:
     """Return the required arguments that the mention omits: the user's own values, or placeholders."""
-    names = (argument.name for argument in _arguments_of(command))
-    typed = dict(zip(names, ran.arguments, strict=False))
+    names = (argument.name for argument in _positional_arguments(command))
+    typed = dict(zip(names, current.arguments, strict=False))
     # A backup called `key` is the one that failed, and the hint may mean another.
     reused = {name: value for name, value in typed.items() if name in {"what", "path"}}
-    reused["cluster"] = typed.get("cluster") or "".join(ran.options({"cluster"})[-1:])
+    reused["cluster"] = typed.get("cluster") or "".join(current.options({"cluster"})[-1:])
     return [
         reused.get(argument.name) or re.findall("[A-Z]+", argument.human_readable_name)[-1]
-        for argument in _arguments_of(mention.command)[mention.arguments :]
+        for argument in _positional_arguments(mention.command)[mention.argument_count :]
         if argument.required
     ]
 
 
-def _arguments_of(command: click.Command) -> list[click.Argument]:
+def _positional_arguments(command: click.Command) -> list[click.Argument]:
     return [parameter for parameter in command.params if isinstance(parameter, click.Argument)]
 
 
-def _carried_parameters(ran: tuple[str, ...], mention: _Mention) -> frozenset[str]:
+def _carried_parameters(current_path: tuple[str, ...], mention: _Mention) -> frozenset[str]:
     """Return the parameters that mean the same in the current command and in the mentioned one."""
-    carried = _DOCUMENT | _URL | _MANAGER | _SELECTION | _KEYS
+    carried = (
+        _DOCUMENT_PARAMETERS | _URL_PARAMETERS | _MANAGER_PARAMETERS | _SELECTION_PARAMETERS | _KEY_PARAMETERS
+    )
     if mention.path == ("copy",):
         # Only a document names the other targets, and with an identity a copy may be written decrypted.
-        carried -= _URL | _KEYS | {"target_name"}
-    if ran == ("copy",):
+        carried -= _URL_PARAMETERS | _KEY_PARAMETERS | {"target_name"}
+    if current_path == ("copy",):
         # Its options select the source, and its hints may be about the destination.
         carried -= {"target_name"}
     if "target_name" in mention.parameters:
-        carried -= _URL
+        carried -= _URL_PARAMETERS
     if "all_clusters" in mention.parameters:
         carried -= {"cluster"}
     return carried - mention.parameters
 
 
-def _needs_document(ran: CommandLine, carried: frozenset[str]) -> bool:
+def _needs_document(current: CommandLine, carried: frozenset[str]) -> bool:
     """Whether the command ran in a mode, such as --kubernetes, that the hinted command does not have."""
-    typed = ran.parameters & _LOCATIONS
+    typed = current.parameters & _LOCATION_PARAMETERS
     if not typed or typed & carried - {"state"}:
         return False
     return not any(os.environ.get(name) for name in ("BAO_BACKUP_CONFIG", "BAO_BACKUP_TARGET"))
 
 
-def _choices_of_arguments(command: click.Command) -> set[str]:
-    types = (argument.type for argument in _arguments_of(command))
+def _argument_choices(command: click.Command) -> set[str]:
+    types = (argument.type for argument in _positional_arguments(command))
     return {str(word) for kind in types if isinstance(kind, click.Choice) for word in kind.choices}

@@ -21,7 +21,7 @@ class Invocation(NamedTuple):
     arguments: tuple[str, ...] = ()
 
 
-def in_context(work: Callable[[], T]) -> Callable[[], T]:
+def bind_click_context(work: Callable[[], T]) -> Callable[[], T]:
     """Wrap `work` so that it sees the current click context, which is thread-local, in another thread."""
     context = click.get_current_context(silent=True)
 
@@ -33,7 +33,7 @@ def in_context(work: Callable[[], T]) -> Callable[[], T]:
     return run
 
 
-def read_once(file: Path, read: Callable[[Path], T]) -> T:
+def read_cached(file: Path, read: Callable[[Path], T]) -> T:
     """Return `read(file)`, cached until the file changes: a command may need a large file several times."""
     context = click.get_current_context(silent=True)
     cache: dict[object, T] = context.meta.setdefault("bao_backup.read", {}) if context else {}

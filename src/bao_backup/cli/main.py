@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 #: The commands that write a result after SIGTERM.
-_LEAVE_RESULTS = frozenset({"backup", "check", "copy", "drill", "prune", "scrub"})
+_COMMANDS_WITH_RESULT = frozenset({"backup", "check", "copy", "drill", "prune", "scrub"})
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -21,13 +21,13 @@ def main(arguments: Sequence[str] | None = None) -> int:
         arguments: the words after the program's name; None: those of this process.
     """
     try:
-        from bao_backup.cli.program import call
+        from bao_backup.cli.program import run_command_line
         from bao_backup.core.errors.base import one_line
-        from bao_backup.ownership import warning_to
+        from bao_backup.ownership import redirect_ownership_warnings
         from bao_backup.terminal.output import print_message
 
-        with warning_to(lambda text: print_message(one_line(f"warning: {text}"))):
-            return call(sys.argv[1:] if arguments is None else list(arguments))
+        with redirect_ownership_warnings(lambda text: print_message(one_line(f"warning: {text}"))):
+            return run_command_line(sys.argv[1:] if arguments is None else list(arguments))
     except KeyboardInterrupt:
         if sys.stderr is not None:
             # Only commands without partial work end here; the others handle signals themselves.
@@ -44,7 +44,7 @@ def run_for_kubectl() -> None:
 
 def run() -> None:
     """Run as the console script, and exit the process."""
-    if sys.argv[1:] and sys.argv[1] in _LEAVE_RESULTS:
+    if sys.argv[1:] and sys.argv[1] in _COMMANDS_WITH_RESULT:
         # Block SIGTERM while the program loads, until `wiring.cancel_on_signals` can turn it into a result.
         signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     code = main()

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from bao_backup.blocking import FILE_SECONDS, within
-from bao_backup.cli.selection.cluster import ClusterSelection, name_and_receivers
+from bao_backup.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
+from bao_backup.cli.selection.cluster import ClusterSelection, read_name_and_receivers
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed
+from bao_backup.core.run.result import build_failure_result
 from bao_backup.terminal.output import print_message, write_out
 from bao_backup.terminal.warnings import collected_warnings, collecting_warnings
 
@@ -28,37 +28,37 @@ if TYPE_CHECKING:
 
 Command = Callable[..., Any]
 #: Keys in the `meta` of the click context.
-_RESULT = "bao_backup.result"
-_TARGETS = "bao_backup.targets"
-_FAILED_COPIES = "bao_backup.failed_copies"
+_RESULT_KEY = "bao_backup.result"
+_TARGETS_KEY = "bao_backup.targets"
+_FAILED_COPIES_KEY = "bao_backup.failed_copies"
 
 
-def announce(result: Result) -> None:
+def record_run_result(result: Result) -> None:
     """Record the run's result, for `with_notifications` to send."""
-    click.get_current_context().meta[_RESULT] = result
+    click.get_current_context().meta[_RESULT_KEY] = result
 
 
-def announce_targets(covered: Collection[str], tried: Mapping[str, Result] | None = None) -> None:
+def record_run_targets(covered: Collection[str], tried: Mapping[str, Result] | None = None) -> None:
     """Record the targets that this command covers, and the results of those that it tried.
 
     Without `tried`, the command's result is that of its only target. The command may fill both as it goes.
     """
-    click.get_current_context().meta[_TARGETS] = covered, tried
+    click.get_current_context().meta[_TARGETS_KEY] = covered, tried
 
 
-def failed_copies() -> Callable[[], Collection[str]]:
+def failed_copies_reader() -> Callable[[], Collection[str]]:
     """Return a function that lists the targets with an open `CopyFailed`. Any thread may call it."""
-    read: Callable[[], Collection[str]] = click.get_current_context().meta.get(_FAILED_COPIES, tuple)
+    read: Callable[[], Collection[str]] = click.get_current_context().meta.get(_FAILED_COPIES_KEY, tuple)
     return read
 
 
-def announced_result() -> Result | None:
+def recorded_run_result() -> Result | None:
     """Return the result last passed to `record_run_result`, if any."""
-    result: Result | None = click.get_current_context().meta.get(_RESULT)
+    result: Result | None = click.get_current_context().meta.get(_RESULT_KEY)
     return result
 
 
-def announced(name: str) -> Callable[[Command], Command]:
+def with_notifications(name: str) -> Callable[[Command], Command]:
     """Return a decorator that adds the notification options to a command, and sends its outcome.
 
     Apply it below the command's options. The command must take `source` and `quiet`, and must either call
@@ -73,9 +73,9 @@ def announced(name: str) -> Callable[[Command], Command]:
             options["quiet"] |= silent
             run = functools.partial(command, *arguments, **options)
             if silent:
-                run = functools.partial(_silently, run)
+                run = functools.partial(_run_silently, run)
             if any(notify) and not options.get("dry_run"):
-                return _run_and_tell(name, run, notify, options)
+                return _run_and_notify(name, run, notify, options)
             return run()
 
         return notify_options(wrapper)
@@ -83,7 +83,7 @@ def announced(name: str) -> Callable[[Command], Command]:
     return decorate
 
 
-def _silently(run: Callable[[], Any]) -> Any:
+def _run_silently(run: Callable[[], Any]) -> Any:
     """Run the command, and print its standard output only if it fails."""
     output = StringIO()
     code = True  # stays truthy if `run` raises
@@ -96,13 +96,13 @@ def _silently(run: Callable[[], Any]) -> Any:
             write_out(output.getvalue().removesuffix("\n"))
 
 
-def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, options: dict[str, Any]) -> Any:
+def _run_and_notify(name: str, run: Callable[[], Any], notify: NotifyOptions, options: dict[str, Any]) -> Any:
     """Run the command, and notify the receivers of its start and its outcome."""
     import socket
 
     from bao_backup.adapters.system import SystemClock
     from bao_backup.cli.remedies import RemedyCompleter
-    from bao_backup.flows.notify.one_run import RunNotifications, found_primary_emptied
+    from bao_backup.flows.notify.one_run import RunNotifications, job_found_primary_emptied
 
     def warn(error: BaoBackupError) -> None:
         print_message(f"warning: {error.message}")
@@ -115,30 +115,37 @@ def _run_and_tell(name: str, run: Callable[[], Any], notify: NotifyOptions, opti
     meta = click.get_current_context().meta
     source = options["source"]
     sender = f"{name} on {socket.gethostname()}"
-    notifications = RunNotifications(name, notifiers, _job_of(name, options, notify), sender, clock, warn)
-    meta[_FAILED_COPIES] = notifications.failed_copies
+    notifications = RunNotifications(name, notifiers, _build_job(name, options, notify), sender, clock, warn)
+    meta[_FAILED_COPIES_KEY] = notifications.failed_copies
     started = clock.now()
     notifications.begin()
     try:
         return run()
     except Exception as error:
-        wrapped = error if isinstance(error, BaoBackupError) else InternalError.unforeseen(name, error)
+        wrapped = error if isinstance(error, BaoBackupError) else InternalError.from_exception(name, error)
         meta.setdefault(
-            _RESULT, failed(wrapped, started=started, finished=clock.now(), warnings=collected_warnings())
+            _RESULT_KEY,
+            build_failure_result(
+                wrapped, started=started, finished=clock.now(), warnings=collected_warnings()
+            ),
         )
         raise
     finally:
-        if _RESULT in meta:
-            covered, tried = meta.get(_TARGETS, (None, None))
-            run_report = _report_of(name, options, meta[_RESULT], covered, tried)
-            if name != "backup" and found_primary_emptied(_job_of("backup", {"source": source}, notify)):
+        if _RESULT_KEY in meta:
+            covered, tried = meta.get(_TARGETS_KEY, (None, None))
+            run_report = _build_report(name, options, meta[_RESULT_KEY], covered, tried)
+            if name != "backup" and job_found_primary_emptied(
+                _build_job("backup", {"source": source}, notify)
+            ):
                 run_report = run_report._replace(primary_emptied=True)
-            cluster, receiver_names = _cluster_of(name, source, meta[_RESULT])
-            notifications.end(run_report, cluster, receiver_names, RemedyCompleter.of_command(source.config))
+            cluster, receiver_names = _identify_cluster(name, source, meta[_RESULT_KEY])
+            notifications.end(
+                run_report, cluster, receiver_names, RemedyCompleter.for_current_command(source.config)
+            )
             if name == "backup":
-                related = _related_jobs(source, run_report.covered or ())
-                notifications.end_for_others(
-                    run_report, cluster, (_job_of(*job, notify).store for job in related)
+                related = _related_jobs(source, run_report.configured_targets or ())
+                notifications.resolve_other_jobs(
+                    run_report, cluster, (_build_job(*job, notify).store for job in related)
                 )
 
 
@@ -156,14 +163,14 @@ def _related_jobs(source: ClusterSelection, targets: Collection[str]) -> Iterato
         yield "copy", {"source": source, "into": into}
 
 
-def _job_of(name: str, options: dict[str, Any], notify: NotifyOptions) -> Job:
+def _build_job(name: str, options: dict[str, Any], notify: NotifyOptions) -> Job:
     """Return the cron job that this command and its options identify, with its notification ledger."""
     from hashlib import sha256
 
     from bao_backup.adapters.notify.ledger_file import LedgerFile
     from bao_backup.core.documents.target_url import format_target_url, parse_target_url
     from bao_backup.flows.notify.one_run import Job
-    from bao_backup.managers.folders import default_state
+    from bao_backup.managers.folders import default_state_directory
 
     source = options["source"]
     into = options.get("into")
@@ -173,22 +180,22 @@ def _job_of(name: str, options: dict[str, Any], notify: NotifyOptions) -> Job:
         identity.append(source.target_name)
     digest = sha256(ascii([str(value) for value in identity]).encode()).hexdigest()
     job_id = f"{name}-{digest[:12]}"
-    ledger = LedgerFile((options.get("state") or default_state()) / f"notifications-{job_id}.json")
+    ledger = LedgerFile((options.get("state") or default_state_directory()) / f"notifications-{job_id}.json")
     # Only two bytes, so that the digest cannot confirm a guessed password in a URL.
     receivers_digest = int.from_bytes(sha256(ascii((notify.urls, str(notify.file))).encode()).digest()[:2])
     with suppress(BaoBackupError):  # the run reports a wrong URL
-        if into and not _is_name(into):
+        if into and not _is_target_name(into):
             return Job(
                 job_id, ledger, format_target_url(parse_target_url(into)).partition("?")[0], receivers_digest
             )
     return Job(job_id, ledger, receivers=receivers_digest)
 
 
-def _is_name(target: str) -> bool:
+def _is_target_name(target: str) -> bool:
     return ":" not in target and "/" not in target
 
 
-def _report_of(
+def _build_report(
     name: str,
     options: dict[str, Any],
     result: Result,
@@ -204,34 +211,35 @@ def _report_of(
     selected_target = (options["into"] if name == "copy" else options["source"].target_name) or ""
     if covered and tried is None:
         (selected_target,) = covered
-    selected_target = subject(selected_target) if _is_name(selected_target) else ""
+    selected_target = subject(selected_target) if _is_target_name(selected_target) else ""
     results = {subject(target): outcome for target, outcome in (tried or {}).items()} or {
         selected_target: result
     }
     return RunReport(name, result, results, covered or None, selected_target)
 
 
-def _cluster_of(name: str, source: ClusterSelection, result: Result) -> tuple[str, tuple[str, ...]]:
+def _identify_cluster(name: str, source: ClusterSelection, result: Result) -> tuple[str, tuple[str, ...]]:
     """Return the cluster's NAMESPACE/NAME, and the receivers that its document selects.
 
     The name is "" if it is unknown, which is better than naming the wrong cluster.
     """
-    from bao_backup.cli.selection.without_document import cluster_of_target
+    from bao_backup.cli.selection.without_document import cluster_name_for_target
 
     if (config := source.config) is not None and source.target is None:
         # The run has reported a document that cannot be read. A pipe cannot be read again.
         with suppress(BaoBackupError, OSError):
-            from_document = within(
-                FILE_SECONDS, lambda: _is_stored(config) and name_and_receivers(config, source.cluster)
+            from_document = call_with_timeout(
+                SMALL_FILE_TIMEOUT,
+                lambda: _is_rereadable(config) and read_name_and_receivers(config, source.cluster),
             )
             if from_document:
                 return from_document
     if source.cluster or (name == "backup" and source.target is not None):
-        return "/".join(cluster_of_target(source)), ()
+        return "/".join(cluster_name_for_target(source)), ()
     if is_backup_key(result.key):
         return "/".join(result.key.split("/")[-3:-1]), ()
     return "", ()
 
 
-def _is_stored(config: Path) -> bool:
+def _is_rereadable(config: Path) -> bool:
     return config.is_file() or config.is_dir()

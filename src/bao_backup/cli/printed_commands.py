@@ -12,16 +12,16 @@ import click
 
 from bao_backup.cli.invocation import Invocation
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import PLACEHOLDER, ends_with_command, may_be_secret
+from bao_backup.file_names import FILE_PLACEHOLDER, is_descriptor_path, may_be_secret
 
 PROGRAM = "bao-backup"
 #: The URLs of receivers are secrets, so these parameters are never repeated.
 _SECRET_PARAMETERS = frozenset({"notify", "ping"})
 #: Parameters that name a file or a folder which the command creates.
-_CREATED = frozenset({"file", "result", "state"})
+_OUTPUT_PARAMETERS = frozenset({"file", "result", "state"})
 
 
-class Part(NamedTuple):
+class CommandPart(NamedTuple):
     """An option with its value, or a positional argument."""
 
     #: The name of the option's parameter. Empty for command names and arguments.
@@ -33,12 +33,12 @@ class Part(NamedTuple):
 class CommandLine:
     """A command line without the program's name, with placeholders for its secrets."""
 
-    parts: tuple[Part, ...] = ()
+    parts: tuple[CommandPart, ...] = ()
 
     @classmethod
     def parse(cls, arguments: Sequence[str], command: click.Command) -> CommandLine:
         """Split the arguments by the options of `command`."""
-        return cls(tuple(_parse_parts(arguments, command)))
+        return cls(tuple(_split_and_redact(arguments, command)))
 
     @classmethod
     def current(cls) -> CommandLine:
@@ -81,18 +81,18 @@ class CommandLine:
 
 def format_command(words: Sequence[str]) -> str:
     """Format a shell command that runs this program with these arguments."""
-    return f"{PROGRAM} {format_words(words)}".rstrip()
+    return f"{PROGRAM} {quote_arguments(words)}".rstrip()
 
 
-def format_words(words: Sequence[str]) -> str:
+def quote_arguments(words: Sequence[str]) -> str:
     """Quote arguments for a shell. A pipe's path becomes a placeholder, since it cannot be reused."""
     end = _end_of_options(words)
-    return shlex.join([*map(_without_pipe, words[:end]), *words[end:]])
+    return shlex.join([*map(_replace_pipe, words[:end]), *words[end:]])
 
 
 def has_pipe(words: Sequence[str]) -> bool:
     """Whether an argument is a pipe, which `quote_arguments` replaces with a placeholder."""
-    return format_words(words) != shlex.join(words)
+    return quote_arguments(words) != shlex.join(words)
 
 
 def options_by_name(command: click.Command) -> dict[str, click.Option]:
@@ -105,10 +105,10 @@ def _end_of_options(words: Sequence[str]) -> int:
     return words.index("--") if "--" in words else len(words)
 
 
-def _without_pipe(word: str) -> str:
+def _replace_pipe(word: str) -> str:
     """Replace a pipe's path with the placeholder, also within NAMESPACE=FILE."""
     prefix, equals, file = word.rpartition("=")
-    return f"{prefix}{equals}{PLACEHOLDER}" if ends_with_command(file) else word
+    return f"{prefix}{equals}{FILE_PLACEHOLDER}" if is_descriptor_path(file) else word
 
 
 def find_command(group: click.Group, words: Sequence[str]) -> tuple[tuple[str, ...], click.Command]:
@@ -129,33 +129,35 @@ def find_command(group: click.Group, words: Sequence[str]) -> tuple[tuple[str, .
     return path, command
 
 
-def split_arguments(arguments: Sequence[str], command: click.Command) -> Iterator[Part]:
+def split_arguments(arguments: Sequence[str], command: click.Command) -> Iterator[CommandPart]:
     """Group the arguments into the command's options and other words. The parts may contain secrets."""
     options = options_by_name(command)
     words = iter(arguments)
     for word in words:
         if word == "--":
-            yield Part("", (word, *words))
+            yield CommandPart("", (word, *words))
             return
         name, value = _split_option(word, options)
         option = options.get(name)
         if option is None:
-            yield Part("", (word,))
+            yield CommandPart("", (word,))
         elif option.is_flag:
-            yield Part(option.name or "", (word,))
+            yield CommandPart(option.name or "", (word,))
         else:
             values = islice(words, 1) if value is None else [value]
-            yield Part(option.name or "", (name, *values))
+            yield CommandPart(option.name or "", (name, *values))
 
 
-def _parse_parts(arguments: Sequence[str], command: click.Command) -> Iterator[Part]:
+def _split_and_redact(arguments: Sequence[str], command: click.Command) -> Iterator[CommandPart]:
     options = options_by_name(command)
     for part in split_arguments(arguments, command):
         name, *values = part.words
         if not part.parameter:
             yield part
         elif part.parameter not in _SECRET_PARAMETERS:
-            yield Part(part.parameter, (name, *(_without_secret(options[name], value) for value in values)))
+            yield CommandPart(
+                part.parameter, (name, *(_redact_value(options[name], value) for value in values))
+            )
 
 
 def _split_option(word: str, options: dict[str, click.Option]) -> tuple[str, str | None]:
@@ -169,7 +171,7 @@ def _split_option(word: str, options: dict[str, click.Option]) -> tuple[str, str
     return word, None
 
 
-def _without_secret(option: click.Option, value: str) -> str:
+def _redact_value(option: click.Option, value: str) -> str:
     """Return the value, or a placeholder if it may be a secret.
 
     Users sometimes pass a key instead of its file, or put a password in a URL.
@@ -179,7 +181,7 @@ def _without_secret(option: click.Option, value: str) -> str:
         return "URL"
     if option.name == "config" and value == "-":
         return "FILE"  # standard input has already been consumed
-    if option.name in _CREATED or not (isinstance(option.type, click.Path) or "FILE" in metavar):
+    if option.name in _OUTPUT_PARAMETERS or not (isinstance(option.type, click.Path) or "FILE" in metavar):
         return value
     path = value.partition("=")[2] if "=" in metavar else value
     is_public_key = option.name == "recipients" and value.startswith("age1")

@@ -12,29 +12,29 @@ import click
 from click.exceptions import NoArgsIsHelpError
 
 from bao_backup import __version__
-from bao_backup.blocking import HAND_OVER
-from bao_backup.cli.aliases import SUMMARY, add_option_aliases, expand_aliases
+from bao_backup.blocking import THREAD_WRAPPER
+from bao_backup.cli.aliases import ALIASES_HELP, add_option_aliases, expand_aliases
 from bao_backup.cli.audit import add_audit
 from bao_backup.cli.command_table import COMMANDS
 from bao_backup.cli.help.screens import add_help, short_help
-from bao_backup.cli.invocation import Invocation, in_context
-from bao_backup.cli.selection.manager import load
-from bao_backup.cli.unquoted_secrets import refuse_split_secret
+from bao_backup.cli.invocation import Invocation, bind_click_context
+from bao_backup.cli.selection.manager import import_with_operator_extra
+from bao_backup.cli.unquoted_secrets import reject_split_secret
 from bao_backup.cli.usage import format_usage_error, usage_error
 from bao_backup.cli.variables import warn_of_ignored_variables
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import withhold_names
-from bao_backup.pipes import reading_once
-from bao_backup.signals import answering_interrupts
-from bao_backup.terminal.errors import errors_go_to_terminal
-from bao_backup.terminal.output import bound_paths, completing_hints, discard_output, print_error
+from bao_backup.file_names import redact_error_filenames
+from bao_backup.pipes import caching_pipe_reads
+from bao_backup.signals import handling_interrupts
+from bao_backup.terminal.errors import stderr_is_terminal
+from bao_backup.terminal.output import completing_hints, discard_output, print_error, use_non_blocking_paths
 
-NAME = "bao-backup"
+PROGRAM_NAME = "bao-backup"
 #: The shell's completion script calls the program with this variable.
-COMPLETE = "_BAO_BACKUP_COMPLETE"
+COMPLETION_VARIABLE = "_BAO_BACKUP_COMPLETE"
 #: These run for months, and must see secrets that were rotated.
-_MANAGERS = frozenset({"serve", "operator"})
+_MANAGER_COMMANDS = frozenset({"serve", "operator"})
 
 EPILOG = f"""\b
 Examples:
@@ -45,7 +45,7 @@ Examples:
   bao-backup serve --config clusters.yaml
 
 \b
-{SUMMARY}
+{ALIASES_HELP}
 
 \b
 Environment:
@@ -63,7 +63,7 @@ Exit codes:
 """
 
 
-class Commands(click.Group):
+class LazyCommandGroup(click.Group):
     """Finds commands by name, and imports only the command that runs."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002 - click's signature
@@ -73,12 +73,12 @@ class Commands(click.Group):
         if cmd_name not in COMMANDS:
             return super().get_command(ctx, cmd_name)
         module_name, _ = COMMANDS[cmd_name]
-        module = load(f"bao_backup.cli.commands.{module_name}")
+        module = import_with_operator_extra(f"bao_backup.cli.commands.{module_name}")
         command: click.Command = getattr(module, cmd_name.replace("-", "_") + "_command")
-        add_variables(command, cmd_name)
+        add_environment_variables(command, cmd_name)
         add_option_aliases(command)
         add_audit(command, cmd_name)
-        bound_paths(command)
+        use_non_blocking_paths(command)
         add_help(command)
         return command
 
@@ -95,12 +95,12 @@ class Commands(click.Group):
                 raise click.UsageError(f"{error.message} Did you mean {matches[0]!r}?", ctx) from error
             raise
         if command is not None and not ctx.resilient_parsing:
-            refuse_split_secret(command, arguments)
+            reject_split_secret(command, arguments)
             ctx.with_resource(warn_of_ignored_variables(command, name or "", COMMANDS, arguments))
         return name, command, arguments
 
 
-def add_variables(command: click.Command, name: str) -> None:
+def add_environment_variables(command: click.Command, name: str) -> None:
     """Bind an environment variable to each option of this command and its subcommands. Idempotent.
 
     Options that select the cluster and its backups also have a short variable for all commands, such as
@@ -108,15 +108,15 @@ def add_variables(command: click.Command, name: str) -> None:
     """
     if isinstance(command, click.Group):
         for subcommand in command.commands.values():
-            add_variables(subcommand, f"{name} {subcommand.name}")
+            add_environment_variables(subcommand, f"{name} {subcommand.name}")
     for option in command.params:
         if isinstance(option, click.Option):
             existing = [option.envvar] if isinstance(option.envvar, str) else list(option.envvar or ())
-            variable = variable_of(name, option)
+            variable = option_variable_name(name, option)
             option.envvar = existing if variable in existing else [variable, *existing]
 
 
-def variable_of(command: str, option: click.Option) -> str:
+def option_variable_name(command: str, option: click.Option) -> str:
     """Return an option's variable: "restore", --expect-sha256 -> BAO_BACKUP_RESTORE_EXPECT_SHA256."""
     long_name = next(name for name in option.opts if name.startswith("--"))
     return "_".join(("BAO_BACKUP", *command.split(), long_name.removeprefix("--"))).replace("-", "_").upper()
@@ -127,12 +127,12 @@ def _print_version(context: click.Context, _: click.Parameter, wanted: bool) -> 
         from bao_backup.cli.commit import commit
 
         commit_id = commit()
-        click.echo(f"{NAME}, version {__version__}" + (f" (commit {commit_id})" if commit_id else ""))
+        click.echo(f"{PROGRAM_NAME}, version {__version__}" + (f" (commit {commit_id})" if commit_id else ""))
         context.exit()
 
 
 @click.command(
-    cls=Commands,
+    cls=LazyCommandGroup,
     epilog=EPILOG,
     context_settings={"max_content_width": 82},
 )
@@ -151,7 +151,7 @@ def program() -> None:
 add_help(program)
 
 
-def call(arguments: list[str]) -> int:
+def run_command_line(arguments: list[str]) -> int:
     """Run the command line, and return the exit code. Every failure is printed on standard error.
 
     With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the cause follows.
@@ -172,35 +172,35 @@ def call(arguments: list[str]) -> int:
             discard_output()
             return 0
         except Exception as error:  # noqa: BLE001 - the last place to replace a traceback by a message
-            withhold_names(error)
-            if isinstance(error, click.ClickException) and errors_go_to_terminal():
+            redact_error_filenames(error)
+            if isinstance(error, click.ClickException) and stderr_is_terminal():
                 click.echo(format_usage_error(error), err=True)
                 return ConfigurationError.exit_code
-            return print_error(as_our_error(error), verbose=verbose)
+            return print_error(as_bao_backup_error(error), verbose=verbose)
 
 
 def _complete_hints(arguments: list[str], text: str) -> str:
-    if f"{NAME} " not in text:
+    if f"{PROGRAM_NAME} " not in text:
         return text
     from bao_backup.cli.hints import HintCompleter  # most runs print no hint
 
     return HintCompleter(program, arguments)(text)
 
 
-def as_our_error(error: Exception) -> BaoBackupError:
+def as_bao_backup_error(error: Exception) -> BaoBackupError:
     """Convert any exception from a command to a BaoBackupError, with a reason and a hint."""
     if isinstance(error, click.ClickException):
         return usage_error(error)
-    return error if isinstance(error, BaoBackupError) else _unhandled(error)
+    return error if isinstance(error, BaoBackupError) else _wrap_unexpected(error)
 
 
-def _unhandled(error: Exception) -> BaoBackupError:
+def _wrap_unexpected(error: Exception) -> BaoBackupError:
     """Wrap an unexpected exception in an InternalError, or an inaccessible path in a ConfigurationError.
 
     The latter is not a bug: without permission, even checking whether a path exists raises.
     """
     if not (isinstance(error, PermissionError) and error.filename):
-        return InternalError.unforeseen("finish the command", error)
+        return InternalError.from_exception("finish the command", error)
     hint = "give this user access to it and to every folder above it, or name another path"
     denied = ConfigurationError(f"access {error.filename}", "permission denied", hint=hint)
     denied.__cause__ = error
@@ -209,19 +209,19 @@ def _unhandled(error: Exception) -> BaoBackupError:
 
 def _dispatch(arguments: list[str], invocation: Invocation) -> int:
     """Run the command as click's own `main` does, but with our handling of errors."""
-    if instruction := os.environ.get(COMPLETE):
+    if instruction := os.environ.get(COMPLETION_VARIABLE):
         from click.shell_completion import shell_complete
 
-        return shell_complete(program, {}, NAME, COMPLETE, instruction)
+        return shell_complete(program, {}, PROGRAM_NAME, COMPLETION_VARIABLE, instruction)
     if isinstance(sys.stdout, io.TextIOWrapper):
         # File names may hold bytes that are not text, and a terminal may support few characters.
         sys.stdout.reconfigure(errors="backslashreplace")
-    HAND_OVER.set(in_context)
+    THREAD_WRAPPER.set(bind_click_context)
     try:
         with (
-            nullcontext() if _MANAGERS.intersection(arguments[:1]) else reading_once(),
-            answering_interrupts(),
-            program.make_context(NAME, arguments, obj=invocation) as context,
+            nullcontext() if _MANAGER_COMMANDS.intersection(arguments[:1]) else caching_pipe_reads(),
+            handling_interrupts(),
+            program.make_context(PROGRAM_NAME, arguments, obj=invocation) as context,
         ):
             code = program.invoke(context)
     except click.exceptions.Exit as exit_request:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from bao_backup.cli.printed_commands import PROGRAM, CommandLine, Part
+from bao_backup.cli.printed_commands import PROGRAM, CommandLine, CommandPart
 from bao_backup.cli.program import program
-from bao_backup.core.health.finding import Finding, with_commands
-from bao_backup.file_names import absolute_name, shown_name
+from bao_backup.core.health.finding import Finding, with_completed_commands
+from bao_backup.file_names import absolute_unless_secret, redact_path
 
 #: The options that select a manager, with their parameters.
-_PARAMETERS = {
+_MANAGER_OPTIONS = {
     "--config": "config",
     "--secrets": "secrets",
     "--state": "state",
@@ -30,17 +30,17 @@ class RemedyCompleter:
         self._parts = selection.without("cluster", "target_name").parts
 
     @classmethod
-    def of_manager(cls, options: Mapping[str, str]) -> RemedyCompleter:
+    def for_manager(cls, options: Mapping[str, str]) -> RemedyCompleter:
         """Create a completer for the manager that these options select. A flag has the value ""."""
         parts = []
         for name, value in options.items():
-            if name in _PARAMETERS:
+            if name in _MANAGER_OPTIONS:
                 words = (name, value) if value else (name,)
-                parts.append(Part(_PARAMETERS[name], words))
+                parts.append(CommandPart(_MANAGER_OPTIONS[name], words))
         return cls(CommandLine(tuple(parts)))
 
     @classmethod
-    def of_command(cls, config: Path | None) -> RemedyCompleter:
+    def for_current_command(cls, config: Path | None) -> RemedyCompleter:
         """Create a completer from the options of the running command.
 
         --config is made explicit and absolute: the message is read without cron's working directory and
@@ -49,7 +49,7 @@ class RemedyCompleter:
         current = CommandLine.current()
         parts = tuple(part for part in current.parts if part.parameter)
         if config is not None and "target" not in current.parameters and str(config) != "-":
-            document = Part("config", ("--config", shown_name(absolute_name(config))))
+            document = CommandPart("config", ("--config", redact_path(absolute_unless_secret(config))))
             parts = (document, *(part for part in parts if part.parameter != "config"))
         return cls(CommandLine(parts))
 
@@ -59,14 +59,14 @@ class RemedyCompleter:
             return text
         from bao_backup.cli.hints import HintCompleter  # it loads the commands that the text names
 
-        cluster_option = (Part("cluster", ("--cluster", cluster)),) if cluster else ()
+        cluster_option = (CommandPart("cluster", ("--cluster", cluster)),) if cluster else ()
         return HintCompleter(program, (), CommandLine((*self._parts, *cluster_option)))(text)
 
-    def findings(self, findings: Iterable[Finding], cluster: str = "") -> tuple[Finding, ...]:
+    def complete_findings(self, findings: Iterable[Finding], cluster: str = "") -> tuple[Finding, ...]:
         """Complete the commands in the findings of one cluster, or of the manager."""
-        return tuple(with_commands(finding, cluster, self) for finding in findings)
+        return tuple(with_completed_commands(finding, cluster, self) for finding in findings)
 
 
 def path_options(paths: Mapping[str, Path | None]) -> dict[str, str]:
     """Return the path options that are set, with absolute paths."""
-    return {name: shown_name(absolute_name(path)) for name, path in paths.items() if path}
+    return {name: redact_path(absolute_unless_secret(path)) for name, path in paths.items() if path}

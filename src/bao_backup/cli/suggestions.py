@@ -35,7 +35,7 @@ COMMAND_HINTS = {
     ("validate", "test"): "bao-backup check tests a configuration, and bao-backup verify a backup",
 }
 
-_ASKS_MANAGER = "this command asks the running manager, and needs no configuration: omit the option"
+_MANAGER_COMMAND_HINT = "this command asks the running manager, and needs no configuration: omit the option"
 #: Options of other tools -> a parameter of ours, and the hint. The first one that the command has applies.
 OPTION_HINTS = {
     ("-r", "--repo", "--repository", "--bucket"): {"--target": "use --target with a folder or a URL"},
@@ -61,15 +61,15 @@ OPTION_HINTS = {
         "--non-interactive": "use --non-interactive",
         "--dry-run": "this command does not ask for confirmation; --dry-run shows what it would do",
     },
-    ("-c", "--config"): {"--kubernetes": _ASKS_MANAGER, "--non-interactive": "use --file"},
+    ("-c", "--config"): {"--kubernetes": _MANAGER_COMMAND_HINT, "--non-interactive": "use --file"},
     ("--cluster",): {
         "cluster": "give the cluster as an argument, without --cluster",
         "--namespace": "this command covers all clusters; --namespace limits it to one namespace",
     },
     ("-v", "-V"): {"--version": "for the version, run bao-backup version"},
 }
-_BACKUP_FIRST = "name the backup first, then the path, as in: latest secret/app"
-_UNKNOWN_COMMAND = re.compile(r"No such command '([^']*)'")
+_BACKUP_FIRST_HINT = "name the backup first, then the path, as in: latest secret/app"
+_UNKNOWN_COMMAND_PATTERN = re.compile(r"No such command '([^']*)'")
 
 
 def is_foreign_option(name: str) -> bool:
@@ -77,28 +77,28 @@ def is_foreign_option(name: str) -> bool:
     return any(name in names for names in OPTION_HINTS)
 
 
-def explain_habit(error: click.ClickException) -> tuple[str, str] | None:
+def suggest_equivalent(error: click.ClickException) -> tuple[str, str] | None:
     """Return (message, hint) if the user typed another tool's command or option, else None."""
     context = error.ctx if isinstance(error, click.UsageError) else None
     if context is None:
         return None
     if isinstance(error, click.NoSuchOption) and (hint := _option_hint(error.option_name, context.command)):
         return f"No such option {error.option_name!r}.", hint
-    if _lacks_path_after_backup(error, context):
-        return error.format_message(), _BACKUP_FIRST
-    command_name = _unknown_command(error, context)
+    if _is_missing_path_argument(error, context):
+        return error.format_message(), _BACKUP_FIRST_HINT
+    command_name = _unknown_command_name(error, context)
     hint = next((hint for names, hint in COMMAND_HINTS.items() if command_name in names), "")
     return (f"No such command {command_name!r}.", hint) if hint else None
 
 
-def _option_hint(typed: str, command: click.Command) -> str:
+def _option_hint(option_name: str, command: click.Command) -> str:
     arguments = (parameter.name for parameter in command.params if isinstance(parameter, click.Argument))
     supported = {*options_by_name(command), *arguments}
-    hints = next((hints for names, hints in OPTION_HINTS.items() if typed in names), {})
+    hints = next((hints for names, hints in OPTION_HINTS.items() if option_name in names), {})
     return next((hint for needed, hint in hints.items() if needed in supported), "")
 
 
-def _lacks_path_after_backup(error: click.ClickException, context: click.Context) -> bool:
+def _is_missing_path_argument(error: click.ClickException, context: click.Context) -> bool:
     """Whether the path is missing because the only argument was taken for the backup.
 
     Users of `vault kv get` tend to type `secrets get secret/app`.
@@ -107,9 +107,9 @@ def _lacks_path_after_backup(error: click.ClickException, context: click.Context
     return missing is not None and missing.name == "path" and "what" in context.params
 
 
-def _unknown_command(error: click.ClickException, context: click.Context) -> str:
+def _unknown_command_name(error: click.ClickException, context: click.Context) -> str:
     invocation = context.find_object(Invocation)
     if invocation and invocation.arguments[:2] == ("operator", "raft"):
         return "operator raft"  # we have an `operator` too, so click only reports missing options
-    match = _UNKNOWN_COMMAND.match(error.message)
+    match = _UNKNOWN_COMMAND_PATTERN.match(error.message)
     return match[1] if match and context.parent is None else ""

@@ -13,31 +13,31 @@ from functools import partial
 
 import click
 
-from bao_backup.blocking import within
-from bao_backup.cli.help.options import with_plain_range
+from bao_backup.blocking import call_with_timeout
+from bao_backup.cli.help.options import reword_range_error
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import NOT_SHOWN, may_be_secret
+from bao_backup.file_names import REDACTED_NAME, may_be_secret
 
 #: Arguments that are neither files nor parts of a secret.
-_OWN_WORDS = frozenset({"-", "--", "-h", "--help", "latest", "oldest", "random"})
+_RESERVED_WORDS = frozenset({"-", "--", "-h", "--help", "latest", "oldest", "random"})
 #: Options for paths that a command creates, and that therefore may not exist yet.
-OUTPUTS = frozenset({"--file", "--output-folder", "--result", "--state"})
-_LOOK_SECONDS = 2.0
+OUTPUT_OPTIONS = frozenset({"--file", "--output-folder", "--result", "--state"})
+_PATH_CHECK_TIMEOUT = 2.0
 #: Extra arguments that a usage error may quote: options, and words too short for a key or a token.
-_HARMLESS = re.compile(r"\S{,15}|--[a-z][a-z0-9-]*")
+_HARMLESS_WORD_PATTERN = re.compile(r"\S{,15}|--[a-z][a-z0-9-]*")
 
 
-def names_file(option: click.Parameter) -> bool:
+def is_input_file_option(option: click.Parameter) -> bool:
     """Whether the value of the option is, or ends in, a file or a folder that is read."""
     is_path = isinstance(option.type, click.Path) or "FILE" in (option.metavar or "")
-    return isinstance(option, click.Option) and is_path and OUTPUTS.isdisjoint(option.opts)
+    return isinstance(option, click.Option) and is_path and OUTPUT_OPTIONS.isdisjoint(option.opts)
 
 
-def refuse_split_secret(command: click.Command, words: Sequence[str]) -> None:
+def reject_split_secret(command: click.Command, words: Sequence[str]) -> None:
     """Raise ConfigurationError if an option's file does not exist, and a stray word follows its name."""
-    options = list(_options_of(command))
-    reserved = _OWN_WORDS.union(*(option.opts + option.secondary_opts for option in options))
-    file_options = {name for option in options if names_file(option) for name in option.opts}
+    options = list(_all_options(command))
+    reserved = _RESERVED_WORDS.union(*(option.opts + option.secondary_opts for option in options))
+    file_options = {name for option in options if is_input_file_option(option) for name in option.opts}
     for index, word in enumerate(words):
         name, equals, value = word.partition("=")
         next_words = [value, *words[index + 1 : index + 2]] if equals else words[index + 1 : index + 3]
@@ -48,38 +48,38 @@ def refuse_split_secret(command: click.Command, words: Sequence[str]) -> None:
             file = file.partition("=")[2].strip("=") or file
         if file in reserved or following.partition("=")[0] in reserved or file.startswith("age1"):
             continue
-        if _is_unknown(file) and _is_unknown(following):
+        if _looks_like_secret(file) and _looks_like_secret(following):
             why = "no such file, and more words follow; none is shown, as they may be a secret"
             hint = "pass the file's name, not its content; quote a name that has spaces"
             raise ConfigurationError(f"read the file of {name}", why, hint=hint)
 
 
-def usage_message(error: click.ClickException) -> str:
+def redacted_usage_message(error: click.ClickException) -> str:
     """Return click's error message, without extra arguments that may be secrets."""
     message = error.format_message()
     if isinstance(error, click.NoSuchOption):  # a key in PEM begins with dashes
-        return f"No such option {NOT_SHOWN}" if _is_withheld(error.option_name) else message
+        return f"No such option {REDACTED_NAME}" if _needs_redaction(error.option_name) else message
     if isinstance(error, click.BadParameter) and error.param is not None:
-        return message.replace(error.message, with_plain_range(error.message, error.param.type))
+        return message.replace(error.message, reword_range_error(error.message, error.param.type))
     extra = re.fullmatch(r"(Got unexpected extra arguments?) \((.*)\)", message, re.DOTALL)
-    if extra and any(map(_is_withheld, extra[2].split())):
-        return f"{extra[1]} {NOT_SHOWN}"
+    if extra and any(map(_needs_redaction, extra[2].split())):
+        return f"{extra[1]} {REDACTED_NAME}"
     return message
 
 
-def _is_withheld(word: str) -> bool:
-    return not _HARMLESS.fullmatch(word) and _is_unknown(word)
+def _needs_redaction(word: str) -> bool:
+    return not _HARMLESS_WORD_PATTERN.fullmatch(word) and _looks_like_secret(word)
 
 
-def _options_of(command: click.Command) -> Iterator[click.Option]:
+def _all_options(command: click.Command) -> Iterator[click.Option]:
     yield from (parameter for parameter in command.params if isinstance(parameter, click.Option))
     if isinstance(command, click.Group):
         for subcommand in command.commands.values():
-            yield from _options_of(subcommand)
+            yield from _all_options(subcommand)
 
 
-def _is_unknown(word: str) -> bool:
+def _looks_like_secret(word: str) -> bool:
     try:
-        return within(_LOOK_SECONDS, partial(may_be_secret, word))
+        return call_with_timeout(_PATH_CHECK_TIMEOUT, partial(may_be_secret, word))
     except TimeoutError:
         return False  # it is a path on a share that hangs, which the run's deadline reports

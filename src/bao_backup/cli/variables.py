@@ -11,17 +11,18 @@ import click
 
 from bao_backup.core.errors.base import one_line
 from bao_backup.terminal.output import print_message
-from bao_backup.terminal.warnings import WARNING, printed_already
+from bao_backup.terminal.warnings import WARNING_PREFIX, with_earlier_warnings
 
-PREFIX = "BAO_BACKUP_"
+VARIABLE_PREFIX = "BAO_BACKUP_"
 #: The recipients of every target that a URL names.
-ENCRYPT_TO = f"{PREFIX}ENCRYPT_TO"
-IGNORED_BESIDE_DOCUMENT = (
-    f"{ENCRYPT_TO} has no effect on the targets of a document: set encryption.recipients there instead"
+ENCRYPT_TO_VARIABLE = f"{VARIABLE_PREFIX}ENCRYPT_TO"
+ENCRYPT_TO_IGNORED_WARNING = (
+    f"{ENCRYPT_TO_VARIABLE} has no effect on the targets of a document: "
+    "set encryption.recipients there instead"
 )
 #: The variables that belong to no single command. A test compares them with the source.
-SHARED = frozenset(
-    PREFIX + name
+SHARED_VARIABLES = frozenset(
+    VARIABLE_PREFIX + name
     for name in (
         "CONFIG",
         "CLUSTER",
@@ -46,12 +47,12 @@ SHARED = frozenset(
     )
 )
 #: These commands take every target from a document, or write one, and have no --encrypt-to.
-_OF_DOCUMENTS = frozenset({"serve", "operator", "init"})
+_DOCUMENT_ONLY_COMMANDS = frozenset({"serve", "operator", "init"})
 #: Our prefix in any spelling, and the rest of the name.
-_LIKE_OURS = re.compile(r"(?:OPEN)?B[AO]{2}[-_]*B[ACKUP]{3,6}S?[-_]+(.+)")
-_ABOUT_ENCRYPTION = re.compile(r"ENCRYPT|RECIPIENT|(?:^|_)AGE(?:_|$)")
+_SIMILAR_PREFIX_PATTERN = re.compile(r"(?:OPEN)?B[AO]{2}[-_]*B[ACKUP]{3,6}S?[-_]+(.+)")
+_ENCRYPTION_PATTERN = re.compile(r"ENCRYPT|RECIPIENT|(?:^|_)AGE(?:_|$)")
 #: Without our prefix, only names that can hardly mean anything else.
-_BARE_ENCRYPTION = re.compile(r"(?:(?:BAO|VAULT|BACKUP|VAULT_BACKUP)_)?ENCRYPT_TO")
+_UNPREFIXED_ENCRYPTION_PATTERN = re.compile(r"(?:(?:BAO|VAULT|BACKUP|VAULT_BACKUP)_)?ENCRYPT_TO")
 
 
 def warn_of_ignored_variables(
@@ -72,8 +73,8 @@ def warn_of_ignored_variables(
         name = f"{name} {arguments[0]}"
     warnings = [one_line(text) for text in _describe_ignored(command, name, commands, arguments, os.environ)]
     for warning in warnings:
-        print_message(WARNING + warning)
-    return printed_already(warnings)
+        print_message(WARNING_PREFIX + warning)
+    return with_earlier_warnings(warnings)
 
 
 def _describe_ignored(
@@ -84,20 +85,23 @@ def _describe_ignored(
     environment: Mapping[str, str],
 ) -> Iterator[str]:
     """Yield a warning for each variable that seems meant for this command, but has no effect."""
-    supported = _variables_of(command)
+    supported = _command_variables(command)
     encrypts = any(option.name == "encrypt_to" for option in command.params)
-    if name in _OF_DOCUMENTS and environment.get(ENCRYPT_TO):
-        yield IGNORED_BESIDE_DOCUMENT
-    other_prefixes = tuple(_prefix_of(other) for other in commands if other != name)
+    if name in _DOCUMENT_ONLY_COMMANDS and environment.get(ENCRYPT_TO_VARIABLE):
+        yield ENCRYPT_TO_IGNORED_WARNING
+    other_prefixes = tuple(_command_prefix(other) for other in commands if other != name)
     for variable, value in sorted(environment.items()):
-        if variable in supported or variable in SHARED:
+        if variable in supported or variable in SHARED_VARIABLES:
             if encrypts and variable.endswith("_ENCRYPT_TO") and not value:
                 yield f"{variable} is empty, so nothing is encrypted; set it to a public key, or unset it"
             continue
-        if variable.startswith(other_prefixes) and not variable.startswith(_prefix_of(name)):
+        if variable.startswith(other_prefixes) and not variable.startswith(_command_prefix(name)):
             continue
-        suggestion = _meant(
-            variable.upper(), supported, _prefix_of(name), encrypts=encrypts or name in _OF_DOCUMENTS
+        suggestion = _suggest_variable(
+            variable.upper(),
+            supported,
+            _command_prefix(name),
+            encrypts=encrypts or name in _DOCUMENT_ONLY_COMMANDS,
         )
         is_argument = any(value in (word, word.partition("=")[2]) for word in arguments)
         # Kubernetes sets BAO_BACKUP_PORT=tcp://... for a Service of our name.
@@ -109,32 +113,32 @@ def _describe_ignored(
             yield f"the variable {variable[:100]} is ignored; did you mean {suggestion}?"
 
 
-def _prefix_of(command: str) -> str:
-    return f"{PREFIX}{re.sub('[ -]', '_', command).upper()}_"
+def _command_prefix(command: str) -> str:
+    return f"{VARIABLE_PREFIX}{re.sub('[ -]', '_', command).upper()}_"
 
 
-def _variables_of(command: click.Command) -> set[str]:
+def _command_variables(command: click.Command) -> set[str]:
     names: set[str] = set()
     for option in command.params:
         names.update([option.envvar] if isinstance(option.envvar, str) else option.envvar or ())
         if command.context_settings.get("auto_envvar_prefix"):
-            names.add(f"{PREFIX}{option.name}".upper())
+            names.add(f"{VARIABLE_PREFIX}{option.name}".upper())
     return names
 
 
-def _meant(variable: str, own: Collection[str], prefix: str, *, encrypts: bool) -> str:
+def _suggest_variable(variable: str, supported: Collection[str], prefix: str, *, encrypts: bool) -> str:
     """Return the supported variable that this one resembles, or "" if there is none."""
-    match = _LIKE_OURS.fullmatch(variable)
+    match = _SIMILAR_PREFIX_PATTERN.fullmatch(variable)
     if match is None:
-        return ENCRYPT_TO if encrypts and _BARE_ENCRYPTION.fullmatch(variable) else ""
+        return ENCRYPT_TO_VARIABLE if encrypts and _UNPREFIXED_ENCRYPTION_PATTERN.fullmatch(variable) else ""
     from difflib import get_close_matches
 
     suffix = match[1].replace("-", "_")
     # Users often omit the command's name, as in BAO_BACKUP_TRUSTED_KEY.
-    candidates = {name.removeprefix(prefix): name for name in own if name.startswith(prefix)}
-    candidates |= {name.removeprefix(PREFIX): name for name in (*own, *SHARED)}
+    candidates = {name.removeprefix(prefix): name for name in supported if name.startswith(prefix)}
+    candidates |= {name.removeprefix(VARIABLE_PREFIX): name for name in (*supported, *SHARED_VARIABLES)}
     if closest := get_close_matches(suffix, candidates, n=1, cutoff=0.8):
         return candidates[closest[0]]
     if re.search("IDENTIT|PRIVATE|SECRET_KEY", suffix):
-        return f"{PREFIX}IDENTITY"
-    return ENCRYPT_TO if _ABOUT_ENCRYPTION.search(suffix.replace("MAX_AGE", "")) else ""
+        return f"{VARIABLE_PREFIX}IDENTITY"
+    return ENCRYPT_TO_VARIABLE if _ENCRYPTION_PATTERN.search(suffix.replace("MAX_AGE", "")) else ""

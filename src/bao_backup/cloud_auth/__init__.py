@@ -13,7 +13,7 @@ from bao_backup.core.documents.auth import Auth
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.errors.storage import StorageError, StorageLoginError
 
-_UNREACHABLE = (
+_UNREACHABLE_HINT = (
     "check that this machine or pod has a cloud identity, and can reach the cloud provider's services"
 )
 
@@ -31,5 +31,5 @@ def prove_identity(auth: Auth) -> Mapping[str, str]:
         return prove(auth, doing)
     except StorageError as error:
         # The hints of other errors are about the store.
-        hint = error.hint if isinstance(error, StorageLoginError) else _UNREACHABLE
+        hint = error.hint if isinstance(error, StorageLoginError) else _UNREACHABLE_HINT
         raise LoginError(error.doing, error.why, hint=hint, details=error.details) from error

@@ -14,20 +14,20 @@ from urllib.parse import urlsplit
 import msgspec
 
 from bao_backup.adapters.storage.azure.credentials import Bearer
-from bao_backup.adapters.storage.azure.identity import REMEDY, ambient_identity
-from bao_backup.adapters.storage.azure.token_services import Resource, fetch
+from bao_backup.adapters.storage.azure.identity import NO_CREDENTIALS_HINT, ambient_identity
+from bao_backup.adapters.storage.azure.token_services import Resource, fetch_token
 from bao_backup.adapters.storage.credentials.cache import CredentialCache
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.credentials.transport import Transport
-from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.cloud_auth.hints import with_hint
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
+from bao_backup.cloud_auth.hints import replace_hint
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.settings import find_credentials
-from bao_backup.net.tls import trusting
+from bao_backup.net.tls import create_tls_context
 
-_REMEDY = "give the machine a managed identity, or the pod a workload identity"
-_INSTANCE = "/metadata/instance/compute?api-version=2021-02-01&format=json"
+_NO_IDENTITY_HINT = "give the machine a managed identity, or the pod a workload identity"
+_INSTANCE_METADATA_PATH = "/metadata/instance/compute?api-version=2021-02-01&format=json"
 
 
 class _Instance(msgspec.Struct, rename="camel"):
@@ -46,27 +46,29 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
     """
     variables = ("AZURE_CLIENT_ID", "AZURE_TENANT_ID")
     ids = find_credentials({name: os.environ[name] for name in variables if name in os.environ})
-    translator = Translator(doing)
-    context = RequestContext(doing, trusting, translator)
+    translator = ErrorTranslator(doing)
+    context = RequestContext(doing, create_tls_context, translator)
     # With a slash after the resource, the token's audience is exactly the resource.
     resource = Resource(auth.audience, f"{auth.audience}/.default")
-    with with_hint(REMEDY, _REMEDY):
+    with replace_hint(NO_CREDENTIALS_HINT, _NO_IDENTITY_HINT):
         identity = ambient_identity(ids, os.environ, doing)
         # The cache is only used for its retries.
-        granted = CredentialCache(partial(fetch, identity, context, resource), translator).current()
+        granted = CredentialCache(partial(fetch_token, identity, context, resource), translator).current()
     assert isinstance(granted.access, Bearer)  # noqa: S101 - the others are keys of a store
-    vm_fields = _names(granted.machine, context) if granted.machine else {}
+    vm_fields = _fetch_vm_fields(granted.metadata_url, context) if granted.metadata_url else {}
     return {"jwt": granted.access.token, **vm_fields}
 
 
-def _names(url: str, asking: RequestContext) -> Mapping[str, str]:
+def _fetch_vm_fields(url: str, context: RequestContext) -> Mapping[str, str]:
     """Fetch the login fields that name this VM. Roles bound to a resource group or subscription need them."""
     parts = urlsplit(url)
     transport = Transport(
-        asking, f"{asking.doing} with the VM's instance metadata", nearby=True, pauses=(1.0,)
+        context, f"{context.doing} with the VM's instance metadata", is_local=True, retry_delays=(1.0,)
     )
     try:
-        response = transport.send("GET", f"{parts.scheme}://{parts.netloc}{_INSTANCE}", {"Metadata": "true"})
+        response = transport.send(
+            "GET", f"{parts.scheme}://{parts.netloc}{_INSTANCE_METADATA_PATH}", {"Metadata": "true"}
+        )
         instance = msgspec.json.decode(response.body, type=_Instance)
     except (StorageError, msgspec.MsgspecError):
         return {}  # metadata proxies for pods serve only tokens, and most roles need no names

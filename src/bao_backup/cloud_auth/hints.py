@@ -10,10 +10,10 @@ from bao_backup.core.errors.storage import StorageLoginError
 
 
 @contextmanager
-def with_hint(of_store: str, of_login: str) -> Iterator[None]:
+def replace_hint(store_hint: str, login_hint: str) -> Iterator[None]:
     """Replace `store_hint` with `login_hint` in login and configuration errors raised in the block."""
     try:
         yield
     except (StorageLoginError, ConfigurationError) as error:
-        hint = error.hint.replace(of_store, of_login)
+        hint = error.hint.replace(store_hint, login_hint)
         raise type(error)(error.doing, error.why, hint=hint, details=error.details) from error

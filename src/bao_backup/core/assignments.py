@@ -10,26 +10,28 @@ from typing import NamedTuple
 
 _NAME = r"[\w.-]+"
 #: An unquoted Azure connection string continues after its semicolons.
-_FIELD = r"""(?i:Account(?:Name|Key)|[a-z]*Endpoint[a-z]*|SharedAccessSignature)=[^\s'"\\;]*+"""
-_OF_AZURE = rf"(?<![^=]){_FIELD}(?:;\s*{_FIELD})*"
+_AZURE_FIELD = r"""(?i:Account(?:Name|Key)|[a-z]*Endpoint[a-z]*|SharedAccessSignature)=[^\s'"\\;]*+"""
+_AZURE_CONNECTION_STRING = rf"(?<![^=]){_AZURE_FIELD}(?:;\s*{_AZURE_FIELD})*"
 #: A part of a word in sh. A single & is literal here: it occurs in SAS tokens and URLs.
-_SH_PART = re.compile(rf"""'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.)|({_OF_AZURE}|(?!&&)[^\s'"\\;])""")
-_SH = re.compile(
+_SH_PART = re.compile(
+    rf"""'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.)|({_AZURE_CONNECTION_STRING}|(?!&&)[^\s'"\\;])"""
+)
+_SH_STATEMENT = re.compile(
     rf"(?:export\s+(?:\w+\s+)*)?(?P<name>{_NAME})=(?P<word>(?:{_SH_PART.pattern})*)(?:\s*(?:;|&&)\s*|\s+|$)"
     r"|export(?:\s+\w+\b(?!=))+\s*(?:;\s*|$|(?=#))"
 )
 #: sh would misread these: JSON with unescaped quotes, and a space before a value that contains "=".
 _NOT_FOR_SH = re.compile(rf"""=\{{|="\{{\s*"|^(?:export\s+)?{_NAME}=\s+(?![A-Z]+_\w*=|[\s#;]|$)""")
-_POWERSHELL = re.compile(
+_POWERSHELL_STATEMENT = re.compile(
     rf"""\$env:({_NAME})\s*=\s*(?:'((?:[^']|'')*)'|"((?:[^"`]|""|`.)*)"|([^\s'";]*))\s*(?:;\s*|$|(?<=[\s'"])(?=#))""",
     re.IGNORECASE,
 )
-_CMD = re.compile(rf'set\s+(?:"({_NAME})=(.*)"|({_NAME})\s*=\s*(.*))', re.IGNORECASE)
-_PLAIN = re.compile(rf"(?:(export\s+)|\$env:)?({_NAME})\s*=\s*(.*)", re.IGNORECASE)
-_QUOTED = re.compile(r"""(["'])(.*?)\1\s*;?(?:\s+[#;].*)?""")
+_CMD_STATEMENT = re.compile(rf'set\s+(?:"({_NAME})=(.*)"|({_NAME})\s*=\s*(.*))', re.IGNORECASE)
+_PLAIN_ASSIGNMENT = re.compile(rf"(?:(export\s+)|\$env:)?({_NAME})\s*=\s*(.*)", re.IGNORECASE)
+_QUOTED_VALUE = re.compile(r"""(["'])(.*?)\1\s*;?(?:\s+[#;].*)?""")
 #: In the rest of a line, these end a command or begin another variable.
-_SYNTAX = re.compile(r";\s|\s[;&|<>(]|&&|\\$|\s\S+=")
-_REFERENCE = re.compile(r"^[$`]|\$[({]")
+_SHELL_SYNTAX = re.compile(r";\s|\s[;&|<>(]|&&|\\$|\s\S+=")
+_SUBSTITUTION = re.compile(r"^[$`]|\$[({]")
 
 
 class Assignment(NamedTuple):
@@ -38,42 +40,44 @@ class Assignment(NamedTuple):
     name: str
     value: str
     #: Whether a shell would substitute a variable or a command's output in the value.
-    refers: bool = False
+    has_substitution: bool = False
 
 
 class UnclearLineError(ValueError):
     """A line is ambiguous. The message has the placeholder "{line}", and never quotes the input."""
 
 
-def read_assignments(line: str, *, in_profile: bool = False) -> list[Assignment]:
+def parse_assignments(line: str, *, in_profile: bool = False) -> list[Assignment]:
     """Return the variables that a line sets. Raises UnclearLineError.
 
     Pass `in_profile` for a line of an INI file.
     """
     line = line.strip()
-    if match := _CMD.fullmatch(line):
-        return [_of_cmd(match)]
+    if match := _CMD_STATEMENT.fullmatch(line):
+        return [_parse_cmd(match)]
     if line.lower().startswith("$env:"):
-        statements = _statements(_POWERSHELL, line)
+        statements = _split_statements(_POWERSHELL_STATEMENT, line)
         if statements is not None:
-            return [_of_powershell(statement) for statement in statements]
+            return [_parse_powershell(statement) for statement in statements]
     elif not (in_profile or _NOT_FOR_SH.search(line)):
-        statements = _statements(_SH, line)
+        statements = _split_statements(_SH_STATEMENT, line)
         if statements is not None:
             return [
-                _of_sh(statement["name"], statement["word"]) for statement in statements if statement["name"]
+                _parse_sh(statement["name"], statement["word"])
+                for statement in statements
+                if statement["name"]
             ]
-    if match := _PLAIN.fullmatch(line):
-        return [_literal(match[2], match[3], in_profile=in_profile, exported=bool(match[1]))]
+    if match := _PLAIN_ASSIGNMENT.fullmatch(line):
+        return [_parse_literal(match[2], match[3], in_profile=in_profile, exported=bool(match[1]))]
     raise UnclearLineError("{line} is not NAME=VALUE")
 
 
-def _statements(statement: re.Pattern[str], line: str) -> list[re.Match[str]] | None:
+def _split_statements(pattern: re.Pattern[str], line: str) -> list[re.Match[str]] | None:
     """Return the statements before the line's comment, or None if the line contains anything else."""
     statements = []
     position = 0
     while position < len(line) and line[position] != "#":
-        match = statement.match(line, position)
+        match = pattern.match(line, position)
         if match is None:
             return None
         statements.append(match)
@@ -81,7 +85,7 @@ def _statements(statement: re.Pattern[str], line: str) -> list[re.Match[str]] | 
     return statements
 
 
-def _of_sh(name: str, word: str) -> Assignment:
+def _parse_sh(name: str, word: str) -> Assignment:
     value = ""
     expandable = ""  # has a space for each part that sh would not expand
     for part in _SH_PART.finditer(word):
@@ -94,42 +98,46 @@ def _of_sh(name: str, word: str) -> Assignment:
         else:
             value += single_quoted or escaped or plain or ""
             expandable += plain or (" " if single_quoted or escaped else "")
-    return Assignment(name, value, _REFERENCE.search(expandable) is not None)
+    return Assignment(name, value, _SUBSTITUTION.search(expandable) is not None)
 
 
-def _of_powershell(found: re.Match[str]) -> Assignment:
-    name, single_quoted, double_quoted, plain = found.groups()
+def _parse_powershell(statement: re.Match[str]) -> Assignment:
+    name, single_quoted, double_quoted, plain = statement.groups()
     if single_quoted is not None:
         return Assignment(name, single_quoted.replace("''", "'"))
     text = double_quoted or plain or ""
     value = re.sub(r'`([$`"])|"(")', lambda escape: escape[1] or escape[2], text)
-    return Assignment(name, value, _REFERENCE.search(re.sub(r"`.", " ", text)) is not None)
+    return Assignment(name, value, _SUBSTITUTION.search(re.sub(r"`.", " ", text)) is not None)
 
 
-def _of_cmd(found: re.Match[str]) -> Assignment:
-    name = found[1] or found[3]
-    value = found[2] or ""
-    if text := found[4]:
-        quoted = _QUOTED.fullmatch(text)
+def _parse_cmd(statement: re.Match[str]) -> Assignment:
+    name = statement[1] or statement[3]
+    value = statement[2] or ""
+    if text := statement[4]:
+        quoted = _QUOTED_VALUE.fullmatch(text)
         if not quoted and re.search(r"""\s&|&\s|^["']""", text):
             raise UnclearLineError("{line} has extra text after its value")
         value = quoted[2] if quoted else re.sub(r"\^([&|<>^])|\s+#.*", lambda match: match[1] or "", text)
-    return Assignment(name, value, bool(re.fullmatch(r"%\w+%", value) or _REFERENCE.search(value)))
+    return Assignment(name, value, bool(re.fullmatch(r"%\w+%", value) or _SUBSTITUTION.search(value)))
 
 
-def _literal(name: str, text: str, *, in_profile: bool, exported: bool) -> Assignment:
+def _parse_literal(name: str, text: str, *, in_profile: bool, exported: bool) -> Assignment:
     """Parse a value as Docker and systemd do: literally, without its outer quotes and trailing comment."""
     if text.startswith("{"):  # a Google Cloud key
         return Assignment(name, re.sub(r"(?<=\});?(?:\s+#[^}]*)?$", "", text))
-    if quoted := _QUOTED.fullmatch(text):
+    if quoted := _QUOTED_VALUE.fullmatch(text):
         if quoted[1] not in quoted[2] or quoted[2].startswith("{"):
-            return Assignment(name, quoted[2], quoted[1] == '"' and _REFERENCE.search(quoted[2]) is not None)
+            return Assignment(
+                name, quoted[2], quoted[1] == '"' and _SUBSTITUTION.search(quoted[2]) is not None
+            )
     elif text.startswith(("'", '"')) and text.count(text[0]) % 2:
         raise UnclearLineError("{line} has an unclosed quote")
     value = re.sub(r"(?:^|\s)[#;].*" if in_profile else r"(?:^|\s)#.*", "", text).strip().removesuffix(";")
-    has_substitution = _REFERENCE.search(value) is not None
+    has_substitution = _SUBSTITUTION.search(value) is not None
     is_unclear = (
-        text.startswith(("'", '"')) or _SYNTAX.search(value) or (exported and re.search(r"[\s;]", value))
+        text.startswith(("'", '"'))
+        or _SHELL_SYNTAX.search(value)
+        or (exported and re.search(r"[\s;]", value))
     )
     if is_unclear and not has_substitution:
         raise UnclearLineError("{line} has extra text after its value")

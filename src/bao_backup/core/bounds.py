@@ -15,10 +15,10 @@ import msgspec
 
 T = TypeVar("T")
 
-_LARGEST_NUMBER = 2**63 - 1
-_YEARS = range(1970, 2201)
+_MAX_NUMBER = 2**63 - 1
+_VALID_YEARS = range(1970, 2201)
 #: The group is the year.
-_TIME = re.compile(r"([0-9]{4})-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+(?:[Zz]|[+-][0-9:]+)?")
+_TIMESTAMP_PATTERN = re.compile(r"([0-9]{4})-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+(?:[Zz]|[+-][0-9:]+)?")
 
 
 def decode_json(body: bytes | str, kind: type[T]) -> T:
@@ -39,17 +39,17 @@ def is_bounded(value: object) -> bool:
         case None:  # most fields are not set
             return True
         case int() | float():
-            return abs(value) <= _LARGEST_NUMBER
+            return abs(value) <= _MAX_NUMBER
         case str():
-            time = _TIME.fullmatch(value)
-            return time is None or int(time[1]) in _YEARS
+            time = _TIMESTAMP_PATTERN.fullmatch(value)
+            return time is None or int(time[1]) in _VALID_YEARS
         case datetime():
-            return value.year in _YEARS
+            return value.year in _VALID_YEARS
         case _:
-            return all(map(is_bounded, _inside(value)))
+            return all(map(is_bounded, _child_values(value)))
 
 
-def _inside(value: object) -> Iterable[object]:
+def _child_values(value: object) -> Iterable[object]:
     match value:
         case Mapping():
             return value.values()
@@ -61,16 +61,16 @@ def _inside(value: object) -> Iterable[object]:
             return ()
 
 
-def bounded_size(text: str) -> int:
+def parse_bounded_size(text: str) -> int:
     """Parse a size in bytes. Raises ValueError if it is not a number, or is out of bounds."""
     size = int(text) if len(text) < 20 else -1  # long numbers are slow in Python
-    if not 0 <= size <= _LARGEST_NUMBER:
+    if not 0 <= size <= _MAX_NUMBER:
         raise ValueError("not a valid object size")
     return size
 
 
 def bounded_time(moment: datetime) -> datetime:
     """Convert a time to UTC. Raises ValueError if it is out of bounds."""
-    if moment.year not in _YEARS:
+    if moment.year not in _VALID_YEARS:
         raise ValueError("the time is out of range")
     return moment.astimezone(UTC)

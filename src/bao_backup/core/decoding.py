@@ -11,25 +11,25 @@ from typing import TypeVar
 T = TypeVar("T")
 
 #: The limits of JSON, YAML and TOML. A cluster as kubectl prints it has 10 levels and some 300 values.
-DEEPEST = 100
-WIDEST = 100_000
-MOST_VALUES = 5_000_000
+MAX_DEPTH = 100
+MAX_WIDTH = 100_000
+MAX_VALUES = 5_000_000
 
 #: UTF-32 comes first: its little-endian mark begins with that of UTF-16.
-_MARKS = (
+_BOM_ENCODINGS = (
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
 #: Colours and cursor moves, window titles, and the choice of a character set (ECMA-48).
-_TERMINAL_CODE = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|\([A-Z0-9])")
+_ESCAPE_SEQUENCE = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|\([A-Z0-9])")
 #: `kubectl exec -t` in a terminal doubles the carriage return.
 _LINE_END = re.compile(r"\r\r?\n|\r")
 #: Concatenated files each start with a byte order mark.
-_MARK = re.compile("^\ufeff+", re.MULTILINE)
+_LEADING_BOM = re.compile("^\ufeff+", re.MULTILINE)
 #: The first and the last line that script(1) adds.
-_SCRIPT = re.compile(r"\AScript started on .*|^Script done on .*\n?\Z", re.MULTILINE)
+_SCRIPT_BANNER = re.compile(r"\AScript started on .*|^Script done on .*\n?\Z", re.MULTILINE)
 #: Spaces and quotes that web pages and word processors substitute for the ASCII ones.
 _LOOK_ALIKE = re.compile("[\u00a0\u00ad\u2000-\u200f\u2018\u2019\u201c-\u201e\u202f\u2060\u3000\ufeff]")
 
@@ -37,10 +37,10 @@ _LOOK_ALIKE = re.compile("[\u00a0\u00ad\u2000-\u200f\u2018\u2019\u201c-\u201e\u2
 class Limit(StrEnum):
     """An input limit. Its value is the error message."""
 
-    DEPTH = f"the input is nested too deeply: the limit is {DEEPEST} levels"
-    WIDTH = f"the input is too large: the limit is {WIDEST:,} entries in one list or mapping"
-    ALIAS = f"an alias is too large: the limit is {WIDEST:,} values"
-    VALUES = f"the input is too large: the limit is {MOST_VALUES:,} values"
+    DEPTH = f"the input is nested too deeply: the limit is {MAX_DEPTH} levels"
+    WIDTH = f"the input is too large: the limit is {MAX_WIDTH:,} entries in one list or mapping"
+    ALIAS = f"an alias is too large: the limit is {MAX_WIDTH:,} values"
+    VALUES = f"the input is too large: the limit is {MAX_VALUES:,} values"
 
 
 class LimitError(Exception):
@@ -50,7 +50,7 @@ class LimitError(Exception):
 def check_shape(value: T) -> T:
     """Return a decoded value unchanged. Raises LimitError if it is too deep or too wide."""
     level: list[object] = [value]
-    for _ in range(DEEPEST + 1):
+    for _ in range(MAX_DEPTH + 1):
         containers = [
             node.values() if isinstance(node, dict) else node
             for node in level
@@ -58,7 +58,7 @@ def check_shape(value: T) -> T:
         ]
         if not containers:
             return value
-        if max(map(len, containers)) > WIDEST:
+        if max(map(len, containers)) > MAX_WIDTH:
             raise LimitError(Limit.WIDTH)
         level = [child for container in containers for child in container]
     raise LimitError(Limit.DEPTH)
@@ -71,11 +71,11 @@ def decode_text(raw: bytes, errors: str = "strict") -> str:
 
     Raises UnicodeDecodeError, which holds the bytes: do not chain it for a file with secrets.
     """
-    text = _LINE_END.sub("\n", raw.decode(_encoding_of(raw), errors))
-    return _SCRIPT.sub("", _MARK.sub("", _TERMINAL_CODE.sub("", text)))
+    text = _LINE_END.sub("\n", raw.decode(_detect_encoding(raw), errors))
+    return _SCRIPT_BANNER.sub("", _LEADING_BOM.sub("", _ESCAPE_SEQUENCE.sub("", text)))
 
 
-def name_look_alike(text: str) -> str:
+def describe_look_alike(text: str) -> str:
     """Describe the first character that only looks like a space or a quote: "a no-break space (U+00A0)".
 
     Return "" if there is none.
@@ -87,8 +87,8 @@ def name_look_alike(text: str) -> str:
     return f"{'an' if name[0] in 'ei' else 'a'} {name} (U+{ord(match[0]):04X})"
 
 
-def _encoding_of(raw: bytes) -> str:
-    for bom, encoding in _MARKS:
+def _detect_encoding(raw: bytes) -> str:
+    for bom, encoding in _BOM_ENCODINGS:
         if raw.startswith(bom):
             return encoding
     # UTF-16 without a byte order mark, if the text begins with ASCII.

@@ -17,7 +17,7 @@ EXPECTED_HTTPS = (
 EXPECTED_HTTPS_TARGET = f"{EXPECTED_HTTPS}, or on Kubernetes list the host in the chart's allowed.plainHttp"
 
 
-def is_exposed(url: str) -> bool:
+def is_remote_plain_http(url: str) -> bool:
     """Whether requests to this URL cross a network in plain HTTP. The URL must be valid."""
     parts = urlsplit(url.strip())
     return parts.scheme == "http" and not _is_loopback(parts.hostname or "")

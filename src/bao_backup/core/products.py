@@ -11,14 +11,14 @@ OPENBAO = "OpenBao"
 VAULT = "Vault"
 
 
-def product_of_version(version: str) -> str:
+def product_from_version(version: str) -> str:
     """Return Vault for a version that OpenBao never had (it began with 2.0.0), else ""."""
     number = version.removeprefix("v")
     return VAULT if number.startswith(("0.", "1.")) or "+ent" in number else ""
 
 
-def product_of_server(version: str, health_fields: Container[str]) -> str:
+def detect_server_product(version: str, health_fields: Container[str]) -> str:
     """Detect the product from a `sys/health` response. Only Vault reports its edition there."""
     if "enterprise" in health_fields:
         return VAULT
-    return product_of_version(version) or (OPENBAO if version else "")
+    return product_from_version(version) or (OPENBAO if version else "")

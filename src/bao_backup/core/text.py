@@ -4,33 +4,33 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
-_LENGTHS = (("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1))
+SIZE_UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
+_SECONDS_PER_UNIT = (("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1))
 
 
-def count_in_words(count: int, one: str) -> str:
+def format_count(count: int, noun: str) -> str:
     """Format a count with its noun: "0 backups", "1 backup", "2 backups"."""
-    return f"{count} {one}" if count == 1 else f"{count} {one}s"
+    return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
-def short_recipient(recipient: str) -> str:
+def shorten_recipient(recipient: str) -> str:
     """Abbreviate a long recipient for a message. Keep its end, which distinguishes RSA keys."""
     return recipient if len(recipient) < 100 else f"{recipient[:8]}...{recipient[-24:]}"
 
 
-def size_in_words(size: float) -> str:
+def format_size(size: float) -> str:
     """Format a size in binary units: 1536 is "1.5 KiB". Amounts of 100 or more have no fraction."""
     amount = float(size)
     index = 0
     # 1024 of a unit after rounding is 1.0 of the next unit.
-    while amount >= 1023.5 and index < len(UNITS) - 1:
+    while amount >= 1023.5 and index < len(SIZE_UNITS) - 1:
         amount /= 1024
         index += 1
     digits = 0 if index == 0 or amount >= 99.95 else 1
-    return f"{amount:.{digits}f} {UNITS[index]}"
+    return f"{amount:.{digits}f} {SIZE_UNITS[index]}"
 
 
-def duration_in_words(duration: timedelta) -> str:
+def humanize_duration(duration: timedelta) -> str:
     """Format a duration in its two largest units: "2d 3h", "1m 12s", "4.2s", "54ms"."""
     seconds = abs(duration.total_seconds())
     sign = "-" if duration < timedelta() else ""
@@ -41,7 +41,7 @@ def duration_in_words(duration: timedelta) -> str:
         return f"{sign}{seconds:.1f}s"
     rest = round(seconds)
     parts: list[str] = []
-    for unit, unit_seconds in _LENGTHS:
+    for unit, unit_seconds in _SECONDS_PER_UNIT:
         count, rest = divmod(rest, unit_seconds)
         if count or parts:
             parts.append(f"{count}{unit}" if count else "")
@@ -50,18 +50,18 @@ def duration_in_words(duration: timedelta) -> str:
     return sign + " ".join(part for part in parts if part)
 
 
-def age_in_words(moment: datetime | None, now: datetime) -> str:
+def format_age(moment: datetime | None, now: datetime) -> str:
     """Format an aware time relative to now: "3h 12m ago", "in 5m 20s", "now"; "-" for None."""
     if moment is None:
         return "-"
     distance = abs(now - moment)
     if distance < timedelta(seconds=1):
         return "now"
-    span = duration_in_words(distance)
+    span = humanize_duration(distance)
     return f"in {span}" if moment > now else f"{span} ago"
 
 
-def time_in_words(moment: datetime | None) -> str:
+def format_time(moment: datetime | None) -> str:
     """Format an aware time in UTC, to the second: "2026-11-22 02:00:00Z"; "-" for None."""
     if moment is None:
         return "-"

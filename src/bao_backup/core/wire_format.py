@@ -20,8 +20,10 @@ S = TypeVar("S")
 #: if they are set, and older readers refuse them.
 FORMAT = 3
 #: Format 1 had no number. Its readers parse this text as an auth method, and quote it in their error.
-_REFUSAL = "settings of a newer release: give manager and executor the same release"
-_HINT = "use the same release for manager and executor; `image` in the document selects the executor's"
+_FORMAT_1_REJECTION = "settings of a newer release: give manager and executor the same release"
+_SAME_RELEASE_HINT = (
+    "use the same release for manager and executor; `image` in the document selects the executor's"
+)
 
 
 class _Envelope(Value, frozen=True, kw_only=True):
@@ -32,7 +34,7 @@ class _Envelope(Value, frozen=True, kw_only=True):
 def encode_settings(settings: Value) -> str:
     """Encode the settings as JSON, together with the format number."""
     # `bao` comes first: readers of format 1 stop at the first error.
-    invalid_in_format_1 = {"addresses": [], "auth": {"method": _REFUSAL}}
+    invalid_in_format_1 = {"addresses": [], "auth": {"method": _FORMAT_1_REJECTION}}
     return msgspec.json.encode({"bao": invalid_in_format_1, "format": FORMAT, "settings": settings}).decode()
 
 
@@ -50,7 +52,7 @@ def decode_settings(variable: str, text: str, kind: type[S]) -> S:
             why = (
                 f"{variable} has settings of format {envelope.format}, but this release reads format {FORMAT}"
             )
-            raise ConfigurationError(doing, why, hint=_HINT)
+            raise ConfigurationError(doing, why, hint=_SAME_RELEASE_HINT)
         return msgspec.json.decode(envelope.settings, type=kind)
     except (msgspec.MsgspecError, RecursionError) as error:
-        raise ConfigurationError(doing, one_line(f"{variable}: {error}"), hint=_HINT) from error
+        raise ConfigurationError(doing, one_line(f"{variable}: {error}"), hint=_SAME_RELEASE_HINT) from error

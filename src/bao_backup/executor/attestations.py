@@ -8,13 +8,13 @@ from bao_backup.core.errors.storage import ObjectExistsError, StorageError
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.attestations.statements import attest
 
-UNSIGNED = (
+UNSIGNED_WARNING = (
     "the result is not signed, so it is ignored while trustedKeys is set: "
     "run the command where the signing key is"
 )
 
 
-def attest_beside(
+def record_attestation(
     selected: SelectedBackups, key: str, kind: AttestationKind, sha256: str, predicate: Predicate
 ) -> list[str]:
     """Write an attestation for the backup `key`. Return warnings if the write failed or is unsigned."""
@@ -29,5 +29,5 @@ def attest_beside(
     except StorageError as error:
         warnings.append(f"the result was not recorded next to the backup: {error.message}")
     if selected.trusted and signing_key is None:
-        warnings.append(UNSIGNED)
+        warnings.append(UNSIGNED_WARNING)
     return warnings

@@ -13,11 +13,11 @@ from bao_backup.adapters.drill.isolated_server import NamespacedServer
 from bao_backup.adapters.drill.programs import find_program
 from bao_backup.adapters.openbao.setup import HttpServerSetup
 from bao_backup.core.drill.browse_client import client_environment
-from bao_backup.core.drill.server_choice import release_of
-from bao_backup.executor.tasks.drill import new_seal
+from bao_backup.core.drill.server_choice import detect_release
+from bao_backup.executor.tasks.drill import generate_seal
 from bao_backup.flows.barrier.unseal import Unsealed
-from bao_backup.flows.drill.resealed_copy import DrillKeys, prepare_copy, temporary_files
-from bao_backup.flows.drill.scratch_server import RestoredServer, load_for_browsing
+from bao_backup.flows.drill.resealed_copy import DrillKeys, prepare_copy, translate_file_errors
+from bao_backup.flows.drill.scratch_server import ScratchServer, load_for_browsing
 from bao_backup.flows.verify.source import SnapshotSource
 
 
@@ -51,15 +51,15 @@ def serve_backup(source: SnapshotSource, unsealed: Unsealed, binary: Path | None
     """
     context = source.context
     context.reporter.report("reading and verifying the backup")
-    prepared = prepare_copy(source, DrillKeys(unsealed, new_seal))
+    prepared = prepare_copy(source, DrillKeys(unsealed, generate_seal))
     version = source.receipt.cluster.server_version if source.receipt else ""
-    program = find_program(binary, release_of(prepared.archive.original.inventory, version))
-    with temporary_files():
+    program = find_program(binary, detect_release(prepared.archive.original.inventory, version))
+    with translate_file_errors():
         server = NamespacedServer(program)
     with closing(server):
         setup = HttpServerSetup(server.address)
-        with temporary_files(), tempfile.TemporaryFile(prefix="bao-backup-drill-") as scratch:
-            load_for_browsing(RestoredServer(server, setup, context), prepared, scratch, context)
+        with translate_file_errors(), tempfile.TemporaryFile(prefix="bao-backup-drill-") as scratch:
+            load_for_browsing(ScratchServer(server, setup, context), prepared, scratch, context)
             config = server.write_client_config()
         yield BackupServer(
             address=server.shared_address,

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from bao_backup import __version__
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix
-from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, is_encrypted, short_name
+from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, display_id, is_encrypted
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError, NotASnapshotError
 from bao_backup.core.errors.drill import DrillFailedError
@@ -24,21 +24,21 @@ from bao_backup.core.snapshot.reader import GZIP_MAGIC
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks import drill
 from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
-from bao_backup.flows.retention.discard import discard, find_body, refuse_if_held, refuse_if_last_good
+from bao_backup.flows.retention.discard import check_not_held, check_not_last_good, discard, head_snapshot
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import read_small
 from bao_backup.flows.transfer.age import AGE_MAGIC
-from bao_backup.flows.verify.damage import WRONG_BYTES, damage_inside
+from bao_backup.flows.verify.damage import CORRUPTION_ERRORS, find_content_damage
 from bao_backup.flows.verify.reader import check_backup, read_contents
 from bao_backup.flows.verify.source import SnapshotSource, find_receipt
 
-_OF_KEYS = (ArchiveForgedError, RecordsUnreadableError)
+_ERRORS_NEEDING_KEYS = (ArchiveForgedError, RecordsUnreadableError)
 #: The errors that show the backup itself to be damaged. Any other error means that it was not checked.
-_BAD = (*WRONG_BYTES, *_OF_KEYS, DrillFailedError)
+_DAMAGE_ERRORS = (*CORRUPTION_ERRORS, *_ERRORS_NEEDING_KEYS, DrillFailedError)
 #: The `damage` recorded for a backup that was discarded although it was not damaged.
 NOT_NEEDED = "NotNeeded"
 #: The classes that retention never deletes, with a description for the confirmation prompt.
-_NEVER_PRUNED = {
+_NEVER_PRUNED_CLASSES = {
     PRE_RESTORE_KIND: "a safety backup, which is needed to undo its restore",
     BREAK_GLASS_KIND: "a break-glass copy",
 }
@@ -56,7 +56,7 @@ def discard_backup(
     name: str,
     context: RunContext,
     *,
-    order_of: Callable[[SnapshotSource], drill.DrillOrder],
+    drill_request_for: Callable[[SnapshotSource], drill.DrillRequest],
     confirm: Callable[[str, DiscardCause], None],
     by: str,
     reason: str,
@@ -76,21 +76,23 @@ def discard_backup(
     backup = selected.find(name)
     signing_key = selected.signing_key
     if is_id_prefix(name) and (lookup := selected.lookup()):
-        lookup.named(name, stand_in=False)  # raises if a backup in another target has the same prefix
+        lookup.find_by_name(name, failover=False)  # raises if a backup in another target has the same prefix
     backups = selected.backups()
     # The plain and the encrypted form share an ID. If one of them is broken, that one is meant.
     backup = next((form for form in find_backups(backups, name) if form.damaged or form.lost), backup)
     key = backup.key
     receipt = find_receipt(store, key)
-    refuse_if_held(backup, backups, receipt, context.clock.now())
-    body = find_body(store, key)
+    check_not_held(backup, backups, receipt, context.clock.now())
+    body = head_snapshot(store, key)
     fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "the snapshot is missing")
-    if body is not None and backup.kind in _NEVER_PRUNED:
-        refuse_if_last_good(backup, backups)
-        cause = DiscardCause(NOT_NEEDED, _NEVER_PRUNED[backup.kind])
+    if body is not None and backup.kind in _NEVER_PRUNED_CLASSES:
+        check_not_last_good(backup, backups)
+        cause = DiscardCause(NOT_NEEDED, _NEVER_PRUNED_CLASSES[backup.kind])
     else:
         if body is not None:
-            fault = _fault_of(SnapshotSource(store, body, context, receipt, selected.recorder), order_of)
+            fault = _confirm_damage(
+                SnapshotSource(store, body, context, receipt, selected.recorder), drill_request_for
+            )
         cause = DiscardCause(fault.reason, fault.why)
     confirm(key, cause)
     context.cancellation.raise_if_cancelled()
@@ -115,8 +117,8 @@ def discard_backup(
     return key, record
 
 
-def _fault_of(
-    source: SnapshotSource, order_of: Callable[[SnapshotSource], drill.DrillOrder]
+def _confirm_damage(
+    source: SnapshotSource, drill_request_for: Callable[[SnapshotSource], drill.DrillRequest]
 ) -> BaoBackupError:
     """Re-check the backup, and return the error that shows its damage.
 
@@ -132,23 +134,23 @@ def _fault_of(
     try:
         context.reporter.report(f"reading {source.name}")
         decrypted = check_backup(source) is not None
-        mark = damage_inside(source)
+        mark = find_content_damage(source)
         if mark is not None and not decrypted:
             read_contents(source)  # raises an error that names the recipients
         if mark is not None and mark.reason == DrillFailedError.reason:
-            drill.execute(replace(order_of(source), canaries=()), source, context)
-        elif mark is not None and mark.reason in {error_type.reason for error_type in _OF_KEYS}:
-            request = order_of(source)
+            drill.execute(replace(drill_request_for(source), canaries=()), source, context)
+        elif mark is not None and mark.reason in {error_type.reason for error_type in _ERRORS_NEEDING_KEYS}:
+            request = drill_request_for(source)
             if request.keys is None:
                 why = f"not checked: the backup is marked as {mark.reason}, which only its keys can confirm"
                 raise ConfigurationError(doing, why, hint="give --unseal-keys, or the option of its seal")
             (unsealed,) = request.keys.unseal_all([source], context.cancellation, request.terminal)
             raise_if_unreadable(source, prove(source, unsealed).records)
-    except _BAD as error:
+    except _DAMAGE_ERRORS as error:
         return error
-    if mark is not None and (remaining_mark := damage_inside(source)):
+    if mark is not None and (remaining_mark := find_content_damage(source)):
         why = f"no check here confirms the damage ({remaining_mark.reason})"
         raise ConfigurationError(doing, why, hint="give all its keys, and the server that failed with it")
-    verify_command = source.command("verify", short_name(key))
+    verify_command = source.command("verify", display_id(key))
     hint = f'only retention deletes good backups; to clear a false "damaged" flag, run {verify_command}'
     raise ConfigurationError(doing, "the backup is good: it passed verification", hint=hint)

@@ -15,13 +15,13 @@ from bao_backup.core.restore.initialization import CompletedInit
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed, initialized, planned
-from bao_backup.executor.targets.restore_source import naming_unmounted
+from bao_backup.core.run.result import build_dry_run_result, build_failure_result, build_init_result
+from bao_backup.executor.targets.restore_source import hint_at_unmounted_targets
 from bao_backup.flows.restore.initialize import InitFlow
 from bao_backup.flows.run_context import RunContext
 
 
-def former_servers(settings: RestoreSettings) -> ServerAccess | None:
+def former_server_access(settings: RestoreSettings) -> ServerAccess | None:
     """Return access settings for the document's servers if options replace them, or else None.
 
     Only `sys/health` is queried there, and a response can only prevent the restore. So any certificate is
@@ -46,21 +46,21 @@ def execute_init(
     """
     cancellation = context.cancellation
     try:
-        with naming_unmounted(settings):
-            proposal = cancellation.wait_for(flow.prove)
+        with hint_at_unmounted_targets(settings):
+            proposal = cancellation.wait_for(flow.prepare)
         plan = review(proposal)
         if hold is None:
-            return planned(plan, flow.started, context.clock.now()), None, None, plan
+            return build_dry_run_result(plan, flow.started, context.clock.now()), None, None, plan
         with hold():
-            completed = cancellation.wait_for(lambda: flow.carry_out(proposal))
+            completed = cancellation.wait_for(lambda: flow.execute(proposal))
     except BaseException as error:
         if isinstance(error, KeyboardInterrupt | SystemExit):
             raise
         doing = f"restore {settings.namespace}/{settings.name}"
-        failure = flow.explain(
-            error if isinstance(error, BaoBackupError) else InternalError.unforeseen(doing, error)
+        failure = flow.explain_failure(
+            error if isinstance(error, BaoBackupError) else InternalError.from_exception(doing, error)
         )
-        result = failed(
+        result = build_failure_result(
             failure,
             started=flow.started,
             finished=context.clock.now(),
@@ -70,4 +70,4 @@ def execute_init(
             warnings=flow.warnings,
         )
         return result, failure, None, None
-    return initialized(completed, in_job=bool(settings.restore)), None, completed, None
+    return build_init_result(completed, in_job=bool(settings.restore)), None, completed, None

@@ -9,19 +9,19 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from bao_backup.blocking import within
+from bao_backup.blocking import call_with_timeout
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import BackupLocation, OwnBackups
-from bao_backup.flows.restore.next_backup import find_newest_backup, forecast_loss, record_restore
+from bao_backup.flows.restore.next_backup import find_newest_backup, inventory_drop_warning, record_restore
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
-from bao_backup.wiring import signing_key_of
+from bao_backup.wiring import load_signing_key
 
 P = TypeVar("P", bound=Proposal)
 #: Seconds that the target has for each step. In a disaster it may be down, and the restore must not wait.
-TIMEOUT = 10.0
+STEP_TIMEOUT = 10.0
 
 
 class NextBackup:
@@ -34,7 +34,7 @@ class NextBackup:
     def __init__(
         self, own: OwnBackups | None, open_store: Callable[[BackupLocation], Store], context: RunContext
     ) -> None:
-        self._own = own
+        self._own_backups = own
         self._open_store = open_store
         self._context = context
         #: The proposal, once a target has responded.
@@ -46,22 +46,22 @@ class NextBackup:
 
     def with_forecast(self, proposal: P) -> P:
         """Return the proposal, with a warning added if the next backup will shrink."""
-        if (own_backups := self._own) is None:
+        if (own_backups := self._own_backups) is None:
             return proposal
 
         def compare(location: BackupLocation) -> str:
             newest = find_newest_backup(self._open_store(location), location.prefix)
-            return forecast_loss(newest, proposal, own_backups.drop_percent) if newest else ""
+            return inventory_drop_warning(newest, proposal, own_backups.drop_percent) if newest else ""
 
         # The next backup goes to the first target that responds.
         locations = (own_backups.location, *own_backups.fallbacks)
         for index, location in enumerate(locations):
             try:
-                forecast = within(TIMEOUT, partial(compare, location))
+                forecast = call_with_timeout(STEP_TIMEOUT, partial(compare, location))
             except Exception as error:  # noqa: BLE001 - not even a defect here may stop a restore
                 where = " in a fallback target" if index else ""
                 self._context.reporter.report(
-                    f"not compared with the cluster's newest backup{where}: {_why(error)}"
+                    f"not compared with the cluster's newest backup{where}: {_describe_error(error)}"
                 )
                 continue
             self._proposal = proposal
@@ -85,7 +85,7 @@ class NextBackup:
             self._record()
 
     def _record(self) -> None:
-        own_backups = self._own
+        own_backups = self._own_backups
         proposal = self._proposal
         if own_backups is None or proposal is None:
             return
@@ -95,25 +95,25 @@ class NextBackup:
             # Look it up again: a backup may have run while the user read the proposal.
             if newest := find_newest_backup(store, location.prefix):
                 record_restore(
-                    store, newest, proposal, self._context.clock.now(), signing_key_of(own_backups)
+                    store, newest, proposal, self._context.clock.now(), load_signing_key(own_backups)
                 )
 
         self.warnings = self._forecast
         for index, location in enumerate(self._locations):
             try:
-                within(TIMEOUT, partial(write, location))
+                call_with_timeout(STEP_TIMEOUT, partial(write, location))
             except Exception as error:  # noqa: BLE001 - the server has the backup
                 where = "a fallback target" if index else "the cluster's target"
-                unrecorded = f"the restore was not recorded in {where}: {_why(error)}"
+                unrecorded = f"the restore was not recorded in {where}: {_describe_error(error)}"
                 if self._forecast and not index:
                     self.warnings += (f"the finding will not name this restore as its cause; {unrecorded}",)
                 else:
                     self._context.reporter.report(unrecorded)
 
 
-def _why(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     if isinstance(error, TimeoutError):
-        return f"no response within {TIMEOUT:g} s"
+        return f"no response within {STEP_TIMEOUT:g} s"
     if isinstance(error, BaoBackupError):
         return error.why
-    return InternalError.unforeseen("restore", error).why
+    return InternalError.from_exception("restore", error).why

@@ -18,19 +18,23 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
-from bao_backup.core.restore.dry_run import check_accepted
+from bao_backup.core.restore.dry_run import check_server_would_accept
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed, planned, restored
-from bao_backup.executor.initialize import execute_init, former_servers
+from bao_backup.core.run.result import build_dry_run_result, build_failure_result, build_restore_result
+from bao_backup.executor.initialize import execute_init, former_server_access
 from bao_backup.executor.next_backup import NextBackup
-from bao_backup.executor.runner import run_framed
-from bao_backup.executor.targets.restore_source import LocatedRestore, locate, naming_unmounted
+from bao_backup.executor.runner import run_with_result
+from bao_backup.executor.targets.restore_source import (
+    LocatedRestore,
+    hint_at_unmounted_targets,
+    locate_restore,
+)
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.hints import Advice, DocumentAdvice
+from bao_backup.flows.catalog.hints import DocumentLookupHints, LookupHints
 from bao_backup.flows.restore.initialize import CheckKeys, InitFlow
-from bao_backup.flows.restore.read_only import read_only
+from bao_backup.flows.restore.read_only import read_only_store
 from bao_backup.flows.restore.run import RestoreFlow
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.restore.source import BackupSource
@@ -40,28 +44,28 @@ from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.ports.new_servers import NewServers
 from bao_backup.wiring import (
     connect,
-    connect_to_new,
-    identities_in,
-    signing_key_of,
-    store_of_location,
-    trusted_keys_of,
+    connect_to_new_servers,
+    load_identities,
+    load_signing_key,
+    open_store_at,
+    parse_trusted_keys,
 )
 
 
 class RestorePorts(NamedTuple):
     """Functions that open what a restore needs. Tests replace them."""
 
-    store: Callable[[BackupLocation, Mapping[str, str]], Store] = store_of_location
+    store: Callable[[BackupLocation, Mapping[str, str]], Store] = open_store_at
     bao: Callable[[ServerAccess], Bao] = connect
     #: How often and how long to try; None: the default.
     retry: RestoreRetryPolicy | None = None
     clock: Callable[[], Clock] = SystemClock
     #: Formats hints, such as how to read from another target.
-    advice: Advice = DocumentAdvice()
+    advice: LookupHints = DocumentLookupHints()
     #: Translates the messages of `run_restore` into the caller's terms: options or document fields.
     reword: Callable[[str], str] = str
     #: For a restore that initialises the server: the servers, and the unseal keys if any are given.
-    new_servers: Callable[[ServerAccess], NewServers] = connect_to_new
+    new_servers: Callable[[ServerAccess], NewServers] = connect_to_new_servers
     check_keys: CheckKeys | None = None
 
 
@@ -77,7 +81,7 @@ class RestoreOutcome(NamedTuple):
     plan: Proposal | None = None
 
     @property
-    def may_be_new(self) -> bool:
+    def may_be_applied(self) -> bool:
         """Whether the server may have the snapshot's data."""
         return self.restored is not None or isinstance(
             self.error, RestoreSealedError | NodesNotJoinedError | RestoreUnknownError
@@ -102,9 +106,9 @@ class RestoreOutcome(NamedTuple):
 
 
 #: Shows the proposal, and raises to reject it. The Cancellation aborts a prompt.
-Agree = Callable[[Proposal, Cancellation], None]
+ConfirmProposal = Callable[[Proposal, Cancellation], None]
 #: Entered before the first change, and left at the end in every case.
-Hold = Callable[[], AbstractContextManager[None]]
+HoldLocks = Callable[[], AbstractContextManager[None]]
 
 
 def run_restore(  # noqa: PLR0913 - all but one are named
@@ -113,8 +117,8 @@ def run_restore(  # noqa: PLR0913 - all but one are named
     environment: Mapping[str, str],
     result_file: Path | None,
     reporter: Reporter,
-    agree: Agree,
-    hold: Hold = nullcontext,
+    confirm: ConfirmProposal,
+    hold: HoldLocks = nullcontext,
     ports: RestorePorts | None = None,
     last: bool = False,
     dry_run: bool = False,
@@ -123,21 +127,21 @@ def run_restore(  # noqa: PLR0913 - all but one are named
     ports = ports or RestorePorts()
 
     def fail(error: BaoBackupError, started: datetime, finished: datetime) -> RestoreOutcome:
-        result = failed(error, started=started, finished=finished, trigger=Trigger.MANUAL)
+        result = build_failure_result(error, started=started, finished=finished, trigger=Trigger.MANUAL)
         return RestoreOutcome(result, error).reworded(ports.reword)
 
     def run(settings: RestoreSettings, context: RunContext) -> RestoreOutcome:
         if dry_run:
-            return plan_restore(settings, context, environment, agree, ports).reworded(ports.reword)
-        return execute_restore(settings, context, environment, agree, hold, ports).reworded(ports.reword)
+            return plan_restore(settings, context, environment, confirm, ports).reworded(ports.reword)
+        return execute_restore(settings, context, environment, confirm, hold, ports).reworded(ports.reword)
 
-    return run_framed(
+    return run_with_result(
         load,
         run,
         fail,
         doing="restore",
         result_file=result_file,
-        last=last,
+        exits_after=last,
         clock=ports.clock(),
         reporter=reporter,
         deadline_setting="--deadline (spec.activeDeadlineSeconds of an OpenBaoRestore)",
@@ -148,47 +152,49 @@ def execute_restore(
     settings: RestoreSettings,
     context: RunContext,
     environment: Mapping[str, str],
-    agree: Agree,
-    hold: Hold,
+    confirm: ConfirmProposal,
+    hold: HoldLocks,
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Execute one restore, and return its outcome. `environment` may hold the store's credentials."""
-    return _with_next_backup(settings, context, environment, agree, hold, ports)
+    return _execute_with_next_backup(settings, context, environment, confirm, hold, ports)
 
 
 def plan_restore(
     settings: RestoreSettings,
     context: RunContext,
     environment: Mapping[str, str],
-    show: Agree,
+    show: ConfirmProposal,
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Do every check of `execute_restore`, and stop before the first change. The outcome has the plan."""
 
     def open_read_only(location: BackupLocation, variables: Mapping[str, str]) -> Store:
-        return read_only(ports.store(location, variables))
+        return read_only_store(ports.store(location, variables))
 
-    return _with_next_backup(settings, context, environment, show, None, ports._replace(store=open_read_only))
+    return _execute_with_next_backup(
+        settings, context, environment, show, None, ports._replace(store=open_read_only)
+    )
 
 
-def _with_next_backup(
+def _execute_with_next_backup(
     settings: RestoreSettings,
     context: RunContext,
     environment: Mapping[str, str],
-    agree: Agree,
-    hold: Hold | None,
+    confirm: ConfirmProposal,
+    hold: HoldLocks | None,
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Run `_execute`, warning beforehand if the next backup will shrink, and recording the cause after."""
-    ports = _opening_once(ports)
+    ports = _with_store_cache(ports)
     next_backup = NextBackup(
         settings.own_backups, lambda location: ports.store(location, environment), context
     )
 
     def review(proposal: Proposal) -> Proposal:
         cancellation = context.cancellation
-        with_forecast = cancellation.wait_for(partial(next_backup.with_forecast, proposal), reads_only=True)
-        agree(with_forecast, cancellation)
+        with_forecast = cancellation.wait_for(partial(next_backup.with_forecast, proposal), read_only=True)
+        confirm(with_forecast, cancellation)
         return with_forecast
 
     recording = partial(next_backup.recording, hold) if hold else None
@@ -196,7 +202,7 @@ def _with_next_backup(
     return outcome.with_warnings(next_backup.warnings)
 
 
-def _opening_once(ports: RestorePorts) -> RestorePorts:
+def _with_store_cache(ports: RestorePorts) -> RestorePorts:
     """Return ports that open each location's store only once, since opening may require a login."""
     opened: list[tuple[BackupLocation, Store]] = []
 
@@ -216,7 +222,7 @@ def _execute(
     context: RunContext,
     environment: Mapping[str, str],
     review: Callable[[Proposal], Proposal],
-    hold: Hold | None,
+    hold: HoldLocks | None,
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Locate the backup, run the restore flow, and convert its result or error to an outcome.
@@ -225,19 +231,23 @@ def _execute(
     """
     started = context.clock.now()
     cancellation = context.cancellation
-    context = context._replace(identities=cancellation.wait_for(lambda: identities_in(settings.identities)))
-    with naming_unmounted(settings):
+    context = context._replace(identities=cancellation.wait_for(lambda: load_identities(settings.identities)))
+    with hint_at_unmounted_targets(settings):
         located = cancellation.wait_for(
             partial(
-                locate, settings, lambda location: ports.store(location, environment), context, ports.advice
+                locate_restore,
+                settings,
+                lambda location: ports.store(location, environment),
+                context,
+                ports.advice,
             )
         )
     settings = located.settings
-    source, safety = cancellation.wait_for(lambda: stores_of(settings, environment, ports))
+    source, safety = cancellation.wait_for(lambda: open_restore_stores(settings, environment, ports))
     if settings.initialize:
-        init_flow = _init_flow(located, source, context, ports)
+        init_flow = _build_init_flow(located, source, context, ports)
         outcome = RestoreOutcome(*execute_init(settings, init_flow, context, review, hold))
-        return outcome._replace(result=located.naming_targets(outcome.result))
+        return outcome._replace(result=located.add_target_names(outcome.result))
     flow = RestoreFlow(
         settings,
         bao=ports.bao(settings.bao),
@@ -245,32 +255,32 @@ def _execute(
         safety=safety,
         context=context,
         retry=ports.retry,
-        signing_key=signing_key_of(settings),
-        trusted=trusted_keys_of(settings.trusted_keys),
+        signing_key=load_signing_key(settings),
+        trusted=parse_trusted_keys(settings.trusted_keys),
         copies=located.copies,
         lookup_warnings=located.warnings,
         advice=ports.advice,
     )
     try:
         with flow:
-            with naming_unmounted(settings):
-                proposal = cancellation.wait_for(flow.prove)
+            with hint_at_unmounted_targets(settings):
+                proposal = cancellation.wait_for(flow.prepare)
             plan = review(proposal)
             if hold is None:
-                check_accepted(plan)
+                check_server_would_accept(plan)
                 flow.release()
                 plan = replace(plan, warnings=tuple(dict.fromkeys((*plan.warnings, *flow.warnings))))
-                result = planned(plan, started, context.clock.now())
-                return RestoreOutcome(located.naming_targets(result), plan=plan)
+                result = build_dry_run_result(plan, started, context.clock.now())
+                return RestoreOutcome(located.add_target_names(result), plan=plan)
             with hold():
-                completed = _carry_out(settings, flow, proposal, cancellation)
+                completed = _execute_flow(settings, flow, proposal, cancellation)
     except BaseException as error:
         if isinstance(error, KeyboardInterrupt | SystemExit):
             raise
-        failure = error if isinstance(error, BaoBackupError) else _unforeseen(settings, flow, error)
+        failure = error if isinstance(error, BaoBackupError) else _wrap_unexpected(settings, flow, error)
         if failure.hint == InterruptedRunError.default_hint and not flow.submitted:
             failure.hint = "the backup was not sent to the server; run the command again"
-        result = failed(
+        result = build_failure_result(
             failure,
             started=started,
             finished=context.clock.now(),
@@ -280,20 +290,20 @@ def _execute(
             warnings=flow.warnings,
             safety_key=flow.safety_key,
         )
-        return RestoreOutcome(located.naming_targets(result), failure)
-    return RestoreOutcome(located.naming_targets(restored(completed)), restored=completed)
+        return RestoreOutcome(located.add_target_names(result), failure)
+    return RestoreOutcome(located.add_target_names(build_restore_result(completed)), restored=completed)
 
 
-def _init_flow(
+def _build_init_flow(
     located: LocatedRestore, store: Readable, context: RunContext, ports: RestorePorts
 ) -> InitFlow:
     settings = located.settings
-    former = former_servers(settings)
+    former = former_server_access(settings)
     source = BackupSource(
         settings,
         store,
         context,
-        trusted=trusted_keys_of(settings.trusted_keys),
+        trusted=parse_trusted_keys(settings.trusted_keys),
         copies=located.copies,
         advice=ports.advice,
     )
@@ -309,8 +319,8 @@ def _init_flow(
     )
 
 
-def _carry_out(
-    settings: RestoreSettings, flow: RestoreFlow, proposal: Proposal, stop: Cancellation
+def _execute_flow(
+    settings: RestoreSettings, flow: RestoreFlow, proposal: Proposal, cancellation: Cancellation
 ) -> CompletedRestore:
     """Execute the proposal, and wait for it unless the run is cancelled.
 
@@ -320,22 +330,22 @@ def _carry_out(
 
     def work() -> CompletedRestore:
         try:
-            return flow.carry_out(proposal)
+            return flow.execute(proposal)
         finally:
             finished.set()
 
     try:
-        return stop.wait_for(work)
+        return cancellation.wait_for(work)
     except InterruptedRunError as error:
         if finished.is_set() or not flow.submitted:
             raise
         raise RestoreUnknownError(f"restore {settings.namespace}/{settings.name}", error.why) from error
 
 
-def _unforeseen(settings: RestoreSettings, flow: RestoreFlow, error: BaseException) -> BaoBackupError:
+def _wrap_unexpected(settings: RestoreSettings, flow: RestoreFlow, error: BaseException) -> BaoBackupError:
     """Wrap an unexpected exception. After the snapshot was sent, the outcome of the restore is unknown."""
     doing = f"restore {settings.namespace}/{settings.name}"
-    defect = InternalError.unforeseen(doing, error)
+    defect = InternalError.from_exception(doing, error)
     if not flow.submitted:
         return defect
     unknown = RestoreUnknownError(doing, defect.why)
@@ -343,7 +353,7 @@ def _unforeseen(settings: RestoreSettings, flow: RestoreFlow, error: BaseExcepti
     return unknown
 
 
-def stores_of(
+def open_restore_stores(
     settings: RestoreSettings, environment: Mapping[str, str], ports: RestorePorts
 ) -> tuple[Readable, Store | None]:
     """Open the stores of the backup and of the safety backup. A shared store is opened only once."""

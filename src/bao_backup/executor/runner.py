@@ -17,22 +17,22 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.system import keep_freed_memory
-from bao_backup.blocking import FILE_SECONDS, within
+from bao_backup.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.run.outcome import NOT_CHECKED, Result
-from bao_backup.core.run.result import encode_result, failed
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, Result
+from bao_backup.core.run.result import build_failure_result, encode_result
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ownership import open_file
 from bao_backup.ports import Clock, Reporter
 from bao_backup.terminal.output import print_message
-from bao_backup.terminal.warnings import WARNING, collected_warnings, is_collecting
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.terminal.warnings import WARNING_PREFIX, collected_warnings, is_collecting_warnings
+from bao_backup.wiring import cancel_on_signals
 
 #: Chunks are at most 1 MiB. malloc must keep larger blocks than that.
-KEPT_BLOCK = 8 * 1024 * 1024
+MALLOC_KEEP_BYTES = 8 * 1024 * 1024
 #: Seconds for reading the settings, which name the deadline. A file with 10,000 clusters takes a minute.
-LOAD_SECONDS = 300.0
+SETTINGS_LOAD_TIMEOUT = 300.0
 
 
 class Settings(Protocol):
@@ -61,14 +61,14 @@ S = TypeVar("S", bound=Settings)
 O = TypeVar("O", bound=Outcome)  # noqa: E741 - an outcome
 
 
-def run_framed(  # noqa: PLR0913 - most are keywords
+def run_with_result(  # noqa: PLR0913 - most are keywords
     load: Callable[[], S],
     run: Callable[[S, RunContext], O],
-    fail: Callable[[BaoBackupError, datetime, datetime], O],
+    build_failure: Callable[[BaoBackupError, datetime, datetime], O],
     *,
     doing: str,
     result_file: Path | None,
-    last: bool,
+    exits_after: bool,
     clock: Clock,
     reporter: Reporter,
     deadline_setting: str = "",
@@ -92,26 +92,28 @@ def run_framed(  # noqa: PLR0913 - most are keywords
     Raises InternalError if the result cannot be written.
     """
     if result_file is not None:
-        check_folder_of(result_file)
+        check_result_folder(result_file)
     started = clock.now()
-    keep_freed_memory(KEPT_BLOCK)
-    with stopped_by_signals(last=last) as cancellation:
+    keep_freed_memory(MALLOC_KEEP_BYTES)
+    with cancel_on_signals(exits_after=exits_after) as cancellation:
         try:
-            cancellation.limit(LOAD_SECONDS, None)
+            cancellation.set_timeout(SETTINGS_LOAD_TIMEOUT, None)
             settings = cancellation.wait_for(load, 0)
             cancellation.raise_if_cancelled()
-            cancellation.limit(settings.deadline_seconds, deadline_setting)
+            cancellation.set_timeout(settings.deadline_seconds, deadline_setting)
             outcome = run(settings, RunContext(clock, cancellation, reporter))
         except BaseException as error:
             if isinstance(error, KeyboardInterrupt | SystemExit):
                 raise
             # A library in another language may raise a BaseException. The result must be written anyway.
-            wrapped = error if isinstance(error, BaoBackupError) else InternalError.unforeseen(doing, error)
-            outcome = fail(wrapped, started, clock.now())
+            wrapped = (
+                error if isinstance(error, BaoBackupError) else InternalError.from_exception(doing, error)
+            )
+            outcome = build_failure(wrapped, started, clock.now())
         result = replace(publish_warnings(outcome.result), by=current_user())
         outcome = outcome._replace(result=result)
         if result_file is not None:
-            leave_result(result_file, outcome.result)
+            save_result(result_file, outcome.result)
     return outcome
 
 
@@ -120,44 +122,44 @@ def publish_warnings(result: Result) -> Result:
 
     Outside `collecting_warnings`, nothing is printed or added: the caller shows the result.
     """
-    if not is_collecting():
+    if not is_collecting_warnings():
         return result
     for warning in result.warnings:
-        if not warning.startswith(NOT_CHECKED):
-            print_message(WARNING + warning)
+        if not warning.startswith(NOT_CHECKED_PREFIX):
+            print_message(WARNING_PREFIX + warning)
     return replace(result, warnings=collected_warnings(result.warnings))
 
 
 @contextmanager
-def failure_left_in(file: Path | None, started: datetime) -> Iterator[None]:
+def save_result_on_error(file: Path | None, started: datetime) -> Iterator[None]:
     """Write a BaoBackupError raised in this context to `file` as a failed result, and re-raise it."""
     try:
         yield
     except BaoBackupError as error:
         if file is not None:
-            result = failed(error, started=started, finished=datetime.now(UTC))
-            leave_result(file, replace(result, by=current_user()))
+            result = build_failure_result(error, started=started, finished=datetime.now(UTC))
+            save_result(file, replace(result, by=current_user()))
         raise
 
 
-def check_folder_of(file: Path) -> None:
+def check_result_folder(file: Path) -> None:
     """Raise ConfigurationError if the result's folder is missing. If it hangs, only the write fails."""
     with suppress(TimeoutError):
-        if not within(FILE_SECONDS, file.parent.is_dir):
+        if not call_with_timeout(SMALL_FILE_TIMEOUT, file.parent.is_dir):
             raise ConfigurationError(f"write the result {file}", "the folder does not exist")
 
 
-def leave_result(file: Path, result: Result) -> None:
+def save_result(file: Path, result: Result) -> None:
     """Write the result with a timeout. On failure, raise InternalError with the result in its hint."""
     try:
-        within(FILE_SECONDS, lambda: write_result(file, result))
+        call_with_timeout(SMALL_FILE_TIMEOUT, lambda: write_result_file(file, result))
     except OSError as error:
         why = (error.strerror or "failed").lower()
         hint = f"the run itself ended with {result.reason}: {result.message}"
         raise InternalError(f"write the result {file}", why, hint=hint) from error
 
 
-def write_result(file: Path, result: Result) -> None:
+def write_result_file(file: Path, result: Result) -> None:
     """Write the result atomically. Devices and a Job's termination log are written in place."""
     body = encode_result(result)
     if file.exists() and not file.is_file():

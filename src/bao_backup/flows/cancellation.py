@@ -8,18 +8,18 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TypeVar
 
-from bao_backup.blocking import Call
+from bao_backup.blocking import BackgroundCall
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
 from bao_backup.ports import Clock
 
 T = TypeVar("T")
 
 #: Seconds that a cancelled run has to clean up: more than the abort of an upload, less than `serve` waits.
-GRACE = 15.0
+GRACE_SECONDS = 15.0
 #: Work that has not noticed Ctrl-C after this many seconds is considered blocked.
-NOTICE_WITHIN = 2.0
+BLOCKED_AFTER_SECONDS = 2.0
 #: A waiting run notices a cancellation after at most this many seconds.
-LONGEST_NAP = 0.1
+MAX_SLEEP_SECONDS = 0.1
 
 
 class Cancellation:
@@ -34,40 +34,40 @@ class Cancellation:
 
     def __init__(self, clock: Clock, seconds: float | None = None) -> None:
         self._clock = clock
-        self._limit = seconds
+        self._timeout = seconds
         self._deadline = None if seconds is None else clock.monotonic() + seconds
-        self._setting: str | None = ""
-        self._asked = False
-        self._by_person = False
-        self._noticed = False
+        self._timeout_setting: str | None = ""
+        self._cancelled = False
+        self._by_user = False
+        self._worker_noticed = False
         self._why = ""
         self._closers: list[Callable[[], None]] = []
-        self._pause_limit: float | None = None
-        self._checked = time.monotonic()
+        self._stall_timeout: float | None = None
+        self._last_progress = time.monotonic()
 
-    def cancel(self, why: str, *, by_person: bool = False) -> None:
+    def cancel(self, why: str, *, by_user: bool = False) -> None:
         """Cancel the run. Safe in a signal handler. Only the first reason counts."""
-        if not self._asked:
+        if not self._cancelled:
             self._why = why
-            self._by_person = by_person
-            self._asked = True
-        self.wake()
+            self._by_user = by_user
+            self._cancelled = True
+        self.interrupt_reads()
 
-    def limit(self, seconds: float | None, setting: str | None = "") -> None:
+    def set_timeout(self, seconds: float | None, setting: str | None = "") -> None:
         """Set the deadline to `seconds` from now. None removes it.
 
         `setting` is the option or field that the timeout error advises to raise. "" selects the default hint,
         which is for backups. None means that the timeout is not configurable.
         """
-        self._limit = seconds
-        self._setting = setting
+        self._timeout = seconds
+        self._timeout_setting = setting
         self._deadline = None if seconds is None else self._clock.monotonic() + seconds
 
-    def limit_pauses(self, seconds: float) -> None:
+    def set_stall_timeout(self, seconds: float) -> None:
         """Make `wait_for` abort work that makes no progress for `seconds`. For runs without a deadline."""
-        self._pause_limit = seconds
+        self._stall_timeout = seconds
 
-    def wake(self) -> None:
+    def interrupt_reads(self) -> None:
         """Interrupt blocked reads by calling the callbacks registered with `close_on_cancel`."""
         for close in tuple(self._closers):
             close()
@@ -78,7 +78,7 @@ class Cancellation:
         return None if self._deadline is None else max(0.0, self._deadline - self._clock.monotonic())
 
     @contextmanager
-    def paused(self) -> Iterator[None]:
+    def deadline_paused(self) -> Iterator[None]:
         """Suspend the deadline while the user is prompted. A signal still cancels the run."""
         paused_at = self._clock.monotonic()
         deadline = self._deadline
@@ -91,19 +91,21 @@ class Cancellation:
 
     def error(self) -> BaoBackupError | None:
         """Return the error that must end the run, or None to continue. Each call counts as progress."""
-        self._checked = time.monotonic()
-        return self.peek()
+        self._last_progress = time.monotonic()
+        return self.peek_error()
 
-    def peek(self) -> BaoBackupError | None:
+    def peek_error(self) -> BaoBackupError | None:
         """Like `error`, but does not count as progress. For a thread that only waits for the work."""
-        if self._asked:
-            self._noticed |= threading.current_thread() is not threading.main_thread()
+        if self._cancelled:
+            self._worker_noticed |= threading.current_thread() is not threading.main_thread()
             return InterruptedRunError("finish the run", self._why)
         if self.remaining == 0.0:
-            hint = f"raise {self._setting}, or find out what is slow" if self._setting else None
-            if self._setting is None:
+            hint = (
+                f"raise {self._timeout_setting}, or find out what is slow" if self._timeout_setting else None
+            )
+            if self._timeout_setting is None:
                 hint = "check that the disks with the configuration and the Secrets are responding"
-            return DeadlineError("finish the run", f"timed out after {self._limit:g} s", hint=hint)
+            return DeadlineError("finish the run", f"timed out after {self._timeout:g} s", hint=hint)
         return None
 
     def raise_if_cancelled(self) -> None:
@@ -113,7 +115,12 @@ class Cancellation:
             raise error
 
     def wait_for(
-        self, work: Callable[[], T], grace: float = GRACE, *, reads_only: bool = False, hasty: bool = False
+        self,
+        work: Callable[[], T],
+        grace: float = GRACE_SECONDS,
+        *,
+        read_only: bool = False,
+        abandon_if_blocked: bool = False,
     ) -> T:
         """Run `work` in a thread, so that the run can end even while a system call or a library blocks.
 
@@ -122,32 +129,35 @@ class Cancellation:
         has not noticed Ctrl-C gets only `BLOCKED_AFTER_SECONDS`.
         """
         results: list[T] = []
-        self._checked = time.monotonic()
-        call = Call(lambda: results.append(work()))
+        self._last_progress = time.monotonic()
+        call = BackgroundCall(lambda: results.append(work()))
         cancelled_at = None
         try:
-            while not call.has_ended():
-                if (error := self.peek()) is not None:
+            while not call.wait():
+                if (error := self.peek_error()) is not None:
                     cancelled_at = cancelled_at or time.monotonic()
-                    if hasty and self._by_person and not self._noticed:
-                        effective_grace = NOTICE_WITHIN
-                    elif reads_only and self._asked:
+                    if abandon_if_blocked and self._by_user and not self._worker_noticed:
+                        effective_grace = BLOCKED_AFTER_SECONDS
+                    elif read_only and self._cancelled:
                         effective_grace = 0
                     else:
                         effective_grace = grace
                     if time.monotonic() >= cancelled_at + effective_grace:
                         raise error
-                elif self._pause_limit and time.monotonic() - self._checked > self._pause_limit + grace:
+                elif (
+                    self._stall_timeout
+                    and time.monotonic() - self._last_progress > self._stall_timeout + grace
+                ):
                     self.cancel("the run made no progress")
-                    why = f"the run made no progress for {self._pause_limit:g} s"
+                    why = f"the run made no progress for {self._stall_timeout:g} s"
                     raise DeadlineError(
                         "finish the run", why, hint="check that the target is responding, then retry"
                     )
         except (KeyboardInterrupt, SystemExit):
             self.cancel("cancelled by the caller")
-            call.has_ended(grace)
+            call.wait(grace)
             raise
-        call.raise_its_error()
+        call.raise_if_failed()
         return results[0]
 
     def wait(self, seconds: float) -> None:
@@ -157,15 +167,15 @@ class Cancellation:
         # Sleep for short times, to notice a signal that arrives just before. An Event would not be safe: the
         # signal handler may interrupt the thread that holds its lock.
         while (remaining := until - time.monotonic()) > 0:
-            time.sleep(min(remaining, LONGEST_NAP))
+            time.sleep(min(remaining, MAX_SLEEP_SECONDS))
             self.raise_if_cancelled()
 
     @contextmanager
-    def closing(self, close: Callable[[], None]) -> Iterator[None]:
+    def close_on_cancel(self, close: Callable[[], None]) -> Iterator[None]:
         """Call `close` if the run is cancelled or times out within this context. It must unblock a read."""
         self._closers.append(close)
         remaining = self.remaining
-        alarm = threading.Timer(remaining, self.wake) if remaining is not None else None
+        alarm = threading.Timer(remaining, self.interrupt_reads) if remaining is not None else None
         if alarm is not None:
             alarm.daemon = True
             alarm.start()

@@ -9,15 +9,15 @@ from math import inf
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError
 from bao_backup.core.errors.server import LeaderError, SealUnavailableError, ServerAddressError, SnapshotError
 from bao_backup.core.errors.verification import ArchiveTruncatedError
-from bao_backup.core.server.nodes import REQUIRED_ACTIONS, Leader, decide_cause
+from bao_backup.core.server.nodes import USER_ACTION_HINTS, Leader, refine_no_leader_hint
 from bao_backup.core.values import Value
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao
 
 #: The maximum delay between two attempts, in seconds.
-LONGEST_PAUSE = 5.0
+MAX_RETRY_DELAY = 5.0
 #: The time that an election may take. After it, the wait reports other possible causes.
-ELECTION = 10.0
+ELECTION_SECONDS = 10.0
 
 
 class LeaderRetryPolicy(Value, frozen=True, kw_only=True):
@@ -34,7 +34,7 @@ class LeaderRetryPolicy(Value, frozen=True, kw_only=True):
     uninitialized_wait: float = inf
 
 
-def pause_for_rate_limit(context: RunContext, seconds: float, why: str) -> None:
+def wait_for_rate_limit(context: RunContext, seconds: float, why: str) -> None:
     """Wait before retrying a rate-limited request. Raises InterruptedRunError if the run must end."""
     context.reporter.report(f"{why}; retrying in {seconds:g} s")
     context.cancellation.wait(seconds)
@@ -45,8 +45,8 @@ def wait_for_leader(
     context: RunContext,
     policy: LeaderRetryPolicy,
     *,
-    advise: Callable[[LeaderError], str] = lambda error: error.hint,
-    known: Leader | None = None,
+    hint_for: Callable[[LeaderError], str] = lambda error: error.hint,
+    previous: Leader | None = None,
 ) -> Leader:
     """Poll the servers until there is a leader, and return it.
 
@@ -58,7 +58,7 @@ def wait_for_leader(
     waiting cannot help.
     """
     clock, cancellation, reporter, _ = context
-    bao.set_pause(partial(pause_for_rate_limit, context))
+    bao.set_rate_limit_handler(partial(wait_for_rate_limit, context))
     started = clock.monotonic()
     reported_cause = ""
     reported_hint = ""
@@ -69,23 +69,23 @@ def wait_for_leader(
         except LeaderError as error:
             waited = clock.monotonic() - started
             first_index = first_index or error.raft_index
-            if waited >= ELECTION and error.raft_index:
-                error.hint = decide_cause(error.hint, first_index, error.raft_index)
+            if waited >= ELECTION_SECONDS and error.raft_index:
+                error.hint = refine_no_leader_hint(error.hint, first_index, error.raft_index)
                 if error.hint != reported_hint:
                     reporter.report(f"no leader after {waited:.0f} s: {error.hint}")
                     reported_hint = error.hint
-            delay = min(max(policy.pause, waited / 10), LONGEST_PAUSE)
+            delay = min(max(policy.pause, waited / 10), MAX_RETRY_DELAY)
             remaining = cancellation.remaining
             out_of_time = remaining is not None and remaining <= delay
-            max_wait, note = _limit(policy, error)
+            max_wait, note = _wait_limit(policy, error)
             if not error.transient or waited >= max_wait or out_of_time:
                 raise
             if error.why != reported_cause:
                 message = f"waiting for a leader: {error.why} (up to {max_wait:g} s{note})"
                 reported_cause = error.why
-                if error.refused or error.hint in REQUIRED_ACTIONS:
+                if error.refused or error.hint in USER_ACTION_HINTS:
                     # On one line: `trigger --wait` shows only the last line of a Job's log.
-                    message = f"{message}; {advise(error)}"
+                    message = f"{message}; {hint_for(error)}"
                     reported_hint = error.hint
                 reporter.report(message)
             try:
@@ -93,12 +93,16 @@ def wait_for_leader(
             except DeadlineError:  # a sleep may overrun
                 raise error from None
         else:
-            if reported_cause or known is None or (known.address, known.ip) != (leader.address, leader.ip):
+            if (
+                reported_cause
+                or previous is None
+                or (previous.address, previous.ip) != (leader.address, leader.ip)
+            ):
                 reporter.report(f"the leader is {leader.address}, version {leader.version or 'unknown'}")
             return leader
 
 
-def _limit(policy: LeaderRetryPolicy, error: LeaderError) -> tuple[float, str]:
+def _wait_limit(policy: LeaderRetryPolicy, error: LeaderError) -> tuple[float, str]:
     """Return the maximum wait after this error in seconds, and a note to append to the message."""
     if isinstance(error, ServerAddressError):
         return min(policy.leader_wait, policy.wrong_address_wait), ""
@@ -109,7 +113,7 @@ def _limit(policy: LeaderRetryPolicy, error: LeaderError) -> tuple[float, str]:
     return policy.leader_wait, ""
 
 
-def explain_early_end(error: ArchiveTruncatedError, bao: Bao, leader: Leader) -> BaoBackupError:
+def diagnose_truncation(error: ArchiveTruncatedError, bao: Bao, leader: Leader) -> BaoBackupError:
     """Return the error for an archive that is truncated although the server closed the stream normally.
 
     A server with an automatic seal does so when the key service does not encrypt the checksums at the end. It

@@ -12,12 +12,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.local.clusters import Clusters
+from bao_backup.adapters.local.clusters import ClusterTable
 from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.manager_files import PublishedFindings
 from bao_backup.adapters.local.runtime import LocalRuntime
-from bao_backup.adapters.system import SystemClock, tell_systemd_ready
-from bao_backup.blocking import FILE_SECONDS, OneAtATime
+from bao_backup.adapters.system import SystemClock, notify_systemd_ready
+from bao_backup.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.core.catalog.names import run_nonce
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import StartRun
@@ -29,30 +29,30 @@ from bao_backup.core.health.manager import NO_DOCUMENTS, file_findings
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import to_environment
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.managers.embedded_health import IsolationWatch, LocalClusters, StateWatch
 from bao_backup.managers.health import HealthBoard
 from bao_backup.managers.logs import LineLog
-from bao_backup.managers.metrics import ClusterFigures
+from bao_backup.managers.metrics import ClusterMetrics
 from bao_backup.managers.watched_files import WatchedFiles
 from bao_backup.ports.runtime import Runtime
-from bao_backup.wiring import bao_of
+from bao_backup.wiring import connect_for_run
 
 #: How often to check files and the requests of other processes, in seconds.
-POLL_EVERY = 0.5
+POLL_INTERVAL = 0.5
 #: How long interrupted runs may take to abort their uploads, in seconds.
 ABORT_GRACE = 20.0
 #: The loop wakes every second. It counts as hung after this many seconds without waking.
-ALIVE_WITHIN = 30.0
+LIVENESS_TIMEOUT = 30.0
 
 
-def figures_of(database_file: Path) -> list[ClusterFigures]:
+def read_cluster_metrics(database_file: Path) -> list[ClusterMetrics]:
     """Read the metrics of every cluster. Opens its own database connection, so any thread may call it."""
     with closing(Database(database_file, Access.READ)) as database:
         return [
-            ClusterFigures(
+            ClusterMetrics(
                 namespace=row.namespace,
                 name=row.name,
                 status=row.status,
@@ -60,7 +60,7 @@ def figures_of(database_file: Path) -> list[ClusterFigures]:
                 failed=row.failed,
                 dropped=row.dropped,
             )
-            for row in Clusters(database).present()
+            for row in ClusterTable(database).list_present()
         ]
 
 
@@ -87,11 +87,11 @@ class LocalManager:
         state: Path,
         log: LineLog,
         grace: float = 300.0,
-        most_runs: int = 4,
+        max_runs: int = 4,
         wrap: Callable[[Runtime], Runtime] = lambda runtime: runtime,
     ) -> None:
         self._secrets = secrets
-        self._probes: dict[str, OneAtATime] = defaultdict(OneAtATime)
+        self._probes: dict[str, TimeoutCaller] = defaultdict(TimeoutCaller)
         self._log = log
         self._grace = grace
         self._files = WatchedFiles(
@@ -100,19 +100,19 @@ class LocalManager:
         self.runtime = LocalRuntime(
             state,
             clock=SystemClock(),
-            check=self._check,
-            environment=self._environment,
+            check=self._validate_document,
+            environment=self._build_run_environment,
             health=self._probe_health,
-            report=self._report,
-            most_runs=most_runs,
+            report=self._log_event,
+            max_runs=max_runs,
         )
         clock = SystemClock()
         self.loop = Manager(partial(reconcile, wrap(self.runtime), clock), clock, self._log_error)
         self.health = HealthBoard(clock)
-        self._began = False
+        self._started = False
         self._state = StateWatch(self.runtime, self.health, log, clock)
         self._isolation = IsolationWatch(self.health, log, clock)
-        if copy := self.runtime.database.copy:
+        if copy := self.runtime.database.pre_migration_copy:
             message = f"the manager's state was migrated; the previous state is kept in {copy} for a rollback"
             log.write(message, reason="StateMigrated")
 
@@ -122,12 +122,14 @@ class LocalManager:
 
     # --- what the runtime calls ----------------------------------------------------------------
 
-    def _check(self, document: OpenBaoCluster) -> None:
+    def _validate_document(self, document: OpenBaoCluster) -> None:
         if document.spec.backup is None:
             return
-        bao_of(settings_from_document(document, self._secrets))  # raises an error for invalid addresses
+        connect_for_run(
+            settings_from_document(document, self._secrets)
+        )  # raises an error for invalid addresses
 
-    def _environment(self, document: OpenBaoCluster, run: StartRun) -> Mapping[str, str]:
+    def _build_run_environment(self, document: OpenBaoCluster, run: StartRun) -> Mapping[str, str]:
         settings = settings_from_document(document, self._secrets)
         nonce = run_nonce(document.identity + self.runtime.database.secret, run.key)
         return to_environment(
@@ -146,7 +148,9 @@ class LocalManager:
     def _probe_health(self, document: OpenBaoCluster) -> Health:
         try:
             settings = settings_from_document(document, self._secrets)
-            self._probes[document.identity].within(FILE_SECONDS, partial(bao_of, settings)).find_leader()
+            self._probes[document.identity].call(
+                SMALL_FILE_TIMEOUT, partial(connect_for_run, settings)
+            ).find_leader()
         except TimeoutError as error:
             message = f"cannot read the Secrets in {self._secrets}: {error.strerror}; check their disk"
             return Health(ready=False, reason=ConfigurationError.reason, message=message)
@@ -159,7 +163,7 @@ class LocalManager:
             return Health(ready=False, reason=error.reason, message=error.message)
         return Health(ready=True)
 
-    def _report(self, cluster: str, event: RecordEvent) -> None:
+    def _log_event(self, cluster: str, event: RecordEvent) -> None:
         self._log.write(event.message, cluster=cluster, reason=event.reason, warning=event.warning)
 
     def _log_error(self, uid: str, error: BaoBackupError) -> None:
@@ -169,12 +173,12 @@ class LocalManager:
 
     def alive(self) -> bool:
         """Whether the loop is responsive. True before it starts."""
-        return SystemClock().monotonic() - self.loop.alive_at < ALIVE_WITHIN
+        return SystemClock().monotonic() - self.loop.alive_at < LIVENESS_TIMEOUT
 
     def ready(self) -> bool:
         """Whether it can start runs: it has loaded its documents, can save its state, and is not stopping."""
-        cannot_write = any(finding.code is Code.WRITES_REFUSED for finding in self.health.own_findings())
-        return self._began and self.alive() and not cannot_write and not self.runtime.stopping
+        cannot_write = any(finding.code is Code.WRITES_REFUSED for finding in self.health.manager_findings())
+        return self._started and self.alive() and not cannot_write and not self.runtime.stopping
 
     # --- the loop ------------------------------------------------------------------------------
 
@@ -195,11 +199,11 @@ class LocalManager:
 
         for signum in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(signum, on_signal)
-        self._take_documents()
+        self._reload_documents()
         self.health.source = LocalClusters(self.runtime)
-        self._began = True
-        tell_systemd_ready()
-        clusters = count_in_words(len(self.runtime.documents.entries), "cluster")
+        self._started = True
+        notify_systemd_ready()
+        clusters = format_count(len(self.runtime.documents.entries), "cluster")
         self._log.write(f"managing {clusters} from {self._files.path}")
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.loop.run(drained))
@@ -218,64 +222,66 @@ class LocalManager:
         while True:
             try:
                 self._state.check()
-                self._take_documents()
+                self._reload_documents()
                 self._isolation.check()
-                self.loop.nudge(self.runtime.poll())
-                self.loop.follow(self.runtime.managed())
+                self.loop.requeue(self.runtime.poll())
+                self.loop.set_tracked(self.runtime.managed_uids())
             except BaoBackupError as error:
                 self._log_error("", error)
             except Exception as error:  # noqa: BLE001 - otherwise no change would be noticed any more
                 wrapped = InternalError("check for changes", f"{type(error).__name__}: {error}")
                 wrapped.__cause__ = error
                 self._log_error("", wrapped)
-            published.write(self.health.own_findings())
-            await asyncio.sleep(POLL_EVERY)
+            published.write(self.health.manager_findings())
+            await asyncio.sleep(POLL_INTERVAL)
 
-    def _take_documents(self) -> None:
+    def _reload_documents(self) -> None:
         """Read the documents if any file changed. A problem affects only its own cluster."""
-        changes = self._files.changes()
+        changes = self._files.poll_changes()
         if changes is None:
             return
-        changed = self.runtime.take_documents(changes.contents, changes.complaints, changes.locate)
-        errors = self.runtime.documents.complaints
+        changed = self.runtime.apply_documents(changes.contents, changes.errors, changes.locate)
+        errors = self.runtime.documents.file_problems
         if not self.runtime.documents.entries:
             message = f"{NO_DOCUMENTS} in {self._files.path}: no backup is scheduled"
             self._log.write(message, reason="NoDocuments", warning=True)
             errors += (message,)
-            self.runtime.database.put_complaints(errors)
+            self.runtime.database.set_file_problems(errors)
         self.health.report("files", file_findings(errors, SystemClock().now()))
-        self._files.taken(changes)
-        self._isolation.follow(self.runtime.documents.entries.values())
-        self.loop.follow(self.runtime.managed())
-        self.loop.nudge(changed)
+        self._files.mark_applied(changes)
+        self._isolation.update_documents(self.runtime.documents.entries.values())
+        self.loop.set_tracked(self.runtime.managed_uids())
+        self.loop.requeue(changed)
 
     # --- shutdown ------------------------------------------------------------------------------
 
-    async def _drain(self, hurry: asyncio.Event) -> None:
+    async def _drain(self, abort_requested: asyncio.Event) -> None:
         """Wait up to the grace period for the runs, then interrupt them. The loop records their results."""
-        self.runtime.executors.interrupt_upkeep()
+        self.runtime.executors.interrupt_maintenance()
         running = self.runtime.executors.count_open()
         if running:
             self._log.write(
                 f"waiting up to {self._grace:g} s for {running} runs to end; a second signal aborts them"
             )
-            await self._until_none_runs(self._grace, hurry.wait)
+            await self._wait_for_runs(self._grace, abort_requested.wait)
         if self.runtime.executors.count_open():
             self._log.write("interrupting the runs", warning=True)
-            await self._until_none_runs(ABORT_GRACE, self._interrupt_repeatedly)
+            await self._wait_for_runs(ABORT_GRACE, self._interrupt_repeatedly)
         remaining = self.runtime.executors.count_open()
         detail = f"{remaining} runs continue under the next manager" if remaining else "no run is in progress"
         self._log.write(f"stopped; {detail}")
 
-    async def _until_none_runs(self, seconds: float, other: Callable[[], Awaitable[object]]) -> None:
-        """Wait until no run is in progress, `timeout` seconds pass, or `concurrent_task` finishes."""
-        tasks = [asyncio.ensure_future(self._none_runs()), asyncio.ensure_future(other())]
-        await asyncio.wait(tasks, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+    async def _wait_for_runs(
+        self, timeout_seconds: float, concurrent_task: Callable[[], Awaitable[object]]
+    ) -> None:
+        """Wait until no run is in progress, the timeout expires, or `concurrent_task` finishes."""
+        tasks = [asyncio.ensure_future(self._wait_until_idle()), asyncio.ensure_future(concurrent_task())]
+        await asyncio.wait(tasks, timeout=timeout_seconds, return_when=asyncio.FIRST_COMPLETED)
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _none_runs(self) -> None:
+    async def _wait_until_idle(self) -> None:
         while self.runtime.executors.count_open():  # noqa: ASYNC110 - waits for other processes
             await asyncio.sleep(0.1)
 

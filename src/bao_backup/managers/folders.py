@@ -12,7 +12,7 @@ from pathlib import Path
 from bao_backup.core.errors.configuration import ConfigurationError
 
 
-def default_state() -> Path:
+def default_state_directory() -> Path:
     """Return systemd's StateDirectory, or else the system's or the user's state directory."""
     if systemd_directories := os.environ.get("STATE_DIRECTORY"):
         return Path(systemd_directories.partition(":")[0])
@@ -31,21 +31,21 @@ def check_folders(*, config: Path, secrets: Path, state: Path) -> str:
         ConfigurationError: one of them is world-writable.
     """
     for path in (config, secrets, state):
-        if _others_may(path, stat.S_IWOTH):
+        if _has_permission_bits(path, stat.S_IWOTH):
             hint = f"remove write permission: chmod o-w {path}"
             raise ConfigurationError(f"use {path}", "the path is world-writable", hint=hint)
-    if _others_may(secrets, stat.S_IROTH | stat.S_IXOTH):
+    if _has_permission_bits(secrets, stat.S_IROTH | stat.S_IXOTH):
         return (
             f"the Secrets folder {secrets} is world-readable; remove that permission: chmod o-rwx {secrets}"
         )
     return ""
 
 
-def _others_may(path: Path, rights: int) -> bool:
+def _has_permission_bits(path: Path, mask: int) -> bool:
     """Whether the path's mode has all bits of `mask`. False on a read-only file system, and on errors."""
     try:
         read_only = os.statvfs(path).f_flag & os.ST_RDONLY
         # Kubernetes mounts ConfigMaps and Secrets read-only, whatever their mode.
-        return not read_only and path.stat().st_mode & rights == rights
+        return not read_only and path.stat().st_mode & mask == mask
     except OSError:
         return False

@@ -18,16 +18,16 @@ from bao_backup.core.health.finding import (
     Code,
     CompleteCommands,
     Finding,
-    as_written,
-    with_commands,
+    leave_commands_unchanged,
+    with_completed_commands,
     worst_first,
 )
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
-from bao_backup.core.health.manager import writes_refused
+from bao_backup.core.health.manager import writes_refused_finding
 from bao_backup.ports import Clock
 
 #: A source that fails for less than this was only busy or under repair, and raises no finding.
-PATIENCE = timedelta(seconds=5)
+SOURCE_FAILURE_GRACE = timedelta(seconds=5)
 
 
 class KnownCluster(NamedTuple):
@@ -60,22 +60,22 @@ class ClusterSource(Protocol):
         ...
 
 
-class _Assessed(NamedTuple):
+class _CachedAssessment(NamedTuple):
     version: object
     generation: int
     problems: tuple[Problem, ...]
     known_since: datetime
-    at: datetime
+    assessed_at: datetime
     changes_at: datetime | None
     health: ClusterHealth
 
-    def holds(self, version: object, now: datetime) -> bool:
+    def is_current(self, version: object, now: datetime) -> bool:
         """Whether the cluster is unchanged, and the assessment has not expired."""
-        is_fresh = self.at <= now and (self.changes_at is None or now < self.changes_at)
+        is_fresh = self.assessed_at <= now and (self.changes_at is None or now < self.changes_at)
         return is_fresh and self.version == version
 
     @property
-    def known(self) -> KnownCluster:
+    def cluster(self) -> KnownCluster:
         """The cluster as it was when it was assessed."""
         health = self.health
         return KnownCluster(
@@ -98,15 +98,15 @@ class HealthBoard:
 
     def __init__(self, clock: Clock) -> None:
         self.source: ClusterSource | None = None
-        self.complete: CompleteCommands = as_written
+        self.complete: CompleteCommands = leave_commands_unchanged
         self.deliveries: tuple[Delivery, ...] = ()
-        self.told_once: Callable[[datetime], Iterable[tuple[str, Finding]]] = lambda _: ()
+        self.one_time_findings: Callable[[datetime], Iterable[tuple[str, Finding]]] = lambda _: ()
         self._clock = clock
         #: Since when the source has been failing, and the finding once the grace period is over.
-        self._unread_since: datetime | None = None
-        self._unread: tuple[Finding, ...] = ()
+        self._source_failing_since: datetime | None = None
+        self._source_failure_findings: tuple[Finding, ...] = ()
         self._lock = threading.Lock()
-        self._assessed: dict[str, _Assessed] = {}
+        self._assessments: dict[str, _CachedAssessment] = {}
         self._reported: dict[str, tuple[Finding, ...]] = {}
 
     def report(self, reporter: str, findings: Iterable[Finding]) -> None:
@@ -119,17 +119,17 @@ class HealthBoard:
         updated = []
         for finding in findings:
             since = start_times.get((finding.code, finding.subject), finding.since)
-            updated.append(with_commands(replace(finding, since=since), "", self.complete))
+            updated.append(with_completed_commands(replace(finding, since=since), "", self.complete))
         self._reported[reporter] = tuple(updated)
 
-    def own_findings(self) -> tuple[Finding, ...]:
+    def manager_findings(self) -> tuple[Finding, ...]:
         """Return the findings about the manager itself, worst first. Never blocks."""
         source = self.source
         findings = [finding for reported in self._reported.copy().values() for finding in reported]
         if source is not None:
             findings += source.findings()
         if not any(finding.code is Code.WRITES_REFUSED for finding in findings):
-            findings += self._unread
+            findings += self._source_failure_findings
         return worst_first(findings)
 
     def fleet(self) -> Fleet:
@@ -142,73 +142,77 @@ class HealthBoard:
             source = self.source
             now = self._clock.now()
             if source is not None and source.complete:
-                is_leader = self._assess_all(source, now) or bool(self._assessed)
+                is_leader = self._assess_all(source, now) or bool(self._assessments)
             else:
                 is_leader = False
-                self._assessed = {}
+                self._assessments = {}
                 self._clear_source_failure()
-            clusters = [assessment.health for assessment in self._assessed.values()]
+            clusters = [assessment.health for assessment in self._assessments.values()]
             clusters.sort(key=lambda cluster: (cluster.namespace, cluster.name))
-        one_time = self.told_once(now) if is_leader else ()
-        completed = tuple((name, with_commands(finding, name, self.complete)) for name, finding in one_time)
-        return Fleet(now, tuple(clusters), self.own_findings(), is_leader, self.deliveries, completed)
+        one_time = self.one_time_findings(now) if is_leader else ()
+        completed = tuple(
+            (name, with_completed_commands(finding, name, self.complete)) for name, finding in one_time
+        )
+        return Fleet(now, tuple(clusters), self.manager_findings(), is_leader, self.deliveries, completed)
 
     def _assess_all(self, source: ClusterSource, now: datetime) -> bool:
         """Refresh the outdated assessments. Returns whether the source could be read."""
-        previous = self._assessed
+        previous = self._assessments
         try:
             versions = source.versions()
             assessed = {
                 uid: cached
                 for uid, cached in previous.items()
-                if uid in versions and cached.holds(versions[uid], now)
+                if uid in versions and cached.is_current(versions[uid], now)
             }
             for uid, cluster in source.read(versions.keys() - assessed.keys()):
                 assessed[uid] = self._assess(uid, cluster, versions[uid], now)
         except Exception as failure:  # noqa: BLE001 - whatever broke, it must be reported
-            self._note_unread(failure, now)
-            self._assessed = {
+            self._record_source_failure(failure, now)
+            self._assessments = {
                 uid: self._reassess_if_expired(uid, cached, now) for uid, cached in previous.items()
             }
             return False
-        self._assessed = assessed
+        self._assessments = assessed
         self._clear_source_failure()
         return True
 
-    def _reassess_if_expired(self, uid: str, cached: _Assessed, now: datetime) -> _Assessed:
+    def _reassess_if_expired(self, uid: str, cached: _CachedAssessment, now: datetime) -> _CachedAssessment:
         """Return an assessment that is valid at `now`, from the cluster's last known state."""
-        if cached.holds(cached.version, now):
+        if cached.is_current(cached.version, now):
             return cached
-        return self._assess(uid, cached.known, cached.version, now)
+        return self._assess(uid, cached.cluster, cached.version, now)
 
     def _clear_source_failure(self) -> None:
-        self._unread_since = None
-        self._unread = ()
+        self._source_failing_since = None
+        self._source_failure_findings = ()
 
-    def _note_unread(self, failure: Exception, now: datetime) -> None:
+    def _record_source_failure(self, failure: Exception, now: datetime) -> None:
         """Record that the source failed, and raise a finding once the grace period is over."""
-        since = self._unread_since or now
-        self._unread_since = since
-        if abs(now - since) >= PATIENCE:
-            unforeseen = InternalError.unforeseen("read the manager's state", failure)
-            self._unread = (
-                writes_refused(since, failure if isinstance(failure, BaoBackupError) else unforeseen),
+        since = self._source_failing_since or now
+        self._source_failing_since = since
+        if abs(now - since) >= SOURCE_FAILURE_GRACE:
+            unforeseen = InternalError.from_exception("read the manager's state", failure)
+            self._source_failure_findings = (
+                writes_refused_finding(since, failure if isinstance(failure, BaoBackupError) else unforeseen),
             )
 
-    def _assess(self, uid: str, known: KnownCluster, version: object, now: datetime) -> _Assessed:
-        previous = self._assessed.get(uid)
-        since = previous.known_since if previous and previous.generation == known.generation else now
-        document = known.read_document()
-        result = assess(document, known.status, now, problems=known.problems, known_since=since)
-        full_name = f"{known.namespace}/{known.name}"
+    def _assess(self, uid: str, cluster: KnownCluster, version: object, now: datetime) -> _CachedAssessment:
+        previous = self._assessments.get(uid)
+        since = previous.known_since if previous and previous.generation == cluster.generation else now
+        document = cluster.read_document()
+        result = assess(document, cluster.status, now, problems=cluster.problems, known_since=since)
+        full_name = f"{cluster.namespace}/{cluster.name}"
         health = ClusterHealth(
-            known.namespace,
-            known.name,
+            cluster.namespace,
+            cluster.name,
             uid,
-            known.status,
-            tuple(with_commands(finding, full_name, self.complete) for finding in result.findings),
+            cluster.status,
+            tuple(with_completed_commands(finding, full_name, self.complete) for finding in result.findings),
             result.deadline,
-            known.read_document,
+            cluster.read_document,
             document.spec.backup.notify if document and document.spec.backup else (),
         )
-        return _Assessed(version, known.generation, known.problems, since, now, result.changes_at, health)
+        return _CachedAssessment(
+            version, cluster.generation, cluster.problems, since, now, result.changes_at, health
+        )

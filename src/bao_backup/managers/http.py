@@ -18,26 +18,26 @@ from typing import NamedTuple
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.plain_http import is_exposed
-from bao_backup.managers.metrics import ClusterFigures, exposition
+from bao_backup.core.plain_http import is_remote_plain_http
+from bao_backup.managers.metrics import ClusterMetrics, render_metrics
 
 #: The timeout for reading a request, and for sending its response, in seconds.
-DEADLINE = 10.0
+REQUEST_TIMEOUT = 10.0
 #: The limit on concurrent connections. Further ones are closed immediately, and clients retry.
-CONNECTIONS = 32
+MAX_CONNECTIONS = 32
 #: The size limit of a request with its headers, in bytes.
-LONGEST_REQUEST = 16 * 1024
-TEXT = "text/plain; charset=utf-8"
-METRICS = "text/plain; version=0.0.4; charset=utf-8"
-_HOST = re.compile(r"^host:[ \t]*(\S*)", re.IGNORECASE | re.MULTILINE)
+MAX_REQUEST_BYTES = 16 * 1024
+TEXT_CONTENT_TYPE = "text/plain; charset=utf-8"
+METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+_HOST_HEADER_PATTERN = re.compile(r"^host:[ \t]*(\S*)", re.IGNORECASE | re.MULTILINE)
 
 
-class Answer(NamedTuple):
+class Response(NamedTuple):
     """The status and the body of a response."""
 
     status: HTTPStatus
     body: bytes
-    kind: str = TEXT
+    content_type: str = TEXT_CONTENT_TYPE
     #: Additional header lines.
     headers: tuple[str, ...] = ()
 
@@ -51,27 +51,27 @@ class Request(NamedTuple):
     host: str = ""
 
 
-Pages = Callable[[Request], Answer]
+Handler = Callable[[Request], Response]
 
 
 def is_loopback(address: str) -> bool:
     """Whether HOST or HOST:PORT is a loopback address."""
     try:
-        return not is_exposed(f"http://{address}")
+        return not is_remote_plain_http(f"http://{address}")
     except ValueError:
         return False
 
 
 @contextmanager
-def serving_web(
+def serve_http(
     address: str,
     *,
     alive: Callable[[], bool],
     ready: Callable[[], bool],
-    figures: Callable[[], Iterable[ClusterFigures]],
+    read_metrics: Callable[[], Iterable[ClusterMetrics]],
     fleet: Callable[[], Fleet] | None = None,
-    page: Pages | None = None,
-    deadline: float = DEADLINE,
+    page: Handler | None = None,
+    deadline: float = REQUEST_TIMEOUT,
 ) -> Iterator[str]:
     """Serve HTTP in a thread for the duration of the block, and yield the bound address.
 
@@ -90,7 +90,7 @@ def serving_web(
     try:
         server_class = _Server6 if host.startswith("[") else _Server
         server = server_class(
-            (host.strip("[]"), int(port)), _pages(alive, ready, figures, fleet, page), deadline
+            (host.strip("[]"), int(port)), _build_router(alive, ready, read_metrics, fleet, page), deadline
         )
     except (OSError, ValueError, OverflowError) as error:
         why = error.strerror if isinstance(error, OSError) and error.strerror else "expected HOST:PORT"
@@ -107,38 +107,40 @@ def serving_web(
         server.server_close()
 
 
-def _pages(
+def _build_router(
     alive: Callable[[], bool],
     ready: Callable[[], bool],
-    figures: Callable[[], Iterable[ClusterFigures]],
+    read_metrics: Callable[[], Iterable[ClusterMetrics]],
     fleet: Callable[[], Fleet] | None,
-    status_page: Pages | None,
-) -> Pages:
-    def route(request: Request) -> Answer:
+    status_page: Handler | None,
+) -> Handler:
+    def route(request: Request) -> Response:
         match request.path:
             case "/" | "/cluster" if status_page is not None:
                 return status_page(request)
             case "/healthz":
-                return _probe(passed=alive(), success="ok", failure="the manager's loop is not running")
+                return _probe_response(
+                    passed=alive(), success="ok", failure="the manager's loop is not running"
+                )
             case "/readyz":
                 failure = "the manager is starting or stopping, or cannot write its state"
-                return _probe(passed=ready(), success="ready", failure=failure)
+                return _probe_response(passed=ready(), success="ready", failure=failure)
             case "/metrics":
                 try:
-                    body = exposition(figures, ready=ready(), fleet=fleet() if fleet else None)
-                    return Answer(HTTPStatus.OK, body, METRICS)
+                    body = render_metrics(read_metrics, ready=ready(), fleet=fleet() if fleet else None)
+                    return Response(HTTPStatus.OK, body, METRICS_CONTENT_TYPE)
                 except BaoBackupError as error:
-                    return Answer(HTTPStatus.INTERNAL_SERVER_ERROR, f"{error.message}\n".encode())
+                    return Response(HTTPStatus.INTERNAL_SERVER_ERROR, f"{error.message}\n".encode())
         page_hint = b"the status page is at /" if status_page else b"--page adds the status page"
-        return Answer(HTTPStatus.NOT_FOUND, b"there are /healthz, /readyz and /metrics; %b\n" % page_hint)
+        return Response(HTTPStatus.NOT_FOUND, b"there are /healthz, /readyz and /metrics; %b\n" % page_hint)
 
     return route
 
 
-def _probe(*, passed: bool, success: str, failure: str) -> Answer:
+def _probe_response(*, passed: bool, success: str, failure: str) -> Response:
     if passed:
-        return Answer(HTTPStatus.OK, f"{success}\n".encode())
-    return Answer(HTTPStatus.SERVICE_UNAVAILABLE, f"{failure}\n".encode())
+        return Response(HTTPStatus.OK, f"{success}\n".encode())
+    return Response(HTTPStatus.SERVICE_UNAVAILABLE, f"{failure}\n".encode())
 
 
 class _Server(ThreadingMixIn, TCPServer):
@@ -146,20 +148,20 @@ class _Server(ThreadingMixIn, TCPServer):
     daemon_threads = True
     request_queue_size = 128
 
-    def __init__(self, address: tuple[str, int], page: Pages, deadline: float) -> None:
-        self.page = page
+    def __init__(self, address: tuple[str, int], handler: Handler, deadline: float) -> None:
+        self.handler = handler
         self.deadline = deadline
-        self._free = threading.BoundedSemaphore(CONNECTIONS)
-        super().__init__(address, _Connection)
+        self._free_connections = threading.BoundedSemaphore(MAX_CONNECTIONS)
+        super().__init__(address, _ConnectionHandler)
 
     def process_request(self, request: socket.socket | tuple[bytes, socket.socket], client: object) -> None:
-        if not self._free.acquire(blocking=False):
+        if not self._free_connections.acquire(blocking=False):
             self.shutdown_request(request)
             return
         try:
             super().process_request(request, client)
         except BaseException:
-            self._free.release()
+            self._free_connections.release()
             raise
 
     def process_request_thread(
@@ -168,7 +170,7 @@ class _Server(ThreadingMixIn, TCPServer):
         try:
             super().process_request_thread(request, client)
         finally:
-            self._free.release()
+            self._free_connections.release()
 
     def handle_error(self, request: object, client: object) -> None:
         """Log nothing: clients that disconnect early, or send invalid data, must not fill the log."""
@@ -178,7 +180,7 @@ class _Server6(_Server):
     address_family = socket.AF_INET6
 
 
-class _Connection(BaseRequestHandler):
+class _ConnectionHandler(BaseRequestHandler):
     server: _Server
     request: socket.socket
 
@@ -186,11 +188,12 @@ class _Connection(BaseRequestHandler):
         """Read one request and send the response. HTTP/1.0 closes the connection afterwards."""
         request = _read_request(self.request, time.monotonic() + self.server.deadline)
         if request.method in {"GET", "HEAD"}:
-            response = self.server.page(request)
+            response = self.server.handler(request)
         else:
-            response = Answer(HTTPStatus.BAD_REQUEST, b"expected a GET request of HTTP/1\n")
+            response = Response(HTTPStatus.BAD_REQUEST, b"expected a GET request of HTTP/1\n")
         head = (
-            f"HTTP/1.0 {response.status.value} {response.status.phrase}\r\nContent-Type: {response.kind}\r\n"
+            f"HTTP/1.0 {response.status.value} {response.status.phrase}\r\n"
+            f"Content-Type: {response.content_type}\r\n"
             f"Content-Length: {len(response.body)}\r\nConnection: close\r\n"
         )
         head += "".join(f"{line}\r\n" for line in (*response.headers, ""))
@@ -212,12 +215,12 @@ def _read_request(connection: socket.socket, deadline: float) -> Request:
         connection.settimeout(remaining)
         chunk = connection.recv(4096)
         received += chunk
-        if not chunk or len(received) > LONGEST_REQUEST:
+        if not chunk or len(received) > MAX_REQUEST_BYTES:
             return Request()
     request_line = received.partition(b"\n")[0].decode("latin-1").split()
     if len(request_line) != 3 or not request_line[2].startswith("HTTP/1."):
         return Request()
     method, target, _ = request_line
     path, _, query = target.partition("?")
-    host = _HOST.search(received.decode("latin-1"))
+    host = _HOST_HEADER_PATTERN.search(received.decode("latin-1"))
     return Request(method, path, query, host[1] if host else "")

@@ -13,7 +13,7 @@ from typing import TextIO
 from bao_backup.core.errors.base import BaoBackupError, one_line
 
 #: A library's identical records are logged only once within this many seconds.
-REPEAT_AFTER = 60.0
+DEDUPLICATION_SECONDS = 60.0
 
 
 class LineLog:
@@ -25,8 +25,8 @@ class LineLog:
         stream: standard error by default.
     """
 
-    def __init__(self, form: str, *, verbose: bool = False, stream: TextIO | None = None) -> None:
-        self._form = form
+    def __init__(self, log_format: str, *, verbose: bool = False, stream: TextIO | None = None) -> None:
+        self._log_format = log_format
         self._verbose = verbose
         self._stream = stream or sys.stderr
 
@@ -42,7 +42,7 @@ class LineLog:
         """Write one event. `reason` is machine-readable."""
         time = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         level = "warning" if warning else "info"
-        if self._form == "json":
+        if self._log_format == "json":
             fields = {"time": time, "level": level, "cluster": cluster, "reason": reason}
             line = json.dumps(
                 {name: value for name, value in fields.items() if value} | {"message": one_line(message)}
@@ -59,26 +59,28 @@ class LineLog:
         """Redirect the errors of these libraries' loggers to this log, and drop their other records."""
         for name in libraries:
             logger = logging.getLogger(name)
-            logger.handlers = [_Lines(self)]
+            logger.handlers = [_LibraryLogHandler(self)]
             logger.propagate = False
             logger.setLevel(logging.ERROR)
 
 
-class _Lines(logging.Handler):
+class _LibraryLogHandler(logging.Handler):
     """Forwards library records to a `LineLog`. Repeats are logged at most once a minute."""
 
     def __init__(self, log: LineLog) -> None:
         super().__init__()
         self._log = log
-        self._written: dict[str, float] = {}
+        self._logged_at: dict[str, float] = {}
 
     def emit(self, record: logging.LogRecord) -> None:
         template = str(record.msg)
-        if record.created - self._written.get(template, 0.0) < REPEAT_AFTER:
+        if record.created - self._logged_at.get(template, 0.0) < DEDUPLICATION_SECONDS:
             return
-        self._written = {
-            logged: time for logged, time in self._written.items() if record.created - time < REPEAT_AFTER
+        self._logged_at = {
+            logged: time
+            for logged, time in self._logged_at.items()
+            if record.created - time < DEDUPLICATION_SECONDS
         }
-        self._written[template] = record.created
+        self._logged_at[template] = record.created
         # Without the traceback: it may contain anything.
         self._log.write(record.getMessage(), reason="LibraryError", warning=True)

@@ -13,23 +13,27 @@ from prometheus_client.registry import Collector
 
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.health.finding import Finding, Severity, worst_of
+from bao_backup.core.health.finding import Finding, Severity, worst_severity
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
-from bao_backup.core.health.state import LastBackup, last_backup_of
-from bao_backup.core.reconcile.backup.config_check import CONDITION
+from bao_backup.core.health.state import LastBackup, last_backup_state
+from bao_backup.core.reconcile.backup.config_check import CONFIGURATION_PROVEN
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
-from bao_backup.core.reconcile.backup.maintenance_kinds import OF_TARGETS, UPKEEP, Upkeep
+from bao_backup.core.reconcile.backup.maintenance_kinds import (
+    MAINTENANCE_KINDS,
+    SECONDARY_TARGET_KINDS,
+    MaintenanceKind,
+)
 from bao_backup.core.schedule.duration import parse_duration
 
 LABELS = ("namespace", "name")
-READY = "openbao_backup_manager_ready"
-FINDING = "openbao_backup_finding"
-MANAGER_FINDING = "openbao_backup_manager_finding"
+READY_METRIC = "openbao_backup_manager_ready"
+FINDING_METRIC = "openbao_backup_finding"
+MANAGER_FINDING_METRIC = "openbao_backup_manager_finding"
 FINDING_LABELS = ("code", "severity", "subject")
-_LEVELS = {None: 0, Severity.WARNING: 1, Severity.CRITICAL: 2}
+_HEALTH_LEVELS = {None: 0, Severity.WARNING: 1, Severity.CRITICAL: 2}
 
 
-class RestoreFigures(NamedTuple):
+class RestoreMetrics(NamedTuple):
     """The counts of one cluster's restores."""
 
     succeeded: int
@@ -41,7 +45,7 @@ class RestoreFigures(NamedTuple):
     last_duration: timedelta | None = None
 
 
-class ClusterFigures(NamedTuple):
+class ClusterMetrics(NamedTuple):
     """The values behind the metrics of one cluster."""
 
     namespace: str
@@ -51,11 +55,11 @@ class ClusterFigures(NamedTuple):
     failed: int
     dropped: int
     #: None: this manager does not execute restores.
-    restores: RestoreFigures | None = None
+    restores: RestoreMetrics | None = None
 
 
 #: name -> help, value of a cluster (None: unknown)
-GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
+GAUGES: dict[str, tuple[str, Callable[[ClusterMetrics], float | None]]] = {
     "openbao_backup_last_success_timestamp": (
         "Unix time at which the last good backup finished.",
         lambda cluster: (
@@ -70,7 +74,7 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
     ),
     "openbao_backup_last_duration_seconds": (
         "Duration of the last good backup.",
-        lambda cluster: _seconds_of(cluster.status.last_backup_duration),
+        lambda cluster: _parse_seconds(cluster.status.last_backup_duration),
     ),
     "openbao_backup_last_size_bytes": (
         "Size of the last good backup.",
@@ -82,7 +86,7 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
     ),
     "openbao_backup_in_progress": (
         "1 while a run is in progress.",
-        lambda cluster: last_backup_of(cluster.status) is LastBackup.RUNNING,
+        lambda cluster: last_backup_state(cluster.status) is LastBackup.RUNNING,
     ),
     "openbao_backup_next_scheduled_timestamp": (
         "Unix time of the next scheduled backup.",
@@ -92,23 +96,23 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
     ),
     "openbao_backup_state": (
         "0: no backup yet, 1: the last one is good, 2: the last one failed, 3: one is in progress.",
-        lambda cluster: last_backup_of(cluster.status),
+        lambda cluster: last_backup_state(cluster.status),
     ),
     "openbao_backup_configuration_proven": (
         "1 if the last configuration check succeeded, 0 if it failed.",
-        lambda cluster: verdict(cluster.status, CONDITION),
+        lambda cluster: condition_value(cluster.status, CONFIGURATION_PROVEN),
     ),
     "openbao_backup_primary_target_works": (
         "0 while backups go to a fallback target, 1 once the primary target takes them again.",
-        lambda cluster: verdict(cluster.status, PRIMARY_WORKS),
+        lambda cluster: condition_value(cluster.status, PRIMARY_WORKS),
     ),
     "openbao_backup_inventory_dropped": (
         "1 while the condition InventoryDropped is true: a backup has shrunk.",
-        lambda cluster: verdict(cluster.status, "InventoryDropped"),
+        lambda cluster: condition_value(cluster.status, "InventoryDropped"),
     ),
     "openbao_backup_retention_enforced": (
         "1 while the condition RetentionEnforced is true, 0 when it is false.",
-        lambda cluster: verdict(cluster.status, "RetentionEnforced"),
+        lambda cluster: condition_value(cluster.status, "RetentionEnforced"),
     ),
     "openbao_restore_duration_seconds": (
         "Duration of the last successful restore of the cluster.",
@@ -121,35 +125,37 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
 }
 
 
-def _last_success(status: BackupStatus, kind: Upkeep) -> float | None:
-    task_status = kind.status_in(status)
+def _last_success_timestamp(status: BackupStatus, kind: MaintenanceKind) -> float | None:
+    task_status = kind.get_status(status)
     return (
         task_status.last_success_time.timestamp() if task_status and task_status.last_success_time else None
     )
 
 
-def _upkeep_gauges(kind: Upkeep) -> dict[str, tuple[str, Callable[[ClusterFigures], float | None]]]:
+def _maintenance_gauges(
+    kind: MaintenanceKind,
+) -> dict[str, tuple[str, Callable[[ClusterMetrics], float | None]]]:
     """Return the gauge definitions for one kind of maintenance."""
     return {
         f"{kind.metric}_success": (
             f"1 while the condition {kind.condition} is true, 0 when it is false.",
-            lambda cluster: verdict(cluster.status, kind.condition),
+            lambda cluster: condition_value(cluster.status, kind.condition),
         ),
         f"{kind.metric}_last_success_timestamp_seconds": (
             f"Unix time of the last successful {kind.task}.",
-            lambda cluster: _last_success(cluster.status, kind),
+            lambda cluster: _last_success_timestamp(cluster.status, kind),
         ),
     }
 
 
-for _kind in UPKEEP:
-    GAUGES |= _upkeep_gauges(_kind)
+for _kind in MAINTENANCE_KINDS:
+    GAUGES |= _maintenance_gauges(_kind)
 
 #: name -> help, value of each document, also of an invalid one (None: unknown)
 HEALTH_GAUGES: dict[str, tuple[str, Callable[[ClusterHealth], float | None]]] = {
     "openbao_backup_health": (
         "0: no finding, 1: warnings, 2: a critical finding.",
-        lambda cluster: _LEVELS[worst_of(cluster.findings)],
+        lambda cluster: _HEALTH_LEVELS[worst_severity(cluster.findings)],
     ),
     "openbao_backup_overdue_timestamp_seconds": (
         "Unix time at which the next backup becomes overdue.",
@@ -157,25 +163,25 @@ HEALTH_GAUGES: dict[str, tuple[str, Callable[[ClusterHealth], float | None]]] = 
     ),
 }
 #: name -> help, value of one kind of work on a secondary target (None: unknown)
-TARGET_GAUGES: dict[str, tuple[str, Callable[[BackupStatus, Upkeep], float | None]]] = {
+TARGET_GAUGES: dict[str, tuple[str, Callable[[BackupStatus, MaintenanceKind], float | None]]] = {
     "openbao_backup_target_success": (
         "1 if the last `task` (copy, scrub, prune) on a secondary `target` succeeded in time, else 0.",
-        lambda status, kind: verdict(status, kind.condition),
+        lambda status, kind: condition_value(status, kind.condition),
     ),
     "openbao_backup_target_last_success_timestamp_seconds": (
         "Unix time of the last successful `task` on a secondary `target`.",
-        _last_success,
+        _last_success_timestamp,
     ),
 }
 TARGET_LABELS = ("target", "task")
 #: name -> help
-FINDINGS = {
-    FINDING: "1 for each open finding of a cluster.",
-    MANAGER_FINDING: "1 for each open finding about the manager or its files.",
+FINDING_GAUGES = {
+    FINDING_METRIC: "1 for each open finding of a cluster.",
+    MANAGER_FINDING_METRIC: "1 for each open finding about the manager or its files.",
 }
 
 #: name -> help, value of a cluster (None: not counted by this manager)
-COUNTERS: dict[str, tuple[str, Callable[[ClusterFigures], int | None]]] = {
+COUNTERS: dict[str, tuple[str, Callable[[ClusterMetrics], int | None]]] = {
     "openbao_backup_success_total": ("Runs that stored a backup.", lambda cluster: cluster.succeeded),
     "openbao_backup_failure_total": ("Runs that failed.", lambda cluster: cluster.failed),
     "openbao_backup_retention_deleted_total": (
@@ -205,19 +211,21 @@ COUNTERS: dict[str, tuple[str, Callable[[ClusterFigures], int | None]]] = {
 }
 
 
-def _number(value: Callable[[ClusterFigures], float | None], cluster: ClusterFigures) -> float | None:
+def _sample_value(
+    get_value: Callable[[ClusterMetrics], float | None], cluster: ClusterMetrics
+) -> float | None:
     """Return a cluster's value as a float, or None if it is unknown or out of range.
 
     One bad value must not suppress the other metrics.
     """
     try:
-        number = value(cluster)
+        number = get_value(cluster)
         return None if number is None else float(number)
     except (OverflowError, ValueError, OSError):
         return None
 
 
-def _seconds_of(duration: str) -> float | None:
+def _parse_seconds(duration: str) -> float | None:
     """Parse a duration into seconds. Returns None if it is invalid: another program may have written it."""
     try:
         return parse_duration(duration).total_seconds() if duration else None
@@ -225,7 +233,7 @@ def _seconds_of(duration: str) -> float | None:
         return None
 
 
-def verdict(status: BackupStatus, type_: str) -> float | None:
+def condition_value(status: BackupStatus, type_: str) -> float | None:
     """Return a condition as a gauge value: 1 for True, 0 for False, None for unknown."""
     condition = status.condition(type_)
     return {"True": 1.0, "False": 0.0}.get(condition.status) if condition is not None else None
@@ -235,27 +243,27 @@ class StatusCollector(Collector):
     """Builds the metric families at each scrape."""
 
     def __init__(
-        self, figures: Callable[[], Iterable[ClusterFigures]], *, ready: bool, fleet: Fleet | None
+        self, read_metrics: Callable[[], Iterable[ClusterMetrics]], *, ready: bool, fleet: Fleet | None
     ) -> None:
         self._fleet = fleet
-        self._figures = figures
+        self._read_metrics = read_metrics
         self._ready = ready
 
     def collect(self) -> Iterator[Metric]:
-        clusters = list(self._figures())
+        clusters = list(self._read_metrics())
         yield GaugeMetricFamily(
-            READY, "1 while the manager is ready, as reported by /readyz.", value=self._ready
+            READY_METRIC, "1 while the manager is ready, as reported by /readyz.", value=self._ready
         )
         for name, (help_text, get_value) in GAUGES.items():
             gauge = GaugeMetricFamily(name, help_text, labels=LABELS)
             for cluster in clusters:
-                if (sample := _number(get_value, cluster)) is not None:
+                if (sample := _sample_value(get_value, cluster)) is not None:
                     gauge.add_metric((cluster.namespace, cluster.name), sample)
             yield gauge
         for name, (help_text, get_count) in COUNTERS.items():
             counter = CounterMetricFamily(name, help_text, labels=LABELS)
             for cluster in clusters:
-                if (total := _number(get_count, cluster)) is not None:
+                if (total := _sample_value(get_count, cluster)) is not None:
                     counter.add_metric((cluster.namespace, cluster.name), total)
             yield counter
         yield from _target_metrics(clusters)
@@ -263,12 +271,12 @@ class StatusCollector(Collector):
             yield from _health_metrics(self._fleet)
 
 
-def _target_metrics(clusters: Iterable[ClusterFigures]) -> Iterator[Metric]:
+def _target_metrics(clusters: Iterable[ClusterMetrics]) -> Iterator[Metric]:
     tasks = [
-        (cluster, kind.at(target.name))
+        (cluster, kind.for_target(target.name))
         for cluster in clusters
         for target in cluster.status.secondary_targets
-        for kind in OF_TARGETS
+        for kind in SECONDARY_TARGET_KINDS
     ]
     for name, (help_text, get_value) in TARGET_GAUGES.items():
         gauge = GaugeMetricFamily(name, help_text, labels=LABELS + TARGET_LABELS)
@@ -291,15 +299,15 @@ def _health_metrics(fleet: Fleet) -> Iterator[Metric]:
         for finding in cluster.findings
     )
     manager_findings = (((), finding) for finding in fleet.findings)
-    yield _finding_metric(FINDING, LABELS, cluster_findings)
-    yield _finding_metric(MANAGER_FINDING, (), manager_findings)
+    yield _finding_metric(FINDING_METRIC, LABELS, cluster_findings)
+    yield _finding_metric(MANAGER_FINDING_METRIC, (), manager_findings)
 
 
 def _finding_metric(
     name: str, labels: tuple[str, ...], findings: Iterable[tuple[tuple[str, ...], Finding]]
 ) -> Metric:
     """Build a gauge with a series per finding. Each finding comes with its values for `labels`."""
-    gauge = GaugeMetricFamily(name, FINDINGS[name], labels=labels + FINDING_LABELS)
+    gauge = GaugeMetricFamily(name, FINDING_GAUGES[name], labels=labels + FINDING_LABELS)
     series = (
         (*label_values, finding.code, finding.severity, finding.subject) for label_values, finding in findings
     )
@@ -309,10 +317,10 @@ def _finding_metric(
     return gauge
 
 
-def exposition(
-    figures: Callable[[], Iterable[ClusterFigures]], *, ready: bool = True, fleet: Fleet | None = None
+def render_metrics(
+    read_metrics: Callable[[], Iterable[ClusterMetrics]], *, ready: bool = True, fleet: Fleet | None = None
 ) -> bytes:
     """Render the metrics in the Prometheus text format."""
     registry = CollectorRegistry()
-    registry.register(StatusCollector(figures, ready=ready, fleet=fleet))
+    registry.register(StatusCollector(read_metrics, ready=ready, fleet=fleet))
     return generate_latest(registry)

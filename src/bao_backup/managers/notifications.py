@@ -12,17 +12,17 @@ from bao_backup.adapters.notify.receivers import Receivers
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.health.manager import manager_down
+from bao_backup.core.health.manager import manager_down_finding
 from bao_backup.flows.notify.dispatcher import Dispatcher
-from bao_backup.flows.notify.saved_ledger import MemoryStore
+from bao_backup.flows.notify.saved_ledger import MemoryLedgerStore
 from bao_backup.managers.health import HealthBoard
 from bao_backup.managers.logs import LineLog
 from bao_backup.ports.notifier import LedgerStore, Notifiers, without_pings
 
 #: The limits of the delay between rounds, in seconds. It grows with the fleet, to keep CPU usage low.
-SHORTEST_PAUSE = 0.5
-LONGEST_PAUSE = 15.0
-_PAUSE_PER_CPU_SECOND = 200
+MIN_ROUND_DELAY = 0.5
+MAX_ROUND_DELAY = 15.0
+_DELAY_PER_CPU_SECOND = 200
 
 
 class Notifications:
@@ -44,14 +44,14 @@ class Notifications:
         self._health = health
         self._alive = alive
         self._log = log
-        self._leader: Dispatcher | None = None
-        self._standby = Dispatcher(MemoryStore(), source, SystemClock(), self._write)
-        self._obstacles: set[tuple[str, str]] = set()
-        self._described = ""
-        self._hung = 0
+        self._leader_dispatcher: Dispatcher | None = None
+        self._standby_dispatcher = Dispatcher(MemoryLedgerStore(), source, SystemClock(), self._write_log)
+        self._standby_finding_keys: set[tuple[str, str]] = set()
+        self._logged_receivers = ""
+        self._hung_rounds = 0
 
     @contextmanager
-    def sending(self, store: LedgerStore, *, always: bool = False) -> Iterator[None]:
+    def sending(self, store: LedgerStore, *, always_save: bool = False) -> Iterator[None]:
         """Send notifications in a background thread for the duration of the block.
 
         Leaving the block does not wait, because the ledger keeps what is pending. With `always_save`, the
@@ -59,7 +59,7 @@ class Notifications:
         """
         stop = threading.Event()
         create_dispatcher = partial(
-            Dispatcher, store, self._source, SystemClock(), self._write, always=always
+            Dispatcher, store, self._source, SystemClock(), self._write_log, always_save=always_save
         )
         threading.Thread(
             target=self._run, args=(create_dispatcher, stop), name="notifications", daemon=True
@@ -69,51 +69,59 @@ class Notifications:
         finally:
             stop.set()
 
-    def _run(self, new_term: Callable[[], Dispatcher], stop: threading.Event) -> None:
+    def _run(self, create_dispatcher: Callable[[], Dispatcher], stop: threading.Event) -> None:
         """Run rounds until `stop` is set. An error that repeats is logged only once."""
-        delay = SHORTEST_PAUSE
+        delay = MIN_ROUND_DELAY
         last_error_message = ""
-        while not stop.wait(min(max(delay, SHORTEST_PAUSE), LONGEST_PAUSE)):
+        while not stop.wait(min(max(delay, MIN_ROUND_DELAY), MAX_ROUND_DELAY)):
             try:
                 notifiers = self._read_receivers()
                 cpu_start = time.thread_time()
-                self._step(new_term, notifiers)
-                delay = (time.thread_time() - cpu_start) * _PAUSE_PER_CPU_SECOND
+                self._step(create_dispatcher, notifiers)
+                delay = (time.thread_time() - cpu_start) * _DELAY_PER_CPU_SECOND
                 last_error_message = ""
             except Exception as error:  # noqa: BLE001 - the next round may succeed; meanwhile no ping is sent
                 failure = (
-                    error if isinstance(error, BaoBackupError) else InternalError.unforeseen("notify", error)
+                    error
+                    if isinstance(error, BaoBackupError)
+                    else InternalError.from_exception("notify", error)
                 )
                 if failure.message != last_error_message:
                     last_error_message = failure.message
-                    self._write(failure.message, failure)
+                    self._write_log(failure.message, failure)
 
-    def _step(self, new_term: Callable[[], Dispatcher], notifiers: Notifiers) -> None:
+    def _step(self, create_dispatcher: Callable[[], Dispatcher], notifiers: Notifiers) -> None:
         """Run one round: the leader's dispatcher if this manager leads, then the standby dispatcher."""
         fleet = self._health.fleet()
-        if fleet.leads:
+        if fleet.is_leader:
             # Each leadership term reloads the ledger, because another replica may have led meanwhile.
-            self._leader = self._leader or new_term()
+            self._leader_dispatcher = self._leader_dispatcher or create_dispatcher()
             alive = self._alive()
-            self._health.report("notify", self._leader.step(fleet, notifiers, alive=alive))
-            self._health.deliveries = self._leader.deliveries
+            self._health.report("notify", self._leader_dispatcher.step(fleet, notifiers, alive=alive))
+            self._health.deliveries = self._leader_dispatcher.deliveries
             # After the process was suspended, this thread may wake before the loop, so require two rounds.
-            self._hung = 0 if alive else self._hung + 1
-            loop_findings = [manager_down(fleet.at, "the manager's loop is stuck")] if self._hung > 1 else []
+            self._hung_rounds = 0 if alive else self._hung_rounds + 1
+            loop_findings = (
+                [manager_down_finding(fleet.at, "the manager's loop is stuck")]
+                if self._hung_rounds > 1
+                else []
+            )
             self._health.report("loop", loop_findings)
-        elif self._leader is not None:
-            self._leader = None
+        elif self._leader_dispatcher is not None:
+            self._leader_dispatcher = None
             self._health.report("notify", ())
             self._health.report("loop", ())
             return
         # A standby's findings are sent once they have lasted for two rounds. They are tracked until they
         # end, even if it becomes the leader.
         persistent = tuple(
-            finding for finding in fleet.findings if (finding.code, finding.subject) in self._obstacles
+            finding
+            for finding in fleet.findings
+            if (finding.code, finding.subject) in self._standby_finding_keys
         )
-        tracked = persistent if fleet.leads else fleet.findings
-        self._obstacles = {(finding.code, finding.subject) for finding in tracked}
-        self._standby.step(Fleet(at=fleet.at, findings=persistent), without_pings(notifiers))
+        tracked = persistent if fleet.is_leader else fleet.findings
+        self._standby_finding_keys = {(finding.code, finding.subject) for finding in tracked}
+        self._standby_dispatcher.step(Fleet(at=fleet.at, findings=persistent), without_pings(notifiers))
 
     def _read_receivers(self) -> Notifiers:
         """Reload the receivers, and log them if they have changed."""
@@ -122,10 +130,12 @@ class Notifications:
             f"{name} (unusable: {notifier.message})" if isinstance(notifier, BaoBackupError) else name
             for name, notifier in notifiers.items()
         )
-        if names != self._described:
-            self._described = names
+        if names != self._logged_receivers:
+            self._logged_receivers = names
             self._log.write(f"receivers of notifications: {names or 'none'}")
         return notifiers
 
-    def _write(self, words: str, error: BaoBackupError | None) -> None:
-        self._log.write(words, reason=error.reason if error else "Notified", warning=bool(error), error=error)
+    def _write_log(self, message: str, error: BaoBackupError | None) -> None:
+        self._log.write(
+            message, reason=error.reason if error else "Notified", warning=bool(error), error=error
+        )

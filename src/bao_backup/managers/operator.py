@@ -14,22 +14,22 @@ from kubernetes_asyncio.client import Configuration
 from bao_backup.adapters.kubernetes.api.client import KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import open_client
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.runtime.leader_election import Lease
-from bao_backup.adapters.kubernetes.runtime.write_failures import lasts
+from bao_backup.adapters.kubernetes.runtime.leader_election import LeaderElector
+from bao_backup.adapters.kubernetes.runtime.write_failures import is_persistent_error
 from bao_backup.adapters.system import SystemClock
-from bao_backup.core.health.manager import writes_refused
+from bao_backup.core.health.manager import writes_refused_finding
 from bao_backup.core.values import Value
 from bao_backup.managers.health import HealthBoard
 from bao_backup.managers.leader import DataRestoredError, OperatorLeader
 from bao_backup.managers.logs import LineLog
-from bao_backup.managers.metrics import ClusterFigures
+from bao_backup.managers.metrics import ClusterMetrics
 
 #: The loop wakes every second. It counts as hung after this many seconds without waking.
-ALIVE_WITHIN = 30.0
+LIVENESS_TIMEOUT = 30.0
 #: How often to report why this replica does not have the Lease, in seconds.
-SEE_EVERY = 1.0
+LEASE_POLL_INTERVAL = 1.0
 #: A shorter API server outage counts as a restart: a replica that waits for the Lease raises no finding.
-LONGEST_RESTART = timedelta(minutes=3)
+API_RESTART_GRACE = timedelta(minutes=3)
 
 
 class LeaseNames(Value, frozen=True, kw_only=True):
@@ -64,26 +64,26 @@ class KubernetesManager:
         options: JobOptions,
         lease: LeaseNames | None,
         log: LineLog,
-        most_runs: int = 0,
+        max_runs: int = 0,
     ) -> None:
         self._configuration = configuration
         self._namespaces = tuple(namespaces)
         self._options = options
         self._lease_names = lease
         self._log = log
-        self._most_runs = most_runs
+        self._max_runs = max_runs
         self._clock = SystemClock()
         self.health = HealthBoard(self._clock)
-        self._lease: Lease | None = None
-        self._leading: OperatorLeader | None = None
+        self._lease: LeaderElector | None = None
+        self._leader: OperatorLeader | None = None
         self._stop = asyncio.Event()
 
     # --- probes and metrics --------------------------------------------------------------------
 
     def alive(self) -> bool:
         """Whether the leader's loops are responsive. Always true for a standby replica."""
-        leader = self._leading
-        return leader is None or self._clock.monotonic() - leader.alive_at < ALIVE_WITHIN
+        leader = self._leader
+        return leader is None or self._clock.monotonic() - leader.alive_at < LIVENESS_TIMEOUT
 
     def ready(self) -> bool:
         """Whether this replica is the leader and can write, or is a standby that can read the Lease."""
@@ -91,23 +91,23 @@ class KubernetesManager:
             return False
         lease = self._lease
         names = self._lease_names
-        if self._leading is not None or lease is None or names is None:
-            return self._leading is not None and self._leading.writes
-        return lease.trouble is None and lease.holder not in {"", names.identity}
+        if self._leader is not None or lease is None or names is None:
+            return self._leader is not None and self._leader.can_write
+        return lease.last_error is None and lease.holder not in {"", names.identity}
 
     @property
-    def leads(self) -> bool:
+    def is_leader(self) -> bool:
         """Whether this replica is the leader."""
-        return self._leading is not None
+        return self._leader is not None
 
-    def figures(self) -> list[ClusterFigures]:
+    def cluster_metrics(self) -> list[ClusterMetrics]:
         """Return the metrics of each cluster, or [] if this replica is not the leader."""
-        return self._leading.figures() if self._leading is not None else []
+        return self._leader.cluster_metrics() if self._leader is not None else []
 
     # --- the program ----------------------------------------------------------------------------
 
     async def run(
-        self, beside: Callable[[KubernetesApi], AbstractContextManager[None]] = lambda _: nullcontext()
+        self, api_context: Callable[[KubernetesApi], AbstractContextManager[None]] = lambda _: nullcontext()
     ) -> None:
         """Run until SIGTERM or SIGINT. Runs are Jobs, so they continue, and the next manager finds them.
 
@@ -118,14 +118,14 @@ class KubernetesManager:
             asyncio.get_running_loop().add_signal_handler(signum, self._stop.set)
         async with open_client(self._configuration) as client, AsyncExitStack() as stack:
             api = KubernetesApi(client)
-            stack.enter_context(beside(api))
+            stack.enter_context(api_context(api))
             try:
                 while not self._stop.is_set():
                     try:
                         if self._lease_names is None:
-                            await self._unless_stopped(self._lead(api, None))
+                            await self._run_until_stopped(self._lead(api, None))
                         else:
-                            await self._take_part(api, self._lease_names)
+                            await self._run_with_lease(api, self._lease_names)
                     except* DataRestoredError as causes:
                         message = f"{causes.exceptions[0]}: listing everything again"
                         self._log.write(message, reason=DataRestoredError.reason, warning=True)
@@ -133,7 +133,7 @@ class KubernetesManager:
                 raise group.exceptions[0] from group
         self._log.write("stopped; runs in progress continue")
 
-    async def _unless_stopped(self, work: Coroutine[Any, Any, None]) -> None:
+    async def _run_until_stopped(self, work: Coroutine[Any, Any, None]) -> None:
         """Await `work`, and cancel it if a stop signal arrives first."""
         task = asyncio.ensure_future(work)
         stop = asyncio.ensure_future(self._stop.wait())
@@ -149,24 +149,24 @@ class KubernetesManager:
             if not self._stop.is_set():
                 raise
 
-    async def _take_part(self, api: KubernetesApi, names: LeaseNames) -> None:
+    async def _run_with_lease(self, api: KubernetesApi, names: LeaseNames) -> None:
         """Acquire the Lease, lead while this replica holds it, and release it on shutdown."""
-        lease = self._lease = Lease(
+        lease = self._lease = LeaderElector(
             api,
             names.namespace,
             names.name,
             names.identity,
             self._clock,
-            manages=self._namespaces,
-            findings=self.health.own_findings,
+            managed_namespaces=self._namespaces,
+            findings=self.health.manager_findings,
         )
         self._log.write(f"waiting for the Lease {names.namespace}/{names.name} as {names.identity}")
-        await self._unless_stopped(self._acquire(lease))
+        await self._run_until_stopped(self._acquire_lease(lease))
         if self._stop.is_set():
             return
         self._log.write("leading: this replica holds the Lease")
         try:
-            await self._unless_stopped(self._lead(api, lease))
+            await self._run_until_stopped(self._lead(api, lease))
         except* _LeaseLostError:
             why = (
                 f"{lease.holder} holds it" if lease.holder != names.identity else "it was not renewed in time"
@@ -175,7 +175,7 @@ class KubernetesManager:
         if self._stop.is_set():
             await lease.release()
 
-    async def _acquire(self, lease: Lease) -> None:
+    async def _acquire_lease(self, lease: LeaderElector) -> None:
         """Wait for the Lease. Meanwhile, log its errors, and report persistent ones as a finding."""
         logged_message = ""
         failing_since = None
@@ -183,8 +183,8 @@ class KubernetesManager:
         acquiring = asyncio.ensure_future(lease.acquire())
         try:
             while not acquiring.done():
-                await asyncio.wait((acquiring,), timeout=SEE_EVERY)
-                error = lease.trouble
+                await asyncio.wait((acquiring,), timeout=LEASE_POLL_INTERVAL)
+                error = lease.last_error
                 if error is not None and error.message != logged_message:
                     self._log.write(error.message, reason=error.reason, warning=True, error=error)
                 logged_message = error.message if error is not None else ""
@@ -195,16 +195,16 @@ class KubernetesManager:
                 else:
                     failing_since = failing_since or now
                     denied_since = None if error.transient else denied_since or now
-                    is_denied = denied_since is not None and lasts(error, denied_since, now)
-                    if is_denied or now - failing_since >= LONGEST_RESTART:
-                        findings.append(writes_refused(failing_since, error))
+                    is_denied = denied_since is not None and is_persistent_error(error, denied_since, now)
+                    if is_denied or now - failing_since >= API_RESTART_GRACE:
+                        findings.append(writes_refused_finding(failing_since, error))
                 self.health.report("lease", findings)
             acquiring.result()
         finally:
             acquiring.cancel()
             await asyncio.gather(acquiring, return_exceptions=True)
 
-    async def _lead(self, api: KubernetesApi, lease: Lease | None) -> None:
+    async def _lead(self, api: KubernetesApi, lease: LeaderElector | None) -> None:
         """Act as the leader until the Lease is lost or the task is cancelled."""
         leader = OperatorLeader(
             api,
@@ -212,22 +212,22 @@ class KubernetesManager:
             options=self._options,
             clock=self._clock,
             log=self._log,
-            most_runs=self._most_runs,
+            max_runs=self._max_runs,
             complete=self.health.complete,
         )
         try:
             async with asyncio.TaskGroup() as tasks:
                 if lease is not None:
-                    tasks.create_task(self._keep(lease))
+                    tasks.create_task(self._renew_until_lost(lease))
                 self.health.source = leader.source
-                self.health.told_once = leader.source.restore_findings
+                self.health.one_time_findings = leader.source.restore_findings
                 await leader.begin()
-                self._leading = leader
+                self._leader = leader
                 await leader.manage()
         finally:
-            self._leading = None
+            self._leader = None
             self.health.source = None
 
-    async def _keep(self, lease: Lease) -> None:
-        await lease.keep()
+    async def _renew_until_lost(self, lease: LeaderElector) -> None:
+        await lease.renew_until_lost()
         raise _LeaseLostError

@@ -13,26 +13,26 @@ from pathlib import Path
 from urllib.parse import parse_qsl
 
 from bao_backup.adapters.local.database import Access, Database
-from bao_backup.adapters.local.events import Events
+from bao_backup.adapters.local.events import EventTable
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
-from bao_backup.managers.http import Answer, Request, is_loopback
+from bao_backup.managers.http import Request, Response, is_loopback
 from bao_backup.managers.logs import LineLog
-from bao_backup.pages.rendering import POLICY
+from bao_backup.pages.rendering import CONTENT_SECURITY_POLICY
 from bao_backup.pages.status import STATES, Event, Filter, cluster_page, fleet_page, notice_page
 
 #: How many events a cluster's page shows.
-SHOWN_EVENTS = 10
+MAX_SHOWN_EVENTS = 10
 #: The maximum number of clusters, including deleted ones, whose events are kept in memory.
-MOST_REMEMBERED = 20_000
-_LONGEST_MESSAGE = 1000
+MAX_RECORDED_CLUSTERS = 20_000
+_MAX_MESSAGE_LENGTH = 1000
 _HEADERS = (
-    f"Content-Security-Policy: {POLICY}; frame-ancestors 'none'",
+    f"Content-Security-Policy: {CONTENT_SECURITY_POLICY}; frame-ancestors 'none'",
     "X-Content-Type-Options: nosniff",
     "Referrer-Policy: no-referrer",
     "Cache-Control: no-store",
 )
-_NOT_LEADING = (
+_NOT_LEADER_MESSAGE = (
     "It is starting, or another replica holds the Lease. Reload in a moment, or open the page of the replica "
     "that `kubectl get lease` names as the holder."
 )
@@ -62,34 +62,34 @@ class StatusPage:
         self._restore_options = restore_options
         self._any_host = any_host
 
-    def __call__(self, request: Request) -> Answer:
+    def __call__(self, request: Request) -> Response:
         """Return the response to a request for `/` or `/cluster`."""
         if not (self._any_host or is_loopback(request.host)):
-            return Answer(
+            return Response(
                 HTTPStatus.FORBIDDEN, b"open the page as localhost, or allow other names with --page\n"
             )
         try:
-            status, html = self._page(request.path, dict(parse_qsl(request.query)))
+            status, html = self._render(request.path, dict(parse_qsl(request.query)))
         except Exception as error:  # noqa: BLE001 - the server would close the connection silently
             bug = f"cannot build the page: {type(error).__name__}; please report this bug"
             why = error.message if isinstance(error, BaoBackupError) else bug
             status = HTTPStatus.INTERNAL_SERVER_ERROR
             html = notice_page("Status unavailable", why)
-        return Answer(status, html.encode(), "text/html; charset=utf-8", _HEADERS)
+        return Response(status, html.encode(), "text/html; charset=utf-8", _HEADERS)
 
-    def _page(self, path: str, asked: dict[str, str]) -> tuple[HTTPStatus, str]:
+    def _render(self, path: str, query: dict[str, str]) -> tuple[HTTPStatus, str]:
         fleet = self._fleet()
-        if not fleet.leads:
-            html = notice_page("This manager is not the leader", _NOT_LEADING, fleet.findings)
+        if not fleet.is_leader:
+            html = notice_page("This manager is not the leader", _NOT_LEADER_MESSAGE, fleet.findings)
             return HTTPStatus.SERVICE_UNAVAILABLE, html
         if path == "/":
-            state = asked.get("state", "")
-            page = asked.get("page", "")
+            state = query.get("state", "")
+            page = query.get("page", "")
             page_number = int(page) if page.isdecimal() and len(page) < 9 else 1
-            row_filter = Filter(asked.get("q", "")[:200], state if state in STATES else "", page_number)
+            row_filter = Filter(query.get("q", "")[:200], state if state in STATES else "", page_number)
             return HTTPStatus.OK, fleet_page(fleet, row_filter)
-        namespace = asked.get("namespace", "")
-        name = asked.get("name", "")
+        namespace = query.get("namespace", "")
+        name = query.get("name", "")
         matches = (
             cluster for cluster in fleet.clusters if (cluster.namespace, cluster.name) == (namespace, name)
         )
@@ -107,18 +107,18 @@ class StatusPage:
         return HTTPStatus.OK, cluster_page(fleet, cluster, self._events(cluster), command)
 
 
-def stored_events(database_file: Path, cluster: ClusterHealth) -> list[Event]:
+def read_stored_events(database_file: Path, cluster: ClusterHealth) -> list[Event]:
     """Read a cluster's recent events from the embedded manager's database."""
     with closing(Database(database_file, Access.READ)) as database:
-        rows = Events(database).newest(cluster.uid, SHOWN_EVENTS)
+        rows = EventTable(database).newest(cluster.uid, MAX_SHOWN_EVENTS)
     return [Event(datetime.fromisoformat(row.time), row.reason, row.message, row.warning) for row in rows]
 
 
-class RememberingLog(LineLog):
+class EventRecordingLog(LineLog):
     """A log that keeps each cluster's recent events, so that the page need not query the API server."""
 
-    def __init__(self, form: str, *, verbose: bool = False) -> None:
-        super().__init__(form, verbose=verbose)
+    def __init__(self, log_format: str, *, verbose: bool = False) -> None:
+        super().__init__(log_format, verbose=verbose)
         self._lock = threading.Lock()
         self._events: OrderedDict[str, tuple[Event, ...]] = OrderedDict()
 
@@ -134,10 +134,10 @@ class RememberingLog(LineLog):
         super().write(message, cluster=cluster, reason=reason, warning=warning, error=error)
         if not cluster:
             return
-        event = Event(datetime.now(UTC), reason, message[:_LONGEST_MESSAGE], warning)
+        event = Event(datetime.now(UTC), reason, message[:_MAX_MESSAGE_LENGTH], warning)
         with self._lock:
-            self._events[cluster] = (*self._events.pop(cluster, ()), event)[-SHOWN_EVENTS:]
-            if len(self._events) > MOST_REMEMBERED:
+            self._events[cluster] = (*self._events.pop(cluster, ()), event)[-MAX_SHOWN_EVENTS:]
+            if len(self._events) > MAX_RECORDED_CLUSTERS:
                 self._events.popitem(last=False)
 
     def events(self, cluster: ClusterHealth) -> Sequence[Event]:

@@ -18,8 +18,8 @@ class DocumentSet(NamedTuple):
 
     documents: list[Document]
     #: The problems of files that cannot be read, and of documents with a mistyped kind.
-    complaints: list[str]
-    seen: dict[str, Signature]
+    errors: list[str]
+    signatures: dict[str, Signature]
 
     @property
     def warnings(self) -> list[str]:
@@ -28,7 +28,7 @@ class DocumentSet(NamedTuple):
             text
             for document in self.documents
             if not document.has_mistyped_kind
-            for text in _warnings_of(document)
+            for text in _format_warnings(document)
         ]
 
     @property
@@ -38,7 +38,7 @@ class DocumentSet(NamedTuple):
 
     def locate(self, content: Mapping[str, Any], problems: Sequence[Problem]) -> list[Problem]:
         """Add the file and line to each problem of one of `contents`."""
-        return next(document for document in self.documents if document.content is content).with_places(
+        return next(document for document in self.documents if document.content is content).with_line_numbers(
             problems
         )
 
@@ -55,18 +55,18 @@ class WatchedFiles:
     Raises ConfigurationError when there is no such file or folder.
     """
 
-    def __init__(self, path: Path, complain: Callable[[str], None]) -> None:
+    def __init__(self, path: Path, warn: Callable[[str], None]) -> None:
         self.path = path
-        self._complain = complain
+        self._warn = warn
         if path == STANDARD_INPUT:
             why = "a manager reloads its documents when they change, so it cannot use standard input"
             raise ConfigurationError("read the documents", why, hint="pass a file or a folder to --config")
         document_files(path)
-        self._taken: DocumentSet | None = None
-        self._last: dict[str, Signature] = {}
+        self._applied: DocumentSet | None = None
+        self._last_signatures: dict[str, Signature] = {}
         self._warnings: list[str] = []
 
-    def changes(self) -> DocumentSet | None:
+    def poll_changes(self) -> DocumentSet | None:
         """Return the documents if the files changed since `mark_applied` and are stable, or else None."""
         errors: list[str] = []
         try:
@@ -75,46 +75,51 @@ class WatchedFiles:
             files = []
             errors.append(error.message)
         signatures = {str(file): _signature(file) for file in files}
-        is_stable = signatures == self._last
-        self._last = signatures
-        if self._taken is None:
+        is_stable = signatures == self._last_signatures
+        self._last_signatures = signatures
+        if self._applied is None:
             return self._read(files, errors, signatures)
-        is_unchanged = signatures == self._taken.seen and (bool(files) or errors == self._taken.complaints)
+        is_unchanged = signatures == self._applied.signatures and (
+            bool(files) or errors == self._applied.errors
+        )
         if is_unchanged or not is_stable:
             return None
         changes = self._read(files, errors, signatures)
         signatures_after_read = {str(file): _signature(file) for file in files}
         return changes if signatures_after_read == signatures else None
 
-    def taken(self, changes: DocumentSet) -> None:
+    def mark_applied(self, changes: DocumentSet) -> None:
         """Record that these documents are in effect, and report their new errors and warnings."""
-        previous_errors = self._taken.complaints if self._taken else []
-        for error in changes.complaints:
+        previous_errors = self._applied.errors if self._applied else []
+        for error in changes.errors:
             if error not in previous_errors:
-                self._complain(error)
+                self._warn(error)
         warnings = changes.warnings
         for warning in warnings:
             if warning not in self._warnings:
-                self._complain(warning)
-        self._taken = changes
+                self._warn(warning)
+        self._applied = changes
         self._warnings = warnings
 
-    def _read(self, files: list[Path], complaints: list[str], seen: dict[str, Signature]) -> DocumentSet:
+    def _read(self, files: list[Path], errors: list[str], signatures: dict[str, Signature]) -> DocumentSet:
         documents: list[Document] = []
-        complaints = list(complaints)
+        errors = list(errors)
         for file in files:
             try:
                 documents += read_documents(file)
             except ConfigurationError as error:
-                complaints.append(error.message)
+                errors.append(error.message)
         # Like an unreadable file, a mistyped kind may hide a cluster, which must stay in effect.
-        complaints += [
-            text for document in documents if document.has_mistyped_kind for text in _warnings_of(document)
+        errors += [
+            text
+            for document in documents
+            if document.has_mistyped_kind
+            for text in _format_warnings(document)
         ]
-        return DocumentSet(documents, complaints, seen)
+        return DocumentSet(documents, errors, signatures)
 
 
-def _warnings_of(document: Document) -> list[str]:
+def _format_warnings(document: Document) -> list[str]:
     return [f"{problem.path}: {problem.expected}" for problem in document.warnings()]
 
 

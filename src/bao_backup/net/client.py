@@ -15,25 +15,25 @@ from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import SplitResult, urlsplit
 
 from bao_backup.net.proxy import Proxy, ProxyError, proxy_for
-from bao_backup.net.tls import trusting
+from bao_backup.net.tls import create_tls_context
 
 if TYPE_CHECKING:
     from bao_backup.net.connections import Connection
 
 #: The default size limit of a response. A page of a listing is about 700 KB.
-LARGEST_ANSWER = 8 << 20
+MAX_RESPONSE_BYTES = 8 << 20
 #: After these statuses the connection is not reused: behind a load balancer, another node may be healthy.
-_TRY_ELSEWHERE = frozenset({408, 429, *range(500, 600)})
-_NONE: Mapping[str, str] = MappingProxyType({})
+_RECONNECT_STATUSES = frozenset({408, 429, *range(500, 600)})
+_NO_HEADERS: Mapping[str, str] = MappingProxyType({})
 
 
-class HttpAnswer(NamedTuple):
+class HttpResponse(NamedTuple):
     """A fully read HTTP response."""
 
     status: int
     body: bytes
     #: Keyed by lowercase name.
-    headers: Mapping[str, str] = _NONE
+    headers: Mapping[str, str] = _NO_HEADERS
 
     @property
     def text(self) -> str:
@@ -41,11 +41,11 @@ class HttpAnswer(NamedTuple):
         return self.body.decode(errors="replace")
 
 
-class AnswerTooLargeError(HTTPException):
+class ResponseTooLargeError(HTTPException):
     """The response exceeds the size limit, which the message states."""
 
 
-class NoAnswerError(Exception):
+class NoResponseError(Exception):
     """A request got no complete response. The message gives the reason, and contains no secrets.
 
     Attributes:
@@ -55,13 +55,13 @@ class NoAnswerError(Exception):
     """
 
     def __init__(self, cause: OSError | HTTPException, proxy: Proxy | None, *, sent: bool) -> None:
-        super().__init__(_why(cause) + (f", through the proxy {proxy}" if proxy else ""))
+        super().__init__(_describe_failure(cause) + (f", through the proxy {proxy}" if proxy else ""))
         self.cause = cause
         self.proxy = proxy
         self.sent = sent
 
 
-class _Idle(NamedTuple):
+class _IdleConnection(NamedTuple):
     connection: Connection
     origin: tuple[str, str]
     since: float
@@ -82,23 +82,23 @@ class Client:
 
     def __init__(
         self,
-        trust: Callable[[], ssl.SSLContext] = trusting,
+        tls_context: Callable[[], ssl.SSLContext] = create_tls_context,
         *,
         proxy: str | None = "",
         connect_timeout: float = 0,
-        keep: float = 0,
-        repeat: bool = False,
+        keep_alive: float = 0,
+        retry_stale: bool = False,
         connect: Callable[[], tuple[socket.socket, Proxy | None]] | None = None,
         now: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._trust = cache(trust)
+        self._tls_context = cache(tls_context)
         self._proxy = None if connect else proxy
         self._connect = connect
         self._connect_timeout = connect_timeout
-        self._keep = keep
+        self._keep_alive = keep_alive
         self._now = now
-        self._ended = (ConnectionError, ssl.SSLEOFError) if repeat else ()
-        self._idle: list[_Idle] = []
+        self._stale_errors = (ConnectionError, ssl.SSLEOFError) if retry_stale else ()
+        self._idle: list[_IdleConnection] = []
         weakref.finalize(self, _close_all, self._idle)  # stores are never closed explicitly
 
     def close(self) -> None:
@@ -109,12 +109,12 @@ class Client:
         self,
         method: str,
         url: str,
-        headers: Mapping[str, str] = _NONE,
+        headers: Mapping[str, str] = _NO_HEADERS,
         body: bytes | None = None,
         *,
         timeout: float,
-        limit: int = LARGEST_ANSWER,
-    ) -> HttpAnswer:
+        limit: int = MAX_RESPONSE_BYTES,
+    ) -> HttpResponse:
         """Send a request, and return the response whatever its status.
 
         Args:
@@ -133,49 +133,49 @@ class Client:
         if not any(name.lower() == "user-agent" for name in headers):
             headers = {**headers, "User-Agent": "bao-backup"}
 
-        def exchange(connection: Connection) -> HttpAnswer:
+        def exchange(connection: Connection) -> HttpResponse:
             try:
                 response = _exchange(connection, method, parts, headers, body, timeout, limit)
             except BaseException:
                 connection.close()
                 raise
-            if self._keep and limit and response.status not in _TRY_ELSEWHERE:
-                self._idle.append(_Idle(connection, parts[:2], self._now()))
+            if self._keep_alive and limit and response.status not in _RECONNECT_STATUSES:
+                self._idle.append(_IdleConnection(connection, parts[:2], self._now()))
             else:
                 connection.close()
             return response
 
         cause: OSError | HTTPException
         try:
-            if connection := self._take(parts):
+            if connection := self._take_idle_connection(parts):
                 sent = True
-                with suppress(*self._ended):
+                with suppress(*self._stale_errors):
                     return exchange(connection)
-            connection = self._open(parts, proxy, self._connect_timeout or timeout)
+            connection = self._open_connection(parts, proxy, self._connect_timeout or timeout)
             sent = True
             return exchange(connection)
         except (OSError, HTTPException, ValueError) as error:
             # The message of any other error may include the URL or a header.
-            is_safe = isinstance(error, OSError | AnswerTooLargeError)
+            is_safe = isinstance(error, OSError | ResponseTooLargeError)
             cause = error if is_safe else HTTPException(type(error).__name__)  # type: ignore[assignment]
-        raise NoAnswerError(cause, proxy, sent=sent) from cause
+        raise NoResponseError(cause, proxy, sent=sent) from cause
 
-    def _take(self, url: SplitResult) -> Connection | None:
+    def _take_idle_connection(self, url: SplitResult) -> Connection | None:
         """Pop a reusable idle connection to the URL's origin, closing unusable ones on the way."""
         with suppress(IndexError):
             while True:
                 connection, origin, since = self._idle.pop()
-                if origin == url[:2] and self._now() - since < self._keep and connection.is_open:
+                if origin == url[:2] and self._now() - since < self._keep_alive and connection.is_open:
                     return connection
                 connection.close()
         return None
 
-    def _open(self, url: SplitResult, proxy: Proxy | None, seconds: float) -> Connection:
+    def _open_connection(self, url: SplitResult, proxy: Proxy | None, timeout: float) -> Connection:
         from bao_backup.net.connections import Connection  # noqa: PLC0415 - it loads urllib3
 
         if self._connect:
-            return Connection.over(url, *self._connect())
-        return Connection.open(url, proxy, self._trust, seconds)
+            return Connection.from_socket(url, *self._connect())
+        return Connection.open(url, proxy, self._tls_context, timeout)
 
 
 def _exchange(
@@ -186,19 +186,19 @@ def _exchange(
     body: bytes | None,
     timeout: float,
     limit: int,
-) -> HttpAnswer:
+) -> HttpResponse:
     """Send a request on a connection, and read a response body of at most `limit` bytes."""
     content = bytearray()
     with connection.exchange(method, url, headers, body, timeout) as response:
         while limit and (chunk := response.read1(1 << 16)):
             content += chunk
             if len(content) > limit:
-                raise AnswerTooLargeError(f"the response exceeds the limit of {limit} bytes")
+                raise ResponseTooLargeError(f"the response exceeds the limit of {limit} bytes")
         response_headers = {name.lower(): value for name, value in response.headers.items()}
-        return HttpAnswer(response.status, bytes(content), response_headers)
+        return HttpResponse(response.status, bytes(content), response_headers)
 
 
-def _close_all(idle: list[_Idle]) -> None:
+def _close_all(idle: list[_IdleConnection]) -> None:
     with suppress(IndexError):
         while True:
             idle.pop().connection.close()
@@ -215,11 +215,11 @@ _REASONS: tuple[tuple[type[Exception], str], ...] = (
 )
 
 
-def _why(cause: OSError | HTTPException) -> str:
+def _describe_failure(cause: OSError | HTTPException) -> str:
     """Return a short reason for a failed request."""
     if isinstance(cause, ProxyError):
         return f"the proxy {cause}"
-    if isinstance(cause, AnswerTooLargeError):
+    if isinstance(cause, ResponseTooLargeError):
         return str(cause)
     for error_type, reason in _REASONS:
         if isinstance(cause, error_type):

@@ -18,14 +18,14 @@ from urllib3 import BaseHTTPResponse
 from urllib3.connection import HTTPConnection, HTTPSConnection, ProxyConfig
 from urllib3.exceptions import HTTPError
 
-from bao_backup.net.proxy import PORTS, Proxy
+from bao_backup.net.proxy import DEFAULT_PORTS, Proxy
 from bao_backup.net.timed_response import TimedResponse
 
 # Its warning about a malformed header includes the URL.
 logging.getLogger("urllib3.connection").disabled = True
 
 
-class _Plain(HTTPConnection):
+class _HttpConnection(HTTPConnection):
     response_class = TimedResponse
     #: If set, opens the socket instead of urllib3.
     opener: Callable[[], socket.socket] | None = None
@@ -34,39 +34,41 @@ class _Plain(HTTPConnection):
         return self.opener() if self.opener else super()._new_conn()
 
 
-class _Secure(_Plain, HTTPSConnection):
+class _HttpsConnection(_HttpConnection, HTTPSConnection):
     """A connection with TLS, to the host or to a proxy."""
 
 
 class Connection:
     """Sends requests to one host sequentially. Raises OSError, HTTPException and ValueError."""
 
-    def __init__(self, http: _Plain, forwarder: Proxy | None) -> None:
+    def __init__(self, http: _HttpConnection, forward_proxy: Proxy | None) -> None:
         """`forward_proxy` is the HTTP proxy, if the socket is connected to it and not to the host."""
         self._http = http
-        self._forwarder = forwarder
+        self._forward_proxy = forward_proxy
         http.auto_open = 0
 
     @classmethod
     def open(
-        cls, url: SplitResult, proxy: Proxy | None, trust: Callable[[], ssl.SSLContext], seconds: float
+        cls, url: SplitResult, proxy: Proxy | None, tls_context: Callable[[], ssl.SSLContext], timeout: float
     ) -> Connection:
         """Connect to the host of a URL. `tls_context` applies to the host and to an https:// proxy."""
         host = unquote(url.hostname or "")
-        port = url.port or PORTS[url.scheme]
+        port = url.port or DEFAULT_PORTS[url.scheme]
         uses_tls = url.scheme == "https"
-        forward_proxy = proxy if proxy and not proxy.socks and not uses_tls else None
-        first_hop = (proxy.host, proxy.port) if proxy and not proxy.socks else (host, port)
-        http = _Plain(*first_hop, timeout=seconds)
+        forward_proxy = proxy if proxy and not proxy.is_socks and not uses_tls else None
+        first_hop = (proxy.host, proxy.port) if proxy and not proxy.is_socks else (host, port)
+        http = _HttpConnection(*first_hop, timeout=timeout)
         if uses_tls or (forward_proxy and forward_proxy.scheme == "https"):
-            proxy_config = ProxyConfig(trust(), False, None, None)
-            http = _Secure(*first_hop, timeout=seconds, ssl_context=trust(), proxy_config=proxy_config)
-        if proxy and proxy.socks:
-            http.opener = lambda: proxy.open_socks(host, port, seconds)
+            proxy_config = ProxyConfig(tls_context(), False, None, None)
+            http = _HttpsConnection(
+                *first_hop, timeout=timeout, ssl_context=tls_context(), proxy_config=proxy_config
+            )
+        if proxy and proxy.is_socks:
+            http.opener = lambda: proxy.open_socks(host, port, timeout)
         elif proxy and uses_tls:
             http.set_tunnel(host.encode("idna").decode(), port, proxy.headers, proxy.scheme)
         try:
-            with _plain_errors():
+            with _unwrap_errors():
                 http.connect()
         except BaseException:
             http.close()
@@ -74,11 +76,11 @@ class Connection:
         return cls(http, forward_proxy)
 
     @classmethod
-    def over(cls, url: SplitResult, stream: socket.socket, forwarder: Proxy | None) -> Connection:
+    def from_socket(cls, url: SplitResult, stream: socket.socket, forward_proxy: Proxy | None) -> Connection:
         """Wrap a connected socket. For an https URL, the socket must already use TLS."""
-        http = _Plain(url.hostname or "", url.port or PORTS[url.scheme])
+        http = _HttpConnection(url.hostname or "", url.port or DEFAULT_PORTS[url.scheme])
         http.sock = stream
-        return cls(http, forwarder)
+        return cls(http, forward_proxy)
 
     @property
     def is_open(self) -> bool:
@@ -91,15 +93,15 @@ class Connection:
 
     @contextmanager
     def exchange(
-        self, method: str, url: SplitResult, headers: Mapping[str, str], body: bytes | None, seconds: float
+        self, method: str, url: SplitResult, headers: Mapping[str, str], body: bytes | None, timeout: float
     ) -> Iterator[BaseHTTPResponse]:
         """Send a request, and yield the response with its body unread."""
         target = (url.path or "/") + (f"?{url.query}" if url.query else "")
-        if self._forwarder:
+        if self._forward_proxy:
             target = f"http://{url.netloc}{target}"
-            headers = {**headers, **self._forwarder.headers}
-        self._http.timeout = seconds
-        with _plain_errors():
+            headers = {**headers, **self._forward_proxy.headers}
+        self._http.timeout = timeout
+        with _unwrap_errors():
             # A host may reject a request before reading all of it. Its response is still readable.
             with suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
                 self._http.request(method, target, body, headers, preload_content=False, decode_content=False)
@@ -108,7 +110,7 @@ class Connection:
 
 
 @contextmanager
-def _plain_errors() -> Iterator[None]:
+def _unwrap_errors() -> Iterator[None]:
     """Replace an urllib3 error with the OSError that it wraps, or else with an HTTPException."""
     try:
         yield

@@ -23,32 +23,34 @@ from requests.utils import DEFAULT_CA_BUNDLE_PATH
 from urllib3 import HTTPResponse
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.net.client import Client, HttpAnswer, NoAnswerError
-from bao_backup.net.tls import trusting
+from bao_backup.net.client import Client, HttpResponse, NoResponseError
+from bao_backup.net.tls import create_tls_context
 
 #: The size limit of one HTTP response, or of a mail server's responses to one message.
-LARGEST_REPLY = 1 << 20
+MAX_LIBRARY_RESPONSE_BYTES = 1 << 20
 
 #: Sends a request, given its method, URL, headers and body.
-Send = Callable[[str, str, dict[str, str], bytes | None], HttpAnswer]
+Send = Callable[[str, str, dict[str, str], bytes | None], HttpResponse]
 
 
 class _Guard(NamedTuple):
-    seconds: float
-    outcomes: list[HttpAnswer | NoAnswerError | ConfigurationError]
+    timeout: float
+    outcomes: list[HttpResponse | NoResponseError | ConfigurationError]
 
 
 _GUARD: ContextVar[_Guard | None] = ContextVar("guard", default=None)
 
 
 @contextmanager
-def guarded(seconds: float) -> Iterator[list[HttpAnswer | NoAnswerError | ConfigurationError]]:
+def enforce_network_rules(
+    timeout: float,
+) -> Iterator[list[HttpResponse | NoResponseError | ConfigurationError]]:
     """Apply the network rules in this thread, and yield a list that collects each HTTP request's outcome.
 
     `timeout` is in seconds. It applies to a request that sets none, and to all responses of a mail server
     together.
     """
-    guard = _Guard(seconds, [])
+    guard = _Guard(timeout, [])
     token = _GUARD.set(guard)
     try:
         yield guard.outcomes
@@ -56,7 +58,7 @@ def guarded(seconds: float) -> Iterator[list[HttpAnswer | NoAnswerError | Config
         _GUARD.reset(token)
 
 
-def respond(adapter: HTTPAdapter, request: Any, send: Send) -> requests.Response:
+def send_prepared_request(adapter: HTTPAdapter, request: Any, send: Send) -> requests.Response:
     """Send a prepared request of the `requests` library through `send`, and convert the response.
 
     The body is never decompressed, because the result could exceed the size limit.
@@ -75,32 +77,40 @@ def respond(adapter: HTTPAdapter, request: Any, send: Send) -> requests.Response
     return adapter.build_response(request, raw)
 
 
-def _send(adapter: HTTPAdapter, request: Any, *args: Any, **options: Any) -> requests.Response:
+def _guarded_send(adapter: HTTPAdapter, request: Any, *args: Any, **options: Any) -> requests.Response:
     """Replace `HTTPAdapter.send`: in a guarded thread, send the request through our own client."""
     guard = _GUARD.get()
     if guard is None:
-        return _plain_send(adapter, request, *args, **options)
+        return _original_send(adapter, request, *args, **options)
     timeout = options.get("timeout")
     connect_timeout, read_timeout = timeout if isinstance(timeout, tuple) else (timeout, timeout)
-    client = Client(partial(_trust, options.get("verify", True)), connect_timeout=connect_timeout or 0)
+    client = Client(
+        partial(_create_requests_tls_context, options.get("verify", True)),
+        connect_timeout=connect_timeout or 0,
+    )
 
-    def send(method: str, url: str, headers: dict[str, str], body: bytes | None) -> HttpAnswer:
+    def send(method: str, url: str, headers: dict[str, str], body: bytes | None) -> HttpResponse:
         try:
             response = client.request(
-                method, url, headers, body, timeout=read_timeout or guard.seconds, limit=LARGEST_REPLY
+                method,
+                url,
+                headers,
+                body,
+                timeout=read_timeout or guard.timeout,
+                limit=MAX_LIBRARY_RESPONSE_BYTES,
             )
-        except (NoAnswerError, ConfigurationError) as error:
+        except (NoResponseError, ConfigurationError) as error:
             guard.outcomes.append(error)
             raise requests.ConnectionError(str(error)) from None
         guard.outcomes.append(response)
         return response
 
-    return respond(adapter, request, send)
+    return send_prepared_request(adapter, request, send)
 
 
-def _trust(verify: bool | str) -> ssl.SSLContext:
+def _create_requests_tls_context(verify: bool | str) -> ssl.SSLContext:
     """Return a TLS context that trusts our CAs, and the bundle of `requests` or REQUESTS_CA_BUNDLE."""
-    context = trusting(unverified=not verify)
+    context = create_tls_context(unverified=not verify)
     ca_path = verify if isinstance(verify, str) else DEFAULT_CA_BUNDLE_PATH
     if Path(ca_path).is_dir():
         context.load_verify_locations(capath=ca_path)
@@ -109,31 +119,31 @@ def _trust(verify: bool | str) -> ssl.SSLContext:
     return context
 
 
-class _Replies:
+class _LimitedSmtpReader:
     """Reads a mail server's responses within a size and time limit. smtplib only limits each line."""
 
-    def __init__(self, source: BinaryIO, seconds: float) -> None:
+    def __init__(self, source: BinaryIO, timeout: float) -> None:
         self._source = source
-        self._left = LARGEST_REPLY
-        self._deadline = time.monotonic() + seconds
+        self._remaining_bytes = MAX_LIBRARY_RESPONSE_BYTES
+        self._deadline = time.monotonic() + timeout
         self.close = source.close
 
     def readline(self, size: int) -> bytes:
         line = self._source.readline(size)
-        self._left -= len(line)
-        if self._left < 0 or time.monotonic() > self._deadline:
+        self._remaining_bytes -= len(line)
+        if self._remaining_bytes < 0 or time.monotonic() > self._deadline:
             raise ConnectionAbortedError("the server's replies exceeded the size or time limit")
         return line
 
 
-def _getreply(mail: Any) -> tuple[int, bytes]:
+def _guarded_getreply(smtp: Any) -> tuple[int, bytes]:
     """Replace `SMTP.getreply`: in a guarded thread, limit the size and duration of the responses."""
-    if (guard := _GUARD.get()) and mail.file is None and mail.sock is not None:
-        mail.file = _Replies(mail.sock.makefile("rb"), guard.seconds)
-    return _plain_getreply(mail)
+    if (guard := _GUARD.get()) and smtp.file is None and smtp.sock is not None:
+        smtp.file = _LimitedSmtpReader(smtp.sock.makefile("rb"), guard.timeout)
+    return _original_getreply(smtp)
 
 
-_plain_send = HTTPAdapter.send
-_plain_getreply = smtplib.SMTP.getreply
-HTTPAdapter.send = _send  # type: ignore[method-assign, assignment]
-smtplib.SMTP.getreply = _getreply  # type: ignore[method-assign, assignment]
+_original_send = HTTPAdapter.send
+_original_getreply = smtplib.SMTP.getreply
+HTTPAdapter.send = _guarded_send  # type: ignore[method-assign, assignment]
+smtplib.SMTP.getreply = _guarded_getreply  # type: ignore[method-assign, assignment]

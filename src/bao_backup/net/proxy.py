@@ -12,11 +12,11 @@ from urllib.parse import unquote, urlsplit
 
 from bao_backup.core.errors.configuration import ConfigurationError
 
-PORTS = {"http": 80, "https": 443} | dict.fromkeys(("socks5", "socks5h", "socks4", "socks4a"), 1080)
+DEFAULT_PORTS = {"http": 80, "https": 443} | dict.fromkeys(("socks5", "socks5h", "socks4", "socks4a"), 1080)
 #: Proxy variables for the server only, in the precedence order of OpenBao's client. NO_PROXY does not apply.
-SERVER_VARIABLES = ("BAO_PROXY_ADDR", "VAULT_PROXY_ADDR", "BAO_HTTP_PROXY", "VAULT_HTTP_PROXY")
+SERVER_PROXY_VARIABLES = ("BAO_PROXY_ADDR", "VAULT_PROXY_ADDR", "BAO_HTTP_PROXY", "VAULT_HTTP_PROXY")
 #: RFC 1929 encodes a length in one byte.
-_SOCKS_LONGEST = 255
+_MAX_SOCKS_FIELD_BYTES = 255
 
 
 class ProxyError(OSError):
@@ -41,7 +41,7 @@ class Proxy:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     @property
-    def socks(self) -> bool:
+    def is_socks(self) -> bool:
         """Whether this is a SOCKS proxy rather than an HTTP proxy."""
         return self.scheme.startswith("socks")
 
@@ -51,7 +51,7 @@ class Proxy:
         login = b64encode(f"{self.user}:{self.password}".encode()).decode()
         return {"Proxy-Authorization": f"Basic {login}"} if self.user else {}
 
-    def open_socks(self, host: str, port: int, seconds: float) -> socket.socket:
+    def open_socks(self, host: str, port: int, timeout: float) -> socket.socket:
         """Connect to a host through this SOCKS proxy. Raises OSError.
 
         The proxy resolves the host name, except with the scheme socks4.
@@ -60,12 +60,14 @@ class Proxy:
 
         # PySocks writes a length as `chr(length).encode()`, which gives two bytes for 128 and above.
         socks.chr = lambda length: SimpleNamespace(encode=lambda: bytes([length]))
-        if any(len(value.encode()) > _SOCKS_LONGEST for value in (self.user, self.password, host)):
-            raise ProxyError(f"does not support names or passwords longer than {_SOCKS_LONGEST} bytes")
+        if any(len(value.encode()) > _MAX_SOCKS_FIELD_BYTES for value in (self.user, self.password, host)):
+            raise ProxyError(
+                f"does not support names or passwords longer than {_MAX_SOCKS_FIELD_BYTES} bytes"
+            )
         try:
             socks_socket = socks.create_connection(
                 (host, port),
-                seconds,
+                timeout,
                 proxy_type=socks.SOCKS5 if self.scheme.startswith("socks5") else socks.SOCKS4,
                 proxy_addr=self.host,
                 proxy_port=self.port,
@@ -79,7 +81,7 @@ class Proxy:
                 raise ProxyError(f"refused the connection ({cause.msg})") from error
             raise cause from None
         plain_socket = socket.socket(fileno=socks_socket.detach())
-        plain_socket.settimeout(seconds)
+        plain_socket.settimeout(timeout)
         return plain_socket
 
 
@@ -94,35 +96,35 @@ def proxy_for(url: str, configured: str = "", *, all_proxy: bool = True) -> Prox
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https"):
         return None
-    choices = [("the target", configured), _variable(f"{parts.scheme}_proxy")]
+    choices = [("the target", configured), _read_variable(f"{parts.scheme}_proxy")]
     if all_proxy:
-        choices.append(_variable("all_proxy"))
+        choices.append(_read_variable("all_proxy"))
     chosen = next(((source, value) for source, value in choices if value), None)
     host = parts.hostname or ""
-    port = parts.port or PORTS[parts.scheme]
-    _, no_proxy = _variable("no_proxy")
+    port = parts.port or DEFAULT_PORTS[parts.scheme]
+    _, no_proxy = _read_variable("no_proxy")
     excluded = no_proxy.lower().replace(",", " ").split()
-    if chosen is None or any(_excludes(entry, host, port) for entry in excluded):
+    if chosen is None or any(_matches_no_proxy(entry, host, port) for entry in excluded):
         return None
-    return read_proxy(*chosen)
+    return parse_proxy(*chosen)
 
 
-def proxy_of_servers() -> Proxy | None:
+def find_server_proxy() -> Proxy | None:
     """Return the proxy in BAO_PROXY_ADDR or a related variable, if any. Raises ConfigurationError."""
-    name = next((name for name in SERVER_VARIABLES if os.environ.get(name)), None)
-    return read_proxy(name, os.environ[name]) if name else None
+    name = next((name for name in SERVER_PROXY_VARIABLES if os.environ.get(name)), None)
+    return parse_proxy(name, os.environ[name]) if name else None
 
 
-def read_proxy(source: str, url: str) -> Proxy:
+def parse_proxy(source: str, url: str) -> Proxy:
     """Parse a proxy URL, whose scheme is optional. Raises a ConfigurationError that omits the URL."""
     url = url.strip() if "://" in url else f"http://{url.strip()}"
     try:
         parts = urlsplit(url)
         # An "@" after the host means a password with "/", "?" or "#", whose start would be shown as the host.
-        if parts.hostname and parts.scheme in PORTS and url.count("@") == parts.netloc.count("@"):
+        if parts.hostname and parts.scheme in DEFAULT_PORTS and url.count("@") == parts.netloc.count("@"):
             user = unquote(parts.username or "")
             password = unquote(parts.password or "")
-            port = parts.port or PORTS[parts.scheme]
+            port = parts.port or DEFAULT_PORTS[parts.scheme]
             return Proxy(source, parts.scheme, parts.hostname, port, user, password, url)
     except ValueError:
         pass  # the message may include the password
@@ -130,13 +132,13 @@ def read_proxy(source: str, url: str) -> Proxy:
     raise ConfigurationError(f"use the proxy from {source}", why, hint="correct or unset the proxy setting")
 
 
-def _variable(name: str) -> tuple[str, str]:
+def _read_variable(name: str) -> tuple[str, str]:
     """Return the name and value of an environment variable. Lowercase wins over uppercase, even if empty."""
     name = name if name in os.environ else name.upper()
     return name, os.environ.get(name, "")
 
 
-def _excludes(entry: str, host: str, port: int) -> bool:
+def _matches_no_proxy(entry: str, host: str, port: int) -> bool:
     """Return whether a NO_PROXY entry matches this host and port.
 
     Tools differ in their syntax, so all of their forms are accepted: `*`, names with an optional leading `.`

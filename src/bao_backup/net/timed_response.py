@@ -39,9 +39,9 @@ class TimedResponse(HTTPResponse):
 
 
 class _TimedReader(io.RawIOBase):
-    def __init__(self, source: io.RawIOBase, seconds: float) -> None:
+    def __init__(self, source: io.RawIOBase, timeout: float) -> None:
         self._source = source
-        self._seconds = seconds
+        self._timeout = timeout
         self._deadline = inf
 
     def readable(self) -> bool:
@@ -51,7 +51,7 @@ class _TimedReader(io.RawIOBase):
         if time.monotonic() > self._deadline:
             raise TimeoutError
         count = self._source.readinto(buffer)
-        self._deadline = min(self._deadline, time.monotonic() + self._seconds)
+        self._deadline = min(self._deadline, time.monotonic() + self._timeout)
         return count
 
     def close(self) -> None:

@@ -10,7 +10,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-_PEM = re.compile(r"-----BEGIN (TRUSTED )?CERTIFICATE-----([^-]*)-----END")
+_PEM_PATTERN = re.compile(r"-----BEGIN (TRUSTED )?CERTIFICATE-----([^-]*)-----END")
 
 
 class Validity(NamedTuple):
@@ -20,18 +20,18 @@ class Validity(NamedTuple):
     end: datetime
 
 
-def trusting(authorities: str = "", *, unverified: bool = False) -> ssl.SSLContext:
+def create_tls_context(ca_certificates: str = "", *, unverified: bool = False) -> ssl.SSLContext:
     """Create a TLS context that trusts `ca_certificates`, and the system's CAs or those in SSL_CERT_FILE.
 
     This takes about 20 ms.
     """
-    context = with_our_rules(ssl.create_default_context(), unverified=unverified)
-    if authorities:
-        context.load_verify_locations(cadata=authorities)
+    context = apply_tls_policy(ssl.create_default_context(), unverified=unverified)
+    if ca_certificates:
+        context.load_verify_locations(cadata=ca_certificates)
     return context
 
 
-def with_our_rules(context: ssl.SSLContext, *, unverified: bool = False) -> ssl.SSLContext:
+def apply_tls_policy(context: ssl.SSLContext, *, unverified: bool = False) -> ssl.SSLContext:
     """Configure and return a context, so that it verifies like obstore on every Python version.
 
     An intermediate CA may be trusted, and a private CA may lack extensions that RFC 5280 requires.
@@ -45,10 +45,10 @@ def with_our_rules(context: ssl.SSLContext, *, unverified: bool = False) -> ssl.
     return context
 
 
-def validities(pem: str) -> tuple[Validity, ...]:
+def parse_validity_periods(pem: str) -> tuple[Validity, ...]:
     """Return the validity periods of the certificates in PEM text, in order, skipping malformed ones."""
     periods = []
-    for trusted_label, encoded in _PEM.findall(pem):
+    for trusted_label, encoded in _PEM_PATTERN.findall(pem):
         from cryptography import x509  # noqa: PLC0415 - only for a file of certificates
 
         # cryptography warns about things that OpenSSL accepts, such as a negative serial number.
@@ -62,13 +62,16 @@ def validities(pem: str) -> tuple[Validity, ...]:
     return tuple(periods)
 
 
-def validities_of_chain(connection: ssl.SSLSocket) -> tuple[Validity, ...]:
+def chain_validity_periods(connection: ssl.SSLSocket) -> tuple[Validity, ...]:
     """Return the validity periods of the peer's verified chain, which OpenSSL has already parsed."""
     # SSLSocket exposes the chain only since Python 3.13; the underlying object since 3.10.
     chain = connection._sslobj.get_verified_chain() or ()  # type: ignore[attr-defined]  # noqa: SLF001
     infos = (certificate.get_info() for certificate in chain)
-    return tuple(Validity(_time(info["notBefore"]), _time(info["notAfter"])) for info in infos)
+    return tuple(
+        Validity(_parse_certificate_time(info["notBefore"]), _parse_certificate_time(info["notAfter"]))
+        for info in infos
+    )
 
 
-def _time(text: str) -> datetime:
+def _parse_certificate_time(text: str) -> datetime:
     return datetime.fromtimestamp(ssl.cert_time_to_seconds(text), UTC)

@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from bao_backup.core.documents.slot_history import PastSlot, SlotState
-from bao_backup.core.text import duration_in_words, size_in_words, time_in_words
+from bao_backup.core.text import format_size, format_time, humanize_duration
 
 #: In percent of the chart. With few slots, bars are spread out instead of getting wider.
-_WIDEST_BAR = 8.0
+_MAX_BAR_WIDTH = 8.0
 
 
 class Bar(NamedTuple):
@@ -32,17 +32,17 @@ class Chart(NamedTuple):
     scale: tuple[str, ...]
 
 
-def charts_of(slots: Sequence[PastSlot]) -> list[Chart]:
+def build_charts(slots: Sequence[PastSlot]) -> list[Chart]:
     """Build the size and duration charts, or none if no slot succeeded."""
     if not any(slot.state is SlotState.DONE for slot in slots):
         return []
     return [
-        _chart("Size", slots, lambda slot: slot.size, size_in_words),
-        _chart("Duration", slots, lambda slot: slot.duration.total_seconds(), _seconds),
+        _build_chart("Size", slots, lambda slot: slot.size, format_size),
+        _build_chart("Duration", slots, lambda slot: slot.duration.total_seconds(), _format_seconds),
     ]
 
 
-def share(start: datetime, moment: datetime, end: datetime) -> float:
+def percent_elapsed(start: datetime, moment: datetime, end: datetime) -> float:
     """Return the position of `moment` between `start` and `end`, clamped to 0 to 100."""
     if end <= start:
         return 100
@@ -50,26 +50,32 @@ def share(start: datetime, moment: datetime, end: datetime) -> float:
     return round(min(max(fraction, 0), 1) * 100, 2)
 
 
-def _chart(
-    name: str, slots: Sequence[PastSlot], value: Callable[[PastSlot], float], words: Callable[[float], str]
+def _build_chart(
+    name: str,
+    slots: Sequence[PastSlot],
+    get_value: Callable[[PastSlot], float],
+    format_value: Callable[[float], str],
 ) -> Chart:
     successful = [(index, slot) for index, slot in enumerate(slots) if slot.state is SlotState.DONE]
-    highest = max(value(slot) for _, slot in successful)
-    width = min(80 / len(slots), _WIDEST_BAR)
+    highest = max(get_value(slot) for _, slot in successful)
+    width = min(80 / len(slots), _MAX_BAR_WIDTH)
     step = (100 - width) / max(len(slots) - 1, 1)  # the first and last slots are at the ends of the axis
     bars = [
         Bar(
             left=round(index * step, 2),
             width=round(width, 2),
-            height=max(round(100 * value(past) / (highest or 1), 2), 1),
-            title=f"{time_in_words(past.slot)}: {words(value(past))}",
+            height=max(round(100 * get_value(past) / (highest or 1), 2), 1),
+            title=f"{format_time(past.slot)}: {format_value(get_value(past))}",
         )
         for index, past in successful
     ]
     return Chart(
-        name, bars, last=words(value(successful[-1][1])), scale=(words(highest), words(highest / 2), "0")
+        name,
+        bars,
+        last=format_value(get_value(successful[-1][1])),
+        scale=(format_value(highest), format_value(highest / 2), "0"),
     )
 
 
-def _seconds(seconds: float) -> str:
-    return duration_in_words(timedelta(seconds=seconds))
+def _format_seconds(seconds: float) -> str:
+    return humanize_duration(timedelta(seconds=seconds))

@@ -12,15 +12,17 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
 from bao_backup import __version__
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.base import printable
-from bao_backup.core.text import age_in_words, count_in_words, duration_in_words, size_in_words, time_in_words
+from bao_backup.core.text import format_age, format_count, format_size, format_time, humanize_duration
 
 _STYLE = files(__package__).joinpath("templates/style.css").read_text(encoding="utf-8")
-_DIGEST = b64encode(sha256(_STYLE.encode()).digest()).decode()
-_TIME = re.compile(r"((?<![\w/-])\d{4}-\d\d-\d\d(?: \d\d:\d\d:\d\dZ)?(?![\w-]))")
+_STYLE_DIGEST = b64encode(sha256(_STYLE.encode()).digest()).decode()
+_TIMESTAMP_PATTERN = re.compile(r"((?<![\w/-])\d{4}-\d\d-\d\d(?: \d\d:\d\d:\d\dZ)?(?![\w-]))")
 #: Allows only the inline style sheet, and the filter's form.
-POLICY = f"default-src 'none'; style-src 'sha256-{_DIGEST}'; base-uri 'none'; form-action 'self'"
+CONTENT_SECURITY_POLICY = (
+    f"default-src 'none'; style-src 'sha256-{_STYLE_DIGEST}'; base-uri 'none'; form-action 'self'"
+)
 
 
 def render(template: str, **values: object) -> str:
@@ -34,25 +36,25 @@ def _environment() -> Environment:
         loader=PackageLoader(__package__),
         autoescape=True,
         undefined=StrictUndefined,
-        finalize=_plain,
+        finalize=_make_printable,
         trim_blocks=True,
         lstrip_blocks=True,
         auto_reload=False,
     )
     environment.filters |= {
-        "age": age_in_words,
-        "around_times": _TIME.split,
-        "counted": count_in_words,
-        "duration": duration_in_words,
-        "id": short_name,
-        "size": size_in_words,
-        "time": time_in_words,
+        "age": format_age,
+        "around_times": _TIMESTAMP_PATTERN.split,
+        "counted": format_count,
+        "duration": humanize_duration,
+        "id": display_id,
+        "size": format_size,
+        "time": format_time,
     }
     style = Markup(_STYLE)  # noqa: S704 - a file of this package
-    environment.globals.update(style=style, policy=POLICY, version=__version__)
+    environment.globals.update(style=style, policy=CONTENT_SECURITY_POLICY, version=__version__)
     return environment
 
 
-def _plain(value: object) -> object:
+def _make_printable(value: object) -> object:
     """Sanitise control and bidirectional characters in a string, which HTML escaping leaves intact."""
     return printable(value) if isinstance(value, str) and not isinstance(value, Markup) else value

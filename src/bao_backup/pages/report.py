@@ -10,18 +10,35 @@ from typing import NamedTuple
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import PRIMARY
-from bao_backup.core.health.objectives import verdict_of
-from bao_backup.core.report.formatting import LIMITS, cells, finding_in_words, further_tables, summary
+from bao_backup.core.health.objectives import evaluate_report
+from bao_backup.core.report.formatting import (
+    COVERAGE_NOTE,
+    backup_row,
+    extra_tables,
+    format_check_result,
+    summary_rows,
+)
 from bao_backup.core.report.report import REPORTED_KINDS, Report
-from bao_backup.core.text import time_in_words
-from bao_backup.pages.charts import share
+from bao_backup.core.text import format_time
+from bao_backup.pages.charts import percent_elapsed
 from bao_backup.pages.rendering import render
 
-_BACKUPS = ("Taken", "Size", "Good", "Signed by", "Verified", "Opened", "Drilled", "Key", "SHA-256", "Why")
-_CHECKS = ("Time", "Check", "Result", "Server", "Signed by", "Backup", "Message")
+_BACKUP_COLUMNS = (
+    "Taken",
+    "Size",
+    "Good",
+    "Signed by",
+    "Verified",
+    "Opened",
+    "Drilled",
+    "Key",
+    "SHA-256",
+    "Why",
+)
+_CHECK_COLUMNS = ("Time", "Check", "Result", "Server", "Signed by", "Backup", "Message")
 
 
-class _Mark(NamedTuple):
+class _TimelineMark(NamedTuple):
     time: datetime
     passed: bool
     #: In percent of the report's period.
@@ -40,44 +57,46 @@ def format_page(
     """
     checks = report.checks
     backups = [backup for backup in (*report.backups, *report.deleted) if not backup.unknown]
-    lanes = {"Taken": _marks(report, ((backup.taken, backup.good) for backup in backups))}
+    lanes = {"Taken": _timeline_marks(report, ((backup.taken, backup.good) for backup in backups))}
     for kind in REPORTED_KINDS:
         results = ((check.time, check.passed) for _, check in checks if check.kind is kind)
-        lanes[kind.capitalize()] = _marks(report, results)
+        lanes[kind.capitalize()] = _timeline_marks(report, results)
     gap = None
     if point := report.recovery_point:
-        gap = [share(report.since, time, report.until) for time in (point.start, point.end)]
+        gap = [percent_elapsed(report.since, time, report.until) for time in (point.start, point.end)]
     return render(
         "report.html",
         report=report,
         target=target,
         is_primary=target == PRIMARY,
-        verdict=verdict_of(report, document),
+        verdict=evaluate_report(report, document),
         lanes=lanes,
         gap=gap,
-        summary=summary(report),
-        tables=_tables(report),
+        summary=summary_rows(report),
+        tables=_build_tables(report),
         others=[
-            (name, "", summary(other), _tables(other)) if isinstance(other, Report) else (name, other, (), ())
+            (name, "", summary_rows(other), _build_tables(other))
+            if isinstance(other, Report)
+            else (name, other, (), ())
             for name, other in (others or {}).items()
         ],
-        is_bad=_is_bad,
-        limits=LIMITS,
+        is_bad=_is_failure_cell,
+        limits=COVERAGE_NOTE,
     )
 
 
-def _tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequence[Sequence[str]]]]:
+def _build_tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequence[Sequence[str]]]]:
     """Return each table as (title, columns, number of short columns, rows)."""
     checks = report.checks
     backup_rows = []
     for backup in report.backups:
-        *leading_cells, why = cells(backup)
+        *leading_cells, why = backup_row(backup)
         backup_rows.append((*leading_cells, backup.sha256, why))
     check_rows = [
         (
-            time_in_words(finding.time),
+            format_time(finding.time),
             finding.kind,
-            finding_in_words(finding),
+            format_check_result(finding),
             finding.drill.server_version if finding.drill else "-",
             finding.signed_by or "-",
             backup.key,
@@ -87,16 +106,16 @@ def _tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequence[Sequ
         if not (backup.deleted and finding.kind is AttestationKind.VERIFIED and finding.passed)
     ]
     return [
-        ("Backups", _BACKUPS, _BACKUPS.index("Key"), backup_rows),
-        ("Checks", _CHECKS, _CHECKS.index("Backup"), check_rows),
-        *((title, columns, len(columns), rows) for title, columns, rows in further_tables(report)),
+        ("Backups", _BACKUP_COLUMNS, _BACKUP_COLUMNS.index("Key"), backup_rows),
+        ("Checks", _CHECK_COLUMNS, _CHECK_COLUMNS.index("Backup"), check_rows),
+        *((title, columns, len(columns), rows) for title, columns, rows in extra_tables(report)),
     ]
 
 
-def _marks(report: Report, results: Iterable[tuple[datetime, bool]]) -> list[_Mark]:
+def _timeline_marks(report: Report, results: Iterable[tuple[datetime, bool]]) -> list[_TimelineMark]:
     """Return the marks of one timeline lane. Failures come last, so that nothing is drawn over them."""
     marks = (
-        _Mark(time, passed, share(report.since, time, report.until))
+        _TimelineMark(time, passed, percent_elapsed(report.since, time, report.until))
         for time, passed in sorted(results, key=lambda result: not result[1])
         if time >= report.since
     )
@@ -105,5 +124,5 @@ def _marks(report: Report, results: Iterable[tuple[datetime, bool]]) -> list[_Ma
     return list(unique.values())
 
 
-def _is_bad(cell: str) -> bool:
+def _is_failure_cell(cell: str) -> bool:
     return cell == "no" or re.fullmatch(r"([\d-]+ )?failed", cell) is not None

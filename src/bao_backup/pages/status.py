@@ -9,25 +9,25 @@ from datetime import datetime
 from typing import NamedTuple
 from urllib.parse import urlencode
 
-from bao_backup.core.documents.slot_history import read_history
+from bao_backup.core.documents.slot_history import parse_slot_history
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.objectives import last_drill, last_verification
-from bao_backup.core.health.remedies import cause_of
-from bao_backup.core.health.state import state_of, targets_of
+from bao_backup.core.health.remedies import describe_cause
+from bao_backup.core.health.state import summarize_state, target_states
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import count_in_words, duration_in_words
-from bao_backup.pages.charts import charts_of, share
+from bao_backup.core.text import format_count, humanize_duration
+from bao_backup.pages.charts import build_charts, percent_elapsed
 from bao_backup.pages.rendering import render
 
 #: The states of a cluster, worst first.
 STATES = ("critical", "warning", "unknown", "healthy")
 #: A browser needs seconds for a table of 10,000 rows, and nobody reads it.
-ROWS = 100
-DELIVERIES = 10
+ROWS_PER_PAGE = 100
+MAX_SHOWN_DELIVERIES = 10
 #: Why a backup is waiting, for the reasons that have no error type.
-_WAITS = {
+_WAIT_DESCRIPTIONS = {
     "TooManyRuns": "other backups are ahead in the queue",
     "BackupRunning": "the last one is still running",
     "ManagerStopping": "the manager is stopping",
@@ -64,18 +64,18 @@ class Filter(NamedTuple):
         return "./?" + urlencode({name: value for name, value in query.items() if value})
 
 
-def fleet_page(fleet: Fleet, wanted: Filter) -> str:
+def fleet_page(fleet: Fleet, row_filter: Filter) -> str:
     """Render the matching clusters, worst first. The verdict covers all clusters, whatever the filter."""
-    states = [(_state_of(cluster, fleet), cluster) for cluster in fleet.clusters]
+    states = [(_display_state(cluster, fleet), cluster) for cluster in fleet.clusters]
     counts = Counter(state for state, _ in states)
-    selected_states = [wanted.state] if wanted.state else STATES
+    selected_states = [row_filter.state] if row_filter.state else STATES
     matching: list[ClusterHealth] = []
     for selected_state in selected_states:
         matching += [cluster for state, cluster in states if state == selected_state]
-    if search_terms := wanted.text.casefold().split():
-        matching = [cluster for cluster in matching if _contains_all(_text_of(cluster), search_terms)]
-    pages = max((len(matching) + ROWS - 1) // ROWS, 1)
-    page = min(max(wanted.page, 1), pages)
+    if search_terms := row_filter.text.casefold().split():
+        matching = [cluster for cluster in matching if _contains_all(_search_text(cluster), search_terms)]
+    pages = max((len(matching) + ROWS_PER_PAGE - 1) // ROWS_PER_PAGE, 1)
+    page = min(max(row_filter.page, 1), pages)
     backed_up = [cluster for cluster in fleet.clusters if cluster.status.last_backup_time]
     return render(
         "fleet.html",
@@ -83,40 +83,43 @@ def fleet_page(fleet: Fleet, wanted: Filter) -> str:
         now=fleet.at,
         state=fleet.worst or "healthy",
         headline=_headline(fleet, counts),
-        deliveries=fleet.deliveries[::-1][:DELIVERIES],
+        deliveries=fleet.deliveries[::-1][:MAX_SHOWN_DELIVERIES],
         counts={state: counts[state] for state in STATES if counts[state] or state != "unknown"},
         oldest=min(backed_up, key=lambda cluster: cluster.status.last_backup_time or fleet.at, default=None),
         without_backup=len(fleet.clusters) - len(backed_up),
-        row_filter=wanted._replace(page=page),
+        row_filter=row_filter._replace(page=page),
         pages=pages,
         matching=len(matching),
-        rows=[_Shown.of(cluster, fleet) for cluster in matching[(page - 1) * ROWS : page * ROWS]],
+        rows=[
+            _ClusterView.build(cluster, fleet)
+            for cluster in matching[(page - 1) * ROWS_PER_PAGE : page * ROWS_PER_PAGE]
+        ],
     )
 
 
 def cluster_page(fleet: Fleet, cluster: ClusterHealth, events: Sequence[Event], command: str) -> str:
     """Render one cluster. `events` are oldest first, and `command` restores its newest good backup."""
-    slots = read_history(cluster.status.history)
+    slots = parse_slot_history(cluster.status.history)
     return render(
         "cluster.html",
         fleet=fleet,
         now=fleet.at,
-        view=_Shown.of(cluster, fleet),
-        targets=targets_of(cluster.status, cluster.findings),
+        view=_ClusterView.build(cluster, fleet),
+        targets=target_states(cluster.status, cluster.findings),
         slots=slots,
-        charts=charts_of(slots),
+        charts=build_charts(slots),
         events=events[::-1],
-        deliveries=_deliveries_about(cluster, fleet),
+        deliveries=_cluster_deliveries(cluster, fleet),
         command=command,
     )
 
 
-def notice_page(title: str, words: str, findings: Sequence[Finding] = ()) -> str:
+def notice_page(title: str, message: str, findings: Sequence[Finding] = ()) -> str:
     """Render a page that explains why no cluster is shown. `findings` are about the manager."""
-    return render("notice.html", title=title, message=words, findings=findings)
+    return render("notice.html", title=title, message=message, findings=findings)
 
 
-class _Shown(NamedTuple):
+class _ClusterView(NamedTuple):
     """A cluster, with the derived values that both pages display."""
 
     cluster: ClusterHealth
@@ -134,24 +137,26 @@ class _Shown(NamedTuple):
     waits_for: str
 
     @classmethod
-    def of(cls, cluster: ClusterHealth, fleet: Fleet) -> _Shown:
+    def build(cls, cluster: ClusterHealth, fleet: Fleet) -> _ClusterView:
         deadline = cluster.deadline
         drilled = last_drill(cluster.status)
         drill_status = cluster.status.restore_test
         recovery = ""
         if drill_status is not None and drill_status.last_success_time == drilled:
             with suppress(ConfigurationError):  # no drill has measured it
-                recovery = duration_in_words(parse_duration(cluster.status.last_recovery_duration))
+                recovery = humanize_duration(parse_duration(cluster.status.last_recovery_duration))
         waits_for = ""
         if waiting := cluster.status.waiting:
-            waits_for = _WAITS.get(waiting.reason) or cause_of(waiting.reason) or waiting.message
+            waits_for = (
+                _WAIT_DESCRIPTIONS.get(waiting.reason) or describe_cause(waiting.reason) or waiting.message
+            )
         query = urlencode({"namespace": cluster.namespace, "name": cluster.name}, errors="replace")
         return cls(
             cluster,
-            name=cluster.place,
+            name=cluster.full_name,
             link="cluster?" + query,
-            state=_state_of(cluster, fleet),
-            deadline_percent=share(deadline.start, fleet.at, deadline.end) if deadline else 0,
+            state=_display_state(cluster, fleet),
+            deadline_percent=percent_elapsed(deadline.start, fleet.at, deadline.end) if deadline else 0,
             verified=last_verification(cluster.status),
             drilled=drilled,
             recovery=recovery,
@@ -162,7 +167,7 @@ class _Shown(NamedTuple):
 def _headline(fleet: Fleet, counts: Counter[str]) -> str:
     """Return a sentence on what needs attention. The manager's findings never hide critical clusters."""
     parts = []
-    total = count_in_words(len(fleet.clusters), "cluster")
+    total = format_count(len(fleet.clusters), "cluster")
     manager_findings = [finding for finding in fleet.findings if finding.code is not Code.DOCUMENT_REMOVED]
     if manager_findings and manager_findings[0].severity == fleet.worst:
         parts.append(f"the manager needs attention{' now' if manager_findings[0].critical else ''}")
@@ -177,25 +182,25 @@ def _headline(fleet: Fleet, counts: Counter[str]) -> str:
     return text[:1].upper() + text[1:]
 
 
-def _deliveries_about(cluster: ClusterHealth, fleet: Fleet) -> list[Delivery]:
+def _cluster_deliveries(cluster: ClusterHealth, fleet: Fleet) -> list[Delivery]:
     """Return the recent deliveries about this cluster, newest first, without other clusters' notices."""
     deliveries = []
     for delivery in reversed(fleet.deliveries):
-        notices = tuple((name, heading) for name, heading in delivery.notices if name == cluster.place)
+        notices = tuple((name, heading) for name, heading in delivery.notices if name == cluster.full_name)
         if notices:
             deliveries.append(delivery._replace(notices=notices))
-    return deliveries[:DELIVERIES]
+    return deliveries[:MAX_SHOWN_DELIVERIES]
 
 
-def _state_of(cluster: ClusterHealth, fleet: Fleet) -> str:
+def _display_state(cluster: ClusterHealth, fleet: Fleet) -> str:
     """Return the cluster's state as one of `STATES`."""
     if cluster.findings:
         return cluster.findings[0].severity.value
-    stale = fleet.findings and state_of(cluster.status, (), fleet.findings) == "Unknown"
+    stale = fleet.findings and summarize_state(cluster.status, (), fleet.findings) == "Unknown"
     return "unknown" if stale else "healthy"
 
 
-def _text_of(cluster: ClusterHealth) -> str:
+def _search_text(cluster: ClusterHealth) -> str:
     codes = " ".join([finding.code for finding in cluster.findings]) if cluster.findings else ""
     return f"{cluster.namespace}/{cluster.name} {codes}".casefold()
 

@@ -7,9 +7,9 @@ from datetime import datetime
 from typing import Protocol
 
 from bao_backup.core.schedule.credential_expiry import Lifetimes
-from bao_backup.core.server.auth_methods import LoginFacts
+from bao_backup.core.server.auth_methods import TokenInfo
 from bao_backup.core.server.freshness import LeaderCheck
-from bao_backup.core.server.nodes import Leader, Node, OwnAnswer
+from bao_backup.core.server.nodes import Leader, Node, NodeResponse
 from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
 
@@ -42,7 +42,7 @@ class CheckedSnapshot(SnapshotStream, Protocol):
 class Bao(Protocol):
     """One OpenBao or Vault cluster, and at most one login to it. Its token never leaves the adapter."""
 
-    def set_pause(self, pause: Callable[[float, str], None]) -> None:
+    def set_rate_limit_handler(self, handler: Callable[[float, str], None]) -> None:
         """Set the function that waits after a rate limit.
 
         It receives the seconds and the reason, and may raise to abort the call. Every call except `restore`
@@ -57,7 +57,7 @@ class Bao(Protocol):
         """
         ...
 
-    def prefer(self, address: str) -> None:
+    def prefer_address(self, address: str) -> None:
         """Try `address` first from now on. A new address is added, and may then receive the token.
 
         Raises ConfigurationError if it is invalid, or plain HTTP that is not allowed.
@@ -129,7 +129,7 @@ class Bao(Protocol):
         """Fetch the current state of every address. One that does not respond is UNREACHABLE."""
         ...
 
-    def login_facts(self, leader: Leader) -> LoginFacts:
+    def look_up_token(self, leader: Leader) -> TokenInfo:
         """Look up the login token's validity and remaining lifetime. A standby forwards the request.
 
         Raises LeaderLostError if the server cannot respond now.
@@ -159,7 +159,7 @@ class Bao(Protocol):
         """
         ...
 
-    def read_own(self, node: Leader, path: str, *, login: bool = True) -> OwnAnswer:
+    def read_without_forwarding(self, node: Leader, path: str, *, login: bool = True) -> NodeResponse:
         """Read an API path ("sys/mounts") from one configured node, with forwarding disabled.
 
         If `login` is False, no token is sent. An error status is returned like any other response. Raises

@@ -10,12 +10,12 @@ from bao_backup.core.drill.server_choice import Release
 from bao_backup.core.server.nodes import NodeState
 
 
-class ServerTrouble(NamedTuple):
+class ServerProblem(NamedTuple):
     """Why a server has exited, or cannot become active."""
 
     why: str
     #: Whether the cause is outside of the server and its data, such as a full disk or a signal.
-    of_machine: bool
+    is_external: bool
 
 
 class IsolatedServer(Protocol):
@@ -38,7 +38,7 @@ class IsolatedServer(Protocol):
         """Kill the server, so that pending calls return. Safe in any thread, and in a signal handler."""
         ...
 
-    def trouble(self, *, failed: bool) -> ServerTrouble | None:
+    def diagnose(self, *, request_failed: bool) -> ServerProblem | None:
         """Return what went wrong with the server since its last start, or None.
 
         `request_failed` says whether a request to the server has failed.
@@ -97,7 +97,7 @@ class ServerSetup(Protocol):
         """Stream a snapshot of the server's data."""
         ...
 
-    def ask_mount(self, mount: Mount) -> str:
+    def probe_mount(self, mount: Mount) -> str:
         """Return the server's error message if it does not serve this mount, else "". Changes nothing."""
         ...
 

@@ -21,7 +21,7 @@ class NewNode(Protocol):
         """Fetch the node's current status. A node that does not respond is UNREACHABLE."""
         ...
 
-    def is_alone(self) -> bool:
+    def is_only_node_at_address(self) -> bool:
         """Whether this address reaches only this node, unlike a load balancer. Call after `initialize`."""
         ...
 
@@ -44,11 +44,11 @@ class NewNode(Protocol):
         """Fetch the leader's Raft id, its Raft address, and the API address that it advertises."""
         ...
 
-    def load(self, chunks: Iterator[bytes], size: int) -> None:
+    def force_restore(self, chunks: Iterator[bytes], size: int) -> None:
         """Restore a snapshot of `size` bytes by force. Raises the errors of `Bao.restore`."""
         ...
 
-    def knows_token(self) -> bool:
+    def is_token_valid(self) -> bool:
         """Whether the root token of `initialize` is still valid."""
         ...
 
@@ -64,7 +64,7 @@ class NewNode(Protocol):
 class NewServers(Protocol):
     """The servers at the configured addresses."""
 
-    def survey(self) -> tuple[NodeStatus, ...]:
+    def fetch_statuses(self) -> tuple[NodeStatus, ...]:
         """Fetch the status at each IP address of every address, in their order. Sends no secret."""
         ...
 

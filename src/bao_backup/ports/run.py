@@ -38,7 +38,7 @@ class Reporter(Protocol):
         """
         ...
 
-    def waiting(self, whom: str) -> None:
+    def waiting(self, peer: str) -> None:
         """Report that the run is waiting for `peer`, such as "the server", until the next `progress` call.
 
         May be called repeatedly.

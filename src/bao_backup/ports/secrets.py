@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Protocol
 
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.plan import Found, Right
+from bao_backup.core.secrets.plan import Comparison, PathCapability
 
 
 class Destination(Protocol):
@@ -28,22 +28,22 @@ class Destination(Protocol):
         """Yield the names of all items in the folder, recursively, in any order."""
         ...
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare `item` with the server's item of that name.
 
         Two equal results mean that it did not change.
         """
         ...
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Return the capabilities that `write` needs. Sends no request."""
         ...
 
-    def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
+    def missing_capabilities(self, capabilities: Sequence[PathCapability]) -> Sequence[PathCapability]:
         """Return the `capabilities` that the token does not have. Writes nothing."""
         ...
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Write the item, with check-and-set if supported. Return why it was rejected, or "".
 
         After any interruption, `compare` must show what is left to do. Raises SecretWriteUnknownError if it
@@ -51,7 +51,7 @@ class Destination(Protocol):
         """
         ...
 
-    def read_back(self, item: Item, seen: Found) -> str:
+    def read_back(self, item: Item, planned: Comparison) -> str:
         """Read an item back after an accepted write, and return how it still differs, or ""."""
         ...
 
@@ -66,10 +66,10 @@ class TemporarySetting(Protocol):
     #: The earliest stage before whose writes it is enabled.
     first_stage: int
     #: Whether it locks clients out. If so, it stays enabled until a restore has finished the covered writes.
-    protects: bool
+    blocks_clients: bool
 
     @property
-    def covers(self) -> str:
+    def path_prefix(self) -> str:
         """The prefix of the paths whose writes need this setting."""
         ...
 
@@ -94,6 +94,6 @@ class TemporarySetting(Protocol):
         """Revert the setting if this or an interrupted restore enabled it. Return why that failed, or ""."""
         ...
 
-    def describe_left(self, why: str) -> str:
+    def leftover_warning(self, why: str) -> str:
         """Return a warning, with the remedy, if the setting is still enabled. Otherwise return ""."""
         ...

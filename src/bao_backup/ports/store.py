@@ -9,7 +9,7 @@ from typing import Protocol
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.storage.settings import DEAD_AFTER
+from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS
 
 
 class Store(Protocol):
@@ -112,7 +112,7 @@ class Store(Protocol):
         """
         ...
 
-    def sweep(self, prefix: str, dead_after: float = DEAD_AFTER, /) -> int:
+    def sweep(self, prefix: str, abandoned_after: float = ABANDONED_AFTER_SECONDS, /) -> int:
         """Remove the unfinished uploads of killed processes below `prefix`, and return their number.
 
         `list` does not show them. Never removes an upload that may still be in progress. If the store cannot

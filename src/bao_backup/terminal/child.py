@@ -17,7 +17,7 @@ from bao_backup.signals import acknowledge_interrupt
 #: linux/prctl.h.
 _PR_SET_PDEATHSIG = 1
 #: The terminal sends these to every process of its foreground group.
-_TYPED = (signal.SIGINT, signal.SIGQUIT)
+_KEYBOARD_SIGNALS = (signal.SIGINT, signal.SIGQUIT)
 
 
 @contextmanager
@@ -47,7 +47,7 @@ def run_child(
     seconds. Call this in the main thread. Raises ConfigurationError if the command cannot be started.
     """
     with controlling_terminal() as terminal:
-        modes = _modes(terminal)
+        modes = _terminal_modes(terminal)
         child: subprocess.Popen[bytes] | None = None
         pending_signals: list[int] = []
 
@@ -57,31 +57,31 @@ def run_child(
                 pending_signals.append(number)
             elif number == signal.SIGALRM:
                 child.kill()
-            elif number not in _TYPED:
+            elif number not in _KEYBOARD_SIGNALS:
                 # A shell ignores SIGTERM. At SIGHUP it also ends its jobs.
                 child.send_signal(signal.SIGHUP if is_shell else number)
                 signal.alarm(signal.alarm(0) or grace)
             elif not _in_foreground(terminal):
                 child.send_signal(number)
 
-        with _handling(forward_signal):
-            child = _start(command, environment, stdin, signal.SIGHUP if is_shell else signal.SIGKILL)
+        with _handle_signals(forward_signal):
+            child = _spawn(command, environment, stdin, signal.SIGHUP if is_shell else signal.SIGKILL)
             for number in pending_signals:
                 forward_signal(number)
             code = child.wait()
         if code < 0 and terminal is not None and modes is not None:
-            _take_back(terminal, modes)
+            _restore_terminal(terminal, modes)
     return code if code >= 0 else 128 - code
 
 
-def _start(
-    command: Sequence[str], environment: Mapping[str, str], stdin: int | None, at_our_end: int
+def _spawn(
+    command: Sequence[str], environment: Mapping[str, str], stdin: int | None, parent_death_signal: int
 ) -> subprocess.Popen[bytes]:
     prctl = ctypes.CDLL(None).prctl
     parent = os.getpid()
 
     def end_with_parent() -> None:
-        prctl(_PR_SET_PDEATHSIG, at_our_end, 0, 0, 0)
+        prctl(_PR_SET_PDEATHSIG, parent_death_signal, 0, 0, 0)
         if os.getppid() != parent:
             os._exit(1)
 
@@ -100,9 +100,9 @@ def _start(
 
 
 @contextmanager
-def _handling(handler: Callable[[int, FrameType | None], None]) -> Iterator[None]:
+def _handle_signals(handler: Callable[[int, FrameType | None], None]) -> Iterator[None]:
     """Handle the signals that would end this process. Under nohup, SIGHUP stays ignored."""
-    numbers = (*_TYPED, signal.SIGTERM, signal.SIGHUP, signal.SIGALRM)
+    numbers = (*_KEYBOARD_SIGNALS, signal.SIGTERM, signal.SIGHUP, signal.SIGALRM)
     previous_handlers = {
         number: signal.signal(number, handler)
         for number in numbers
@@ -122,26 +122,26 @@ def _in_foreground(terminal: int | None) -> bool:
     return False
 
 
-def _modes(terminal: int | None) -> list[int | list[bytes | int]] | None:
+def _terminal_modes(terminal: int | None) -> list[int | list[bytes | int]] | None:
     """Return the terminal's modes, or None if this process is not in its foreground."""
     return termios.tcgetattr(terminal) if terminal is not None and _in_foreground(terminal) else None
 
 
-def _take_back(terminal: int, modes: list[int | list[bytes | int]]) -> None:
+def _restore_terminal(terminal: int, modes: list[int | list[bytes | int]]) -> None:
     """Restore the terminal's foreground group and modes after the child was killed.
 
     A killed shell leaves the terminal without echo, and with a dead foreground group.
     """
     previous_handler = signal.signal(signal.SIGTTOU, signal.SIG_IGN)
     with suppress(OSError, termios.error):  # the terminal was closed
-        if not _is_alive(os.tcgetpgrp(terminal)):
+        if not _process_group_exists(os.tcgetpgrp(terminal)):
             os.tcsetpgrp(terminal, os.getpgrp())
         if _in_foreground(terminal):
             termios.tcsetattr(terminal, termios.TCSANOW, modes)
     signal.signal(signal.SIGTTOU, previous_handler)
 
 
-def _is_alive(group: int) -> bool:
+def _process_group_exists(group: int) -> bool:
     try:
         os.killpg(group, 0)
     except ProcessLookupError:

@@ -20,7 +20,7 @@ def is_terminal() -> bool:
     return all(stream is not None and stream.isatty() for stream in (sys.stdin, sys.stderr))
 
 
-def ask(question: str, yes: Container[str], stop: Cancellation) -> bool:
+def prompt_confirmation(question: str, accepted_answers: Container[str], cancellation: Cancellation) -> bool:
     """Prompt the user, and return whether the answer is an accepted one. An empty answer or EOF means no.
 
     Type-ahead is discarded. Raises InterruptedRunError if the run is cancelled.
@@ -29,7 +29,7 @@ def ask(question: str, yes: Container[str], stop: Cancellation) -> bool:
         termios.tcflush(sys.stdin, termios.TCIFLUSH)
     print_message(question)
     while not select.select([sys.stdin], [], [], POLL_INTERVAL)[0]:
-        stop.raise_if_cancelled()
+        cancellation.raise_if_cancelled()
     answer = sys.stdin.readline().strip()
-    stop.raise_if_cancelled()
-    return answer in yes
+    cancellation.raise_if_cancelled()
+    return answer in accepted_answers

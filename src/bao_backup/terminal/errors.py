@@ -11,18 +11,18 @@ import re
 import shlex
 import sys
 
-from bao_backup.core.errors.base import CANNOT, BaoBackupError
+from bao_backup.core.errors.base import ERROR_PREFIX, BaoBackupError
 
-_CAUSE = "Cause: "
-_HINT = "Hint:  "
+_CAUSE_LABEL = "Cause: "
+_HINT_LABEL = "Hint:  "
 
 #: Errors name an extra with a placeholder: the bare name may be a stranger's package in a public index.
-_INSTALL = re.compile(
+_PIP_INSTALL_PATTERN = re.compile(
     r"pip install '(?:/path/to/bao-backup\[(?P<extras>[\w,]+)\]|(?P<library>botocore\[crt\]))'"
 )
 
 
-def errors_go_to_terminal() -> bool:
+def stderr_is_terminal() -> bool:
     """Whether standard error is a terminal."""
     return sys.stderr is not None and not sys.stderr.closed and sys.stderr.isatty()
 
@@ -31,7 +31,7 @@ def format_error(error: BaoBackupError, *, terminal: bool, with_hint: bool = Tru
     """Format an error raised in this process."""
     if not terminal:
         return f"bao-backup: {error.reason}: {error.message if with_hint else error.summary}"
-    return _lines(error.reason, error.headline, error.causes, error.hint if with_hint else "")
+    return _format_for_terminal(error.reason, error.headline, error.causes, error.hint if with_hint else "")
 
 
 def format_run_error(reason: str, message: str, *, terminal: bool) -> str:
@@ -39,32 +39,32 @@ def format_run_error(reason: str, message: str, *, terminal: bool) -> str:
     if not terminal:
         return f"bao-backup: {reason}: {message}"
     headline, _, rest = message.partition(": ")
-    if not (headline.startswith(CANNOT) and rest):
+    if not (headline.startswith(ERROR_PREFIX) and rest):
         headline = "the run failed"
         rest = message
     cause, _, hint = rest.partition("; ")
-    return _lines(reason, headline, (cause,), hint)
+    return _format_for_terminal(reason, headline, (cause,), hint)
 
 
-def _lines(reason: str, headline: str, causes: tuple[str, ...], hint: str) -> str:
+def _format_for_terminal(reason: str, headline: str, causes: tuple[str, ...], hint: str) -> str:
     # No wrapping and no final full stop: hints end in commands that users paste.
-    lines = [f"Error: {headline} ({reason})", _CAUSE + f"\n{' ' * len(_CAUSE)}".join(causes)]
+    lines = [f"Error: {headline} ({reason})", _CAUSE_LABEL + f"\n{' ' * len(_CAUSE_LABEL)}".join(causes)]
     if hint:
-        lines.append(_HINT + hint)
+        lines.append(_HINT_LABEL + hint)
     return "\n".join(lines)
 
 
-def with_install_commands(hint: str) -> str:
+def rewrite_install_commands(hint: str) -> str:
     """Rewrite the hint's `pip install` commands so that they install into this environment."""
-    return _INSTALL.sub(_install_command, hint)
+    return _PIP_INSTALL_PATTERN.sub(_install_command, hint)
 
 
 def _install_command(match: re.Match[str]) -> str:
-    requirement = _requirement(match["extras"]) if match["extras"] else shlex.quote(match["library"])
-    return f"{_installer()} {requirement}"
+    requirement = _extras_requirement(match["extras"]) if match["extras"] else shlex.quote(match["library"])
+    return f"{_installer_command()} {requirement}"
 
 
-def _installer() -> str:
+def _installer_command() -> str:
     from importlib.util import find_spec
     from shutil import which
 
@@ -76,7 +76,7 @@ def _installer() -> str:
     return f"pip --python {python} install"
 
 
-def _requirement(extras: str) -> str:
+def _extras_requirement(extras: str) -> str:
     """Return the pip requirement for these extras from this program's origin: index, git, folder or wheel.
 
     Source: PyPA specifications, "Recording the Direct URL Origin of installed distributions".

@@ -14,7 +14,7 @@ from bao_backup.core.errors.base import InternalError, one_line
 from bao_backup.terminal.output import write_out
 
 #: How many keys are written at once.
-BATCH = 1000
+BATCH_SIZE = 1000
 
 
 class KeyList:
@@ -28,7 +28,7 @@ class KeyList:
         try:
             self._file = tempfile.TemporaryFile()  # noqa: SIM115 - closed by `__exit__`
         except OSError as error:
-            raise _failed(error) from error
+            raise _temporary_file_error(error) from error
 
     def __enter__(self) -> Self:
         return self
@@ -41,22 +41,22 @@ class KeyList:
     ) -> None:
         self._file.raw.close()  # without flushing: the rest is not needed, and may not fit on the disk
 
-    def note(self, key: bytes, size: int) -> None:
+    def add(self, key: bytes, size: int) -> None:
         """Add a key and the size of its value."""
         line = f"{size} {one_line(key.decode('utf-8', 'backslashreplace'))}\n"
         try:
             self._file.write(line.encode())
         except OSError as error:
-            raise _failed(error) from error
+            raise _temporary_file_error(error) from error
 
     def print_table(self) -> None:
         """Print one line for each key: size and name."""
         for batch in self._batches():
             write_out("\n".join(f"{size:>10}  {key}" for size, key in batch))
 
-    def print_json(self, before: object) -> None:
+    def print_json(self, header: object) -> None:
         """Print one JSON document: the fields of `header`, then `keys`."""
-        fields = msgspec.json.format(msgspec.json.encode(before), indent=2).decode()
+        fields = msgspec.json.format(msgspec.json.encode(header), indent=2).decode()
         write_out(f'{fields.removesuffix("}").rstrip()},\n  "keys": [')
         pending = ""
         for batch in self._batches():
@@ -72,13 +72,13 @@ class KeyList:
         try:
             self._file.seek(0)
         except OSError as error:
-            raise _failed(error) from error
-        while lines := list(islice(self._file, BATCH)):
+            raise _temporary_file_error(error) from error
+        while lines := list(islice(self._file, BATCH_SIZE)):
             parts = (line.decode().removesuffix("\n").split(" ", 1) for line in lines)
             yield [(int(size), key) for size, key in parts]
 
 
-def _failed(error: OSError) -> InternalError:
+def _temporary_file_error(error: OSError) -> InternalError:
     why = (error.strerror or "failed").lower()
     hint = "set TMPDIR to a folder with enough space, or omit --keys"
     return InternalError("write the snapshot's keys to a temporary file", why, hint=hint)

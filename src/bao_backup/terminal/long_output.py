@@ -10,12 +10,12 @@ import msgspec
 
 from bao_backup.core.errors.base import one_line
 from bao_backup.terminal.output import print_table, write_out
-from bao_backup.terminal.table import GAP, Layout
+from bao_backup.terminal.table import COLUMN_GAP, Layout
 
 #: How many rows are formatted at once. A longer table is not fitted to the terminal.
-ROWS = 2000
+MAX_FITTED_ROWS = 2000
 #: How many characters are written at once.
-_WRITTEN = 64 << 10
+_WRITE_BATCH_CHARS = 64 << 10
 
 T = TypeVar("T")
 
@@ -23,7 +23,7 @@ T = TypeVar("T")
 def print_long_table(
     columns: Sequence[str],
     items: Iterable[T],
-    row: Callable[[T], Sequence[str]],
+    to_row: Callable[[T], Sequence[str]],
     *,
     right: tuple[str, ...] = (),
     text: str = Layout().text,
@@ -31,23 +31,23 @@ def print_long_table(
     empty: str = "",
 ) -> None:
     """Print a row for each item, as `print_table` does. The items are iterated up to three times."""
-    first_rows = [row(item) for item in islice(items, ROWS + 1)]
-    if len(first_rows) <= ROWS:
+    first_rows = [to_row(item) for item in islice(items, MAX_FITTED_ROWS + 1)]
+    if len(first_rows) <= MAX_FITTED_ROWS:
         print_table(columns, first_rows, right=right, text=text, optional=optional, empty=empty)
         return
     widths = [len(name) for name in columns]
     for item in items:
-        widths = [max(width, len(one_line(cell))) for width, cell in zip(widths, row(item), strict=True)]
-    row_format = GAP.join(
+        widths = [max(width, len(one_line(cell))) for width, cell in zip(widths, to_row(item), strict=True)]
+    row_format = COLUMN_GAP.join(
         f"{{:{'>' if name in right else '<'}{width}}}" for name, width in zip(columns, widths, strict=True)
     )
-    rows = chain([columns], map(row, items))
+    rows = chain([columns], map(to_row, items))
     write_lines(row_format.format(*map(one_line, cells)).rstrip() for cells in rows)
 
 
-def print_json_list(items: Iterable[Any], *, name: str = "", before: Mapping[str, Any] | None = None) -> None:
+def print_json_list(items: Iterable[Any], *, name: str = "", header: Mapping[str, Any] | None = None) -> None:
     """Print a list as `print_json` does. With `name`, it is the last field of an object, after `header`."""
-    skeleton = _indented({**(before or {}), name: []} if name else [])
+    skeleton = _format_json({**(header or {}), name: []} if name else [])
     head, _, tail = skeleton.rpartition("[]")
     write_lines(_json_lines(iter(items), head, tail, "  " if name else ""))
 
@@ -59,7 +59,7 @@ def write_lines(lines: Iterable[str]) -> None:
     for line in lines:
         batch.append(line)
         size += len(line) + 1
-        if size >= _WRITTEN:
+        if size >= _WRITE_BATCH_CHARS:
             write_out("\n".join(batch))
             batch = []
             size = 0
@@ -70,7 +70,7 @@ def write_lines(lines: Iterable[str]) -> None:
 def _json_lines(items: Iterator[Any], head: str, tail: str, indent: str) -> Iterator[str]:
     """Yield the lines of a JSON array of the items, between `head` and `tail`."""
     item_indent = f"{indent}  "
-    texts = (item_indent + _indented(item).replace("\n", f"\n{item_indent}") for item in items)
+    texts = (item_indent + _format_json(item).replace("\n", f"\n{item_indent}") for item in items)
     pending = next(texts, None)
     if pending is None:
         yield f"{head}[]{tail}"
@@ -82,5 +82,5 @@ def _json_lines(items: Iterator[Any], head: str, tail: str, indent: str) -> Iter
     yield f"{pending}\n{indent}]{tail}"
 
 
-def _indented(value: Any) -> str:
+def _format_json(value: Any) -> str:
     return msgspec.json.format(msgspec.json.encode(value), indent=2).decode()

@@ -15,23 +15,23 @@ from typing import Any
 import click
 import msgspec
 
-from bao_backup.blocking import within
+from bao_backup.blocking import call_with_timeout
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
 from bao_backup.terminal.errors import (
-    errors_go_to_terminal,
     format_error,
     format_run_error,
-    with_install_commands,
+    rewrite_install_commands,
+    stderr_is_terminal,
 )
 from bao_backup.terminal.table import Layout, format_table
-from bao_backup.terminal.warnings import line_to_print
+from bao_backup.terminal.warnings import filter_message
 
-_COLLECTED: ContextVar[list[Any] | None] = ContextVar("collected JSON", default=None)
-_COMPLETE_HINTS: ContextVar[Callable[[str], str]] = ContextVar("completes the commands in hints", default=str)
-_LOOK_SECONDS = 2.0
+_COLLECTED_JSON: ContextVar[list[Any] | None] = ContextVar("collected JSON", default=None)
+_HINT_COMPLETER: ContextVar[Callable[[str], str]] = ContextVar("completes the commands in hints", default=str)
+_PATH_CHECK_TIMEOUT = 2.0
 
 
-class ShareablePath(click.Path):
+class NonBlockingPath(click.Path):
     """A path parameter whose validation is skipped if it hangs, as on a dead network share.
 
     The run then hits its own deadline, and reports the failure.
@@ -39,16 +39,16 @@ class ShareablePath(click.Path):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         try:
-            return within(_LOOK_SECONDS, partial(super().convert, value, param, ctx))
+            return call_with_timeout(_PATH_CHECK_TIMEOUT, partial(super().convert, value, param, ctx))
         except TimeoutError:
             return Path(value)
 
 
-def bound_paths(command: click.Command) -> None:
+def use_non_blocking_paths(command: click.Command) -> None:
     """Put a timeout on the validation of the command's paths, which happens before its deadline starts."""
     for parameter in command.params:
         if type(parameter.type) is click.Path:
-            path_type = ShareablePath()
+            path_type = NonBlockingPath()
             vars(path_type).update(vars(parameter.type))
             parameter.type = path_type
 
@@ -100,28 +100,28 @@ def discard_output() -> None:
 @contextmanager
 def completing_hints(complete: Callable[[str], str]) -> Iterator[None]:
     """Within this context, use `complete` to add missing options to the commands in messages."""
-    token = _COMPLETE_HINTS.set(complete)
+    token = _HINT_COMPLETER.set(complete)
     try:
         yield
     finally:
-        _COMPLETE_HINTS.reset(token)
+        _HINT_COMPLETER.reset(token)
 
 
-def with_complete_commands(hint: str) -> str:
+def complete_hint_commands(hint: str) -> str:
     """Complete the hint's commands so that they work when pasted. Never apply this to stored data."""
-    return with_install_commands(_COMPLETE_HINTS.get()(hint))
+    return rewrite_install_commands(_HINT_COMPLETER.get()(hint))
 
 
 def print_message(text: str) -> None:
     """Print a message on standard error. Write errors are ignored, so that the work continues."""
-    if (line := line_to_print(text)) is not None:
+    if (line := filter_message(text)) is not None:
         with suppress(OSError):
-            click.echo(with_complete_commands(line), err=True)
+            click.echo(complete_hint_commands(line), err=True)
 
 
 def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool = True) -> int:
     """Print an error, with `verbose` also its details and cause. Returns its exit code."""
-    print_message(format_error(error, terminal=errors_go_to_terminal(), with_hint=with_hint))
+    print_message(format_error(error, terminal=stderr_is_terminal(), with_hint=with_hint))
     if verbose and error.details:
         print_message(error.details)
     if verbose and error.__cause__ is not None:
@@ -133,12 +133,12 @@ def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool
 
 def print_run_error(reason: str, message: str) -> None:
     """Print the error of a manager's run."""
-    print_message(format_run_error(reason, message, terminal=errors_go_to_terminal()))
+    print_message(format_run_error(reason, message, terminal=stderr_is_terminal()))
 
 
 def print_json(value: Any) -> None:
     """Print one JSON document, indented, on standard output."""
-    if (collected := _COLLECTED.get()) is not None:
+    if (collected := _COLLECTED_JSON.get()) is not None:
         collected.append(value)
         return
     body = msgspec.json.format(msgspec.json.encode(value), indent=2)
@@ -149,11 +149,11 @@ def print_json(value: Any) -> None:
 def collecting_json() -> Iterator[list[Any]]:
     """Yield a list that captures the values of `print_json`, so that they can form one document."""
     collected: list[Any] = []
-    token = _COLLECTED.set(collected)
+    token = _COLLECTED_JSON.set(collected)
     try:
         yield collected
     finally:
-        _COLLECTED.reset(token)
+        _COLLECTED_JSON.reset(token)
 
 
 def print_result(output: str, text: str, fields: Any) -> None:

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from types import TracebackType
 
-from bao_backup.core.text import size_in_words
+from bao_backup.core.text import format_size
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
-from bao_backup.terminal.warnings import WARNING
+from bao_backup.terminal.warnings import WARNING_PREFIX
 
 #: Seconds between two progress lines in a log.
-LOG_EVERY = 30.0
+LOG_INTERVAL = 30.0
 
 
 class LogReporter(ScopedReporter):
@@ -23,24 +23,24 @@ class LogReporter(ScopedReporter):
 
     def __init__(self, *, quiet: bool = False) -> None:
         self._quiet = quiet
-        self._reported = time.monotonic()
+        self._last_report = time.monotonic()
 
     def report(self, message: str) -> None:
-        if not self._quiet or message.startswith(WARNING):
+        if not self._quiet or message.startswith(WARNING_PREFIX):
             print_message(message)
 
     def progress(self, size: int, total: int | None = None) -> None:
         now = time.monotonic()
-        if now - self._reported >= LOG_EVERY:
-            self._reported = now
-            of_total = f" of {size_in_words(total)}" if total else ""
-            self.report(f"{size_in_words(size)}{of_total} so far")
+        if now - self._last_report >= LOG_INTERVAL:
+            self._last_report = now
+            of_total = f" of {format_size(total)}" if total else ""
+            self.report(f"{format_size(size)}{of_total} so far")
 
-    def waiting(self, whom: str) -> None:
+    def waiting(self, peer: str) -> None:
         """Do nothing: the timestamps in a log already show the wait."""
 
     @contextmanager
-    def aside(self) -> Iterator[None]:
+    def hide_progress(self) -> Iterator[None]:
         yield
 
     def __exit__(
@@ -49,7 +49,7 @@ class LogReporter(ScopedReporter):
         return None
 
 
-def reporter_for(*, quiet: bool = False) -> ScopedReporter:
+def create_reporter(*, quiet: bool = False) -> ScopedReporter:
     """Create a progress bar if standard error is a terminal, otherwise or with `quiet` a log reporter."""
     is_terminal = sys.stderr is not None and sys.stderr.isatty() and os.environ.get("TERM") != "dumb"
     if not is_terminal or quiet:

@@ -25,13 +25,13 @@ from rich.progress import (
 )
 from rich.text import Text
 
-from bao_backup.core.text import size_in_words
-from bao_backup.terminal.output import with_complete_commands
+from bao_backup.core.text import format_size
+from bao_backup.terminal.output import complete_hint_commands
 from bao_backup.terminal.reporter import ScopedReporter
-from bao_backup.terminal.warnings import line_to_print
+from bao_backup.terminal.warnings import filter_message
 
 #: Seconds between two updates of the line.
-UPDATE_EVERY = 0.1
+UPDATE_INTERVAL = 0.1
 
 
 class SpeedColumn(ProgressColumn):
@@ -39,7 +39,7 @@ class SpeedColumn(ProgressColumn):
 
     def render(self, task: Task) -> Text:
         speed = task.finished_speed or task.speed
-        return Text(f"{size_in_words(speed)}/s" if speed else "")
+        return Text(f"{format_size(speed)}/s" if speed else "")
 
 
 class TerminalReporter(ScopedReporter):
@@ -47,9 +47,9 @@ class TerminalReporter(ScopedReporter):
 
     def __init__(self) -> None:
         size = TextColumn("{task.fields[size]}")
-        self._of_waits = (SpinnerColumn(), size, TimeElapsedColumn())
-        self._without_total = (SpinnerColumn(), size, SpeedColumn(), TimeElapsedColumn())
-        self._with_total = (
+        self._waiting_columns = (SpinnerColumn(), size, TimeElapsedColumn())
+        self._spinner_columns = (SpinnerColumn(), size, SpeedColumn(), TimeElapsedColumn())
+        self._bar_columns = (
             BarColumn(),
             TaskProgressColumn(),
             size,
@@ -58,12 +58,12 @@ class TerminalReporter(ScopedReporter):
             TextColumn("left"),
         )
         console = Console(stderr=True, highlight=False)
-        self._progress = Progress(*self._without_total, console=console, transient=True)
+        self._progress = Progress(*self._spinner_columns, console=console, transient=True)
         self._task = self._progress.add_task("", total=None, visible=False, size="")
-        self._updated = 0.0
-        self._moved = 0
+        self._last_update = 0.0
+        self._transferred = 0
         #: What the run is waiting for. Empty during a transfer.
-        self._awaited = ""
+        self._waiting_for = ""
 
     def __enter__(self) -> Self:
         self._progress.start()
@@ -75,7 +75,7 @@ class TerminalReporter(ScopedReporter):
         self._progress.stop()
 
     @contextmanager
-    def aside(self) -> Iterator[None]:
+    def hide_progress(self) -> Iterator[None]:
         self._progress.stop()
         try:
             yield
@@ -84,25 +84,25 @@ class TerminalReporter(ScopedReporter):
             self._progress.start()
 
     def report(self, message: str) -> None:
-        if (line := line_to_print(message)) is not None:
-            self._progress.console.print(with_complete_commands(line), markup=False, soft_wrap=True)
+        if (line := filter_message(message)) is not None:
+            self._progress.console.print(complete_hint_commands(line), markup=False, soft_wrap=True)
 
     def progress(self, size: int, total: int | None = None) -> None:
         now = time.monotonic()
-        if now - self._updated < UPDATE_EVERY:
+        if now - self._last_update < UPDATE_INTERVAL:
             return
-        if size < self._moved or self._awaited:  # another object or attempt: reset speed and time
+        if size < self._transferred or self._waiting_for:  # another object or attempt: reset speed and time
             self._progress.reset(self._task)
-        self._updated = now
-        self._moved = size
-        self._awaited = ""
-        self._progress.columns = self._with_total if total else self._without_total
-        label = f"{size_in_words(size)} of {size_in_words(total)}" if total else size_in_words(size)
+        self._last_update = now
+        self._transferred = size
+        self._waiting_for = ""
+        self._progress.columns = self._bar_columns if total else self._spinner_columns
+        label = f"{format_size(size)} of {format_size(total)}" if total else format_size(size)
         self._progress.update(self._task, completed=size, total=total, size=label, visible=True)
 
-    def waiting(self, whom: str) -> None:
-        if whom == self._awaited:
+    def waiting(self, peer: str) -> None:
+        if peer == self._waiting_for:
             return
-        self._awaited = whom
-        self._progress.reset(self._task, total=None, visible=True, size=f"waiting for {whom}")
-        self._progress.columns = self._of_waits
+        self._waiting_for = peer
+        self._progress.reset(self._task, total=None, visible=True, size=f"waiting for {peer}")
+        self._progress.columns = self._waiting_columns

@@ -11,7 +11,7 @@ from bao_backup.ports import Detail, Reporter
 class ScopedReporter(Reporter, AbstractContextManager["ScopedReporter"], Protocol):
     """A reporter that cleans up its line when the run ends."""
 
-    def aside(self) -> AbstractContextManager[None]:
+    def hide_progress(self) -> AbstractContextManager[None]:
         """Hide the progress line while the user is prompted."""
         ...
 
@@ -29,5 +29,5 @@ class BriefReporter:
     def progress(self, size: int, total: int | None = None) -> None:
         self._reporter.progress(size, total)
 
-    def waiting(self, whom: str) -> None:
-        self._reporter.waiting(whom)
+    def waiting(self, peer: str) -> None:
+        self._reporter.waiting(peer)

@@ -16,14 +16,14 @@ from bao_backup.terminal.output import print_message
 _LOCAL_MODES = 3
 
 
-def ask_hidden(question: str, stop: Cancellation) -> str:
+def prompt_secret(question: str, cancellation: Cancellation) -> str:
     """Prompt without echo, and return the stripped answer. Raises InterruptedRunError if cancelled."""
     with _no_echo():
         print_message(question)
         while not select.select([sys.stdin], [], [], POLL_INTERVAL)[0]:
-            stop.raise_if_cancelled()
+            cancellation.raise_if_cancelled()
         answer = sys.stdin.readline().strip()
-    stop.raise_if_cancelled()
+    cancellation.raise_if_cancelled()
     return answer
 
 

@@ -8,20 +8,20 @@ from typing import NamedTuple
 
 import click
 
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.verify.levels import Level
 
-GAP = "  "
+COLUMN_GAP = "  "
 #: The text column keeps at least this width before another column is left out.
-LEAST_TEXT = 24
+MIN_TEXT_WIDTH = 24
 
 _GOOD = "green"
 _ATTENTION = "yellow"
 _BAD = "red"
 _NEUTRAL = "cyan"
 #: The colours of states. A state has the same colour in every table.
-COLOURS = {
+STATE_COLOURS = {
     **dict.fromkeys((*Level, "pinned", "Verified", "Copied", "Passed", "Ready", "Completed", "keep"), _GOOD),
     **dict.fromkeys(("yes", "there", "added", "appeared", "undeleted"), _GOOD),
     **dict.fromkeys(("unproven", "never opened", "misdated", "unsigned", "changed", "deleted"), _ATTENTION),
@@ -31,7 +31,7 @@ COLOURS = {
     "vanished": _BAD,
     **dict.fromkeys(("Pending", "Validating", "Running", "Adopted", "Skipped"), _NEUTRAL),
 }
-SHORTENED = "Keys are shortened to IDs. Add `| cat` to see the full keys."
+SHORTENED_NOTICE = "Keys are shortened to IDs. Add `| cat` to see the full keys."
 
 
 class Layout(NamedTuple):
@@ -55,68 +55,70 @@ def format_table(
     to IDs. If that is not enough, each row becomes a block of lines. Keys are never truncated or wrapped.
     """
     full_rows = [dict(zip(columns, map(one_line, row), strict=True)) for row in rows]
-    if table := _as_table(columns, full_rows, layout, width):
+    if table := _format_columns(columns, full_rows, layout, width):
         return table
-    short_rows = [{name: _shorten(cell) for name, cell in row.items()} for row in full_rows]
-    if table := _as_table(columns, short_rows, layout, width):
-        return f"{table}\n{textwrap.fill(SHORTENED, width or len(SHORTENED))}"
-    return "\n\n".join(_as_block(row, layout.text, width or 0) for row in full_rows)
+    short_rows = [{name: _shorten_key(cell) for name, cell in row.items()} for row in full_rows]
+    if table := _format_columns(columns, short_rows, layout, width):
+        return f"{table}\n{textwrap.fill(SHORTENED_NOTICE, width or len(SHORTENED_NOTICE))}"
+    return "\n\n".join(_format_block(row, layout.text, width or 0) for row in full_rows)
 
 
-def _shorten(cell: str) -> str:
-    return cell if " " in cell else short_name(cell)
+def _shorten_key(cell: str) -> str:
+    return cell if " " in cell else display_id(cell)
 
 
-def _as_table(columns: Sequence[str], rows: list[dict[str, str]], layout: Layout, width: int | None) -> str:
+def _format_columns(
+    columns: Sequence[str], rows: list[dict[str, str]], layout: Layout, width: int | None
+) -> str:
     """Format the headings and rows in aligned columns. Return "" if they do not fit."""
     headings = {name: name for name in columns}
     widths = {name: max(len(row[name]) for row in (headings, *rows)) for name in columns}
     if width is not None:
         if layout.text in widths and not any(row[layout.text] for row in rows):
             del widths[layout.text]
-        _fit(widths, layout, width)
-        if rows and sum(widths.values()) + len(GAP) * (len(widths) - 1) > width:
+        _fit_widths(widths, layout, width)
+        if rows and sum(widths.values()) + len(COLUMN_GAP) * (len(widths) - 1) > width:
             return ""
     lines = []
     for row in (headings, *rows):
         visible_cells = {name: row[name] for name in widths}
-        lines += _lines(visible_cells, widths, layout, coloured=row is not headings)
+        lines += _format_row(visible_cells, widths, layout, coloured=row is not headings)
     return "\n".join(lines)
 
 
-def _as_block(row: dict[str, str], text: str, width: int) -> str:
+def _format_block(row: dict[str, str], text_column: str, width: int) -> str:
     """Format one row with a line for each non-empty cell. Only the text column is wrapped."""
-    indent = max(map(len, row)) + len(GAP)
-    text_width = max(width - indent, LEAST_TEXT)
+    indent = max(map(len, row)) + len(COLUMN_GAP)
+    text_width = max(width - indent, MIN_TEXT_WIDTH)
     lines = []
     for name, cell in row.items():
         if not cell:
             continue
-        parts = textwrap.wrap(cell, text_width) if name == text else [cell]
+        parts = textwrap.wrap(cell, text_width) if name == text_column else [cell]
         for number, part in enumerate(parts):
             label = name if number == 0 else ""
-            lines.append(label.ljust(indent) + _coloured(part))
+            lines.append(label.ljust(indent) + _colour_state(part))
     return "\n".join(lines)
 
 
-def _coloured(cell: str) -> str:
-    return click.style(cell, fg=COLOURS[cell]) if cell in COLOURS else cell
+def _colour_state(cell: str) -> str:
+    return click.style(cell, fg=STATE_COLOURS[cell]) if cell in STATE_COLOURS else cell
 
 
-def _fit(widths: dict[str, int], layout: Layout, width: int) -> None:
+def _fit_widths(widths: dict[str, int], layout: Layout, width: int) -> None:
     """Narrow the text column and drop optional columns until the table fits. Modifies `widths`."""
     optional = list(layout.optional)
     while True:
-        fixed = sum(widths.values()) + len(GAP) * (len(widths) - 1) - widths.get(layout.text, 0)
-        needed = min(widths.get(layout.text, 0), LEAST_TEXT)
+        fixed = sum(widths.values()) + len(COLUMN_GAP) * (len(widths) - 1) - widths.get(layout.text, 0)
+        needed = min(widths.get(layout.text, 0), MIN_TEXT_WIDTH)
         if fixed + needed <= width or not optional:
             break
         widths.pop(optional.pop(0), None)
     if layout.text in widths:
-        widths[layout.text] = min(widths[layout.text], max(width - fixed, LEAST_TEXT))
+        widths[layout.text] = min(widths[layout.text], max(width - fixed, MIN_TEXT_WIDTH))
 
 
-def _lines(row: dict[str, str], widths: dict[str, int], layout: Layout, *, coloured: bool) -> list[str]:
+def _format_row(row: dict[str, str], widths: dict[str, int], layout: Layout, *, coloured: bool) -> list[str]:
     """Format one row, as several lines if its text wraps."""
     wrapped = textwrap.wrap(row[layout.text], widths[layout.text]) if layout.text in row else []
     lines = []
@@ -128,6 +130,6 @@ def _lines(row: dict[str, str], widths: dict[str, int], layout: Layout, *, colou
                 content = wrapped[number] if wrapped else ""
             align: Callable[[str, int], str] = str.rjust if name in layout.right else str.ljust
             padded = align(content, widths[name])
-            line.append(padded.replace(content, _coloured(content), 1) if coloured else padded)
-        lines.append(GAP.join(line).rstrip())
+            line.append(padded.replace(content, _colour_state(content), 1) if coloured else padded)
+        lines.append(COLUMN_GAP.join(line).rstrip())
     return lines

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from tests.harness.process import wait_until
 
-from bao_backup.adapters.drill.isolation import prove_isolation
+from bao_backup.adapters.drill.isolation import verify_isolation
 from bao_backup.core.errors.drill import NotIsolatedError
 
 #: Listens on a socket; with a second argument, it adds a network interface first (linux/if_tun.h).
@@ -50,13 +50,13 @@ def listener(folder: Path, *start: str, interface: str = "") -> Iterator[socket.
 def test_a_network_of_its_own_passes(tmp_path: Path) -> None:
     """There is only a loopback interface."""
     with listener(tmp_path, *NAMESPACE) as stream:
-        prove_isolation(stream)
+        verify_isolation(stream)
 
 
 def test_the_same_network_does_not(tmp_path: Path) -> None:
     """A process that was started as any other."""
     with listener(tmp_path) as stream, pytest.raises(NotIsolatedError, match="shares the network"):
-        prove_isolation(stream)
+        verify_isolation(stream)
 
 
 def test_another_interface_does_not(tmp_path: Path) -> None:
@@ -67,4 +67,4 @@ def test_another_interface_does_not(tmp_path: Path) -> None:
             NotIsolatedError, match="only a loopback interface in the server's network, but found way-out"
         ),
     ):
-        prove_isolation(stream)
+        verify_isolation(stream)

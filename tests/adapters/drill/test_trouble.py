@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bao_backup.adapters.drill.isolated_server import ServerWatch
+from bao_backup.adapters.drill.isolated_server import ServerMonitor
 
 #: As OpenBao 2.7.2 and Vault 2.0.1 write it.
 GAVE_UP = '2026-12-25T21:05:18.793Z [ERROR] core: post-unseal setup failed: error="{}"'
@@ -36,8 +36,8 @@ def test_trouble(tmp_path: Path, log: str, end: str, words: str | None, *, of_ma
     with subprocess.Popen(["sh", "-c", end or "read _"], stdin=subprocess.PIPE) as process:
         if end:
             os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)
-        trouble = ServerWatch(process.pid, tmp_path / "log", len(earlier)).trouble(failed=True)
+        trouble = ServerMonitor(process.pid, tmp_path / "log", len(earlier)).diagnose(request_failed=True)
     if words is None:
         assert trouble is None
     else:
-        assert (words in trouble.why, trouble.of_machine) == (True, of_machine)
+        assert (words in trouble.why, trouble.is_external) == (True, of_machine)

@@ -9,7 +9,7 @@ from tests.harness.age import age, person
 
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.flows.transfer.age import can_decrypt, decrypt, encrypt
-from bao_backup.wiring import identities_in
+from bao_backup.wiring import load_identities
 
 #: Only their beginnings are looked at. Debian's age is older than post-quantum keys.
 OTHERS = {
@@ -32,13 +32,13 @@ def rewrite(owner, form, passphrase=""):
 def opens(owner):
     """Whether the identity decrypts what age encrypts to its recipient."""
     encrypted = age("-r", owner.recipient, data=b"snapshot")
-    return b"".join(decrypt([encrypted], identities_in([owner.identity]), "it")) == b"snapshot"
+    return b"".join(decrypt([encrypted], load_identities([owner.identity]), "it")) == b"snapshot"
 
 
 def refusal(file):
     """The error for a file, which repeats none of its long lines."""
     with pytest.raises(IdentityError) as raised:
-        identities_in([file])
+        load_identities([file])
     lines = [line for line in file.read_text("latin-1").splitlines() if len(line) > 40]
     assert not any(line[20:40] in raised.value.message for line in lines)
     return raised.value.message
@@ -61,7 +61,7 @@ def test_an_ed25519_key_of_openssl(tmp_path):
     """It is in PKCS #8."""
     run("openssl", "openssl", "genpkey", "-algorithm", "ed25519", "-out", file := tmp_path / "key.pem")
     encrypted = age("-e", "-i", file, data=b"snapshot")
-    assert b"".join(decrypt([encrypted], identities_in([file]), "it")) == b"snapshot"
+    assert b"".join(decrypt([encrypted], load_identities([file]), "it")) == b"snapshot"
 
 
 @pytest.mark.parametrize("cipher", ["aes256-ctr", "aes256-gcm@openssh.com", "chacha20-poly1305@openssh.com"])
@@ -114,7 +114,7 @@ def test_a_key_that_is_not_supported(tmp_path, what):
     """It is named where it might have been the right one, and does not get in the way otherwise."""
     anna, ben = person(tmp_path / "anna"), person(tmp_path / "ben")
     (file := tmp_path / "other.txt").write_text(f"# a comment\n{OTHERS[what]}\n")
-    identities = identities_in([file, anna.identity])
+    identities = load_identities([file, anna.identity])
     assert can_decrypt(identities, [anna.recipient])
     with pytest.raises(IdentityError) as raised:
         list(decrypt(encrypt([b"x"], [ben.recipient]), identities, "it"))

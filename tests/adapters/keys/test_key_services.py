@@ -24,7 +24,7 @@ from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO_BEFORE, VAULT, program
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
-from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY
+from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_CONFIG_KEY
 from bao_backup.core.snapshot.seal_blob import read_seal_blobs
 from bao_backup.core.snapshot.writer import build_archive, varint
 
@@ -56,7 +56,7 @@ def sealed_by(seal: str, key_id: str, wrapped: bytes) -> bytes:
     root = AES.decrypt(key, read_seal_blobs(records[SEAL_BLOB_KEY])[0].ciphertext)
     assert root is not None
     records[SEAL_BLOB_KEY] = encrypt(root)
-    records[SEAL_KEY] = json.dumps({"type": seal, "secret_shares": 1, "secret_threshold": 1}).encode()
+    records[SEAL_CONFIG_KEY] = json.dumps({"type": seal, "secret_shares": 1, "secret_threshold": 1}).encode()
     return b"".join(build_archive(list(records.items()), sealed=encrypt))
 
 

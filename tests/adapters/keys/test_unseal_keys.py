@@ -123,7 +123,7 @@ def test_what_base64_wrapped(text):
 def test_recovery_keys_only_where_they_help():
     """They make a root token, and open no backup."""
     raw = json.dumps({"unseal_keys_b64": None, "recovery_keys_b64": [A, B, C]}).encode()
-    assert read_shares(raw, recovery=True) == KEYS
+    assert read_shares(raw, allow_recovery=True) == KEYS
     with pytest.raises(KeysUnusableError, match="recovery keys"):
         read_shares(raw)
 

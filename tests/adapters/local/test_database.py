@@ -19,11 +19,11 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from bao_backup.adapters.local.clusters import Clusters
-from bao_backup.adapters.local.database import DATABASE, SCHEMA_VERSION, Database
-from bao_backup.adapters.local.events import KEPT_EVENTS, EventRow, Events
-from bao_backup.adapters.local.locks import hold, manager_runs
-from bao_backup.adapters.local.requests import KEPT_REQUESTS, TriggerRequests
+from bao_backup.adapters.local.clusters import ClusterTable
+from bao_backup.adapters.local.database import DATABASE_FILE, SCHEMA_VERSION, Database
+from bao_backup.adapters.local.events import MAX_EVENTS, EventRow, EventTable
+from bao_backup.adapters.local.locks import is_manager_running, lock_state_directory
+from bao_backup.adapters.local.requests import MAX_COMPLETED_REQUESTS, TriggerRequests
 from bao_backup.adapters.local.run_folder import RunFolder
 from bao_backup.adapters.local.runs import RunTable
 from bao_backup.core.catalog.backups import Trigger
@@ -48,10 +48,10 @@ WELL = Result(
 WRITE_UNTIL_KILLED = """
 import sys
 from pathlib import Path
-from bao_backup.adapters.local.clusters import Clusters
+from bao_backup.adapters.local.clusters import ClusterTable
 from bao_backup.adapters.local.database import Database
 from bao_backup.core.documents.status import BackupStatus
-clusters = Clusters(Database(Path(sys.argv[1])))
+clusters = ClusterTable(Database(Path(sys.argv[1])))
 clusters.put_document("default/bao", "default", "bao", "{}")
 for number in range(1, 1_000_000):
     row = clusters.get("default/bao")
@@ -64,16 +64,16 @@ for number in range(1, 1_000_000):
 @pytest.fixture
 def database(tmp_path: Path) -> Iterator[Database]:
     """A memory with one cluster."""
-    with closing(Database(tmp_path / DATABASE)) as opened:
-        Clusters(opened).put_document(UID, "default", "bao", "{}")
+    with closing(Database(tmp_path / DATABASE_FILE)) as opened:
+        ClusterTable(opened).put_document(UID, "default", "bao", "{}")
         yield opened
 
 
 def test_wal(database: Database) -> None:
     """The file is in WAL mode, and committed changes are on the disk."""
-    assert database.rows("PRAGMA journal_mode") == [("wal",)]
-    assert database.rows("PRAGMA synchronous") == [(2,)]
-    assert database.rows("PRAGMA user_version") == [(SCHEMA_VERSION,)]
+    assert database.fetch_all("PRAGMA journal_mode") == [("wal",)]
+    assert database.fetch_all("PRAGMA synchronous") == [(2,)]
+    assert database.fetch_all("PRAGMA user_version") == [(SCHEMA_VERSION,)]
 
 
 def test_two_open_a_new_file_at_once(tmp_path: Path) -> None:
@@ -91,7 +91,7 @@ def test_two_open_a_new_file_at_once(tmp_path: Path) -> None:
 
 def test_newer_schema(tmp_path: Path) -> None:
     """The database of a newer version is refused with a clear error, and stays unchanged."""
-    file = tmp_path / DATABASE
+    file = tmp_path / DATABASE_FILE
     Database(file).close()
     with closing(sqlite3.connect(file)) as connection:
         connection.execute(f"PRAGMA user_version = {SCHEMA_VERSION + 1}")
@@ -108,7 +108,7 @@ def test_newer_schema(tmp_path: Path) -> None:
 )
 def test_damaged(tmp_path: Path, content: bytes) -> None:
     """A damaged file is an error with a hint, and stays unchanged."""
-    file = tmp_path / DATABASE
+    file = tmp_path / DATABASE_FILE
     file.write_bytes(content)
     with pytest.raises(ConfigurationError) as caught:
         Database(file)
@@ -118,7 +118,7 @@ def test_damaged(tmp_path: Path, content: bytes) -> None:
 
 def test_killed_while_writing(tmp_path: Path) -> None:
     """A killed writer loses no committed change."""
-    file = tmp_path / DATABASE
+    file = tmp_path / DATABASE_FILE
     for lines in (1, 3, 10):
         writer = subprocess.Popen(
             [sys.executable, "-c", WRITE_UNTIL_KILLED, str(file)], stdout=subprocess.PIPE
@@ -128,8 +128,8 @@ def test_killed_while_writing(tmp_path: Path) -> None:
         writer.kill()
         told += [int(line) for line in writer.communicate()[0].splitlines()]
         with closing(Database(file)) as database:
-            row = Clusters(database).get(UID)
-            assert database.rows("PRAGMA integrity_check") == [("ok",)]
+            row = ClusterTable(database).get(UID)
+            assert database.fetch_all("PRAGMA integrity_check") == [("ok",)]
         assert row is not None
         assert row.status.consecutive_failures - told[-1] in {0, 1}
         assert row.status.last_failure_message.endswith(f"x{row.status.consecutive_failures}")
@@ -137,9 +137,9 @@ def test_killed_while_writing(tmp_path: Path) -> None:
 
 def test_full_disk(database: Database) -> None:
     """On a full disk, a write fails with a clear error and changes nothing. Later it works."""
-    clusters = Clusters(database)
-    pages = database.rows("PRAGMA page_count")[0][0]
-    database.rows(f"PRAGMA max_page_count = {pages}")
+    clusters = ClusterTable(database)
+    pages = database.fetch_all("PRAGMA page_count")[0][0]
+    database.fetch_all(f"PRAGMA max_page_count = {pages}")
     large = BackupStatus(last_failure_message="x" * 100_000)
     for _ in range(2):
         with pytest.raises(InternalError) as caught:
@@ -149,7 +149,7 @@ def test_full_disk(database: Database) -> None:
     row = clusters.get(UID)
     assert row is not None
     assert (row.status, row.version) == (BackupStatus(), 1)
-    database.rows("PRAGMA max_page_count = 1000000")
+    database.fetch_all("PRAGMA max_page_count = 1000000")
     assert clusters.save(UID, 1, large, None)
 
 
@@ -158,12 +158,12 @@ def test_all_or_nothing(database: Database) -> None:
 
     def break_off() -> None:
         with database.transaction():
-            database.change("DELETE FROM cluster")
+            database.execute("DELETE FROM cluster")
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):
         break_off()
-    clusters = Clusters(database)
+    clusters = ClusterTable(database)
     assert clusters.get(UID) is not None
     assert clusters.save(UID, 1, BackupStatus(), None)
 
@@ -171,33 +171,38 @@ def test_all_or_nothing(database: Database) -> None:
 def test_one_manager(tmp_path: Path) -> None:
     """A second manager is refused as long as the first one runs, in the same process or another."""
     folder = tmp_path / "state"
-    assert not manager_runs(folder)
-    code = "import sys; from pathlib import Path; from bao_backup.adapters.local.locks import hold;"
-    code += "hold(Path(sys.argv[1])); print('held', flush=True); sys.stdin.read()"
+    assert not is_manager_running(folder)
+    code = (
+        "import sys; from pathlib import Path; "
+        "from bao_backup.adapters.local.locks import lock_state_directory;"
+    )
+    code += "lock_state_directory(Path(sys.argv[1])); print('held', flush=True); sys.stdin.read()"
     other = subprocess.Popen(
         [sys.executable, "-c", code, str(folder)], stdin=subprocess.PIPE, stdout=subprocess.PIPE
     )
     assert other.stdout is not None
     assert other.stdout.readline() == b"held\n"
-    assert manager_runs(folder)
+    assert is_manager_running(folder)
     with pytest.raises(AnotherManagerError):
-        hold(folder)
+        lock_state_directory(folder)
     other.kill()
     other.communicate()
-    assert not manager_runs(folder)
-    hold(folder)
-    assert manager_runs(folder)
+    assert not is_manager_running(folder)
+    lock_state_directory(folder)
+    assert is_manager_running(folder)
     with pytest.raises(AnotherManagerError):
-        hold(folder)
+        lock_state_directory(folder)
 
 
 def test_looking_disturbs_no_start(tmp_path: Path) -> None:
     """Testing whether a manager runs does not prevent one from starting."""
 
     async def look_and_hold() -> None:
-        looking = [asyncio.to_thread(lambda: [manager_runs(tmp_path) for _ in range(300)]) for _ in range(3)]
+        looking = [
+            asyncio.to_thread(lambda: [is_manager_running(tmp_path) for _ in range(300)]) for _ in range(3)
+        ]
         looks = asyncio.gather(*looking)
-        await asyncio.to_thread(hold, tmp_path)
+        await asyncio.to_thread(lock_state_directory, tmp_path)
         await looks
 
     (tmp_path / "manager.lock").touch()
@@ -233,17 +238,17 @@ def test_looking_disturbs_no_claim(tmp_path: Path) -> None:
 
 def test_counted_once(database: Database) -> None:
     """A run is counted once, however often it is recorded, and the history is limited."""
-    runs, clusters = RunTable(database), Clusters(database)
+    runs, clusters = RunTable(database), ClusterTable(database)
     for number in range(4):
         runs.add(UID, f"{NAME}-r{number}", NOW, 60)
-    assert runs.record_end(UID, f"{NAME}-r0", WELL, keep=2) == []
-    assert runs.record_end(UID, f"{NAME}-r0", WELL, keep=2) == []
-    assert runs.record_end(UID, f"{NAME}-r1", WELL, keep=2) == []
-    assert runs.record_end(UID, f"{NAME}-r2", WELL, keep=2) == [f"{NAME}-r0"]
+    assert runs.move_to_history(UID, f"{NAME}-r0", WELL, history_limit=2) == []
+    assert runs.move_to_history(UID, f"{NAME}-r0", WELL, history_limit=2) == []
+    assert runs.move_to_history(UID, f"{NAME}-r1", WELL, history_limit=2) == []
+    assert runs.move_to_history(UID, f"{NAME}-r2", WELL, history_limit=2) == [f"{NAME}-r0"]
     row = clusters.get(UID)
     assert row is not None
     assert (row.succeeded, row.failed, row.dropped) == (3, 0, 6)
-    assert [run.name for run in runs.open(UID)] == [f"{NAME}-r3"]
+    assert [run.name for run in runs.list_open(UID)] == [f"{NAME}-r3"]
     assert runs.add(UID, f"{NAME}-r2", NOW, 60) is None
 
 
@@ -252,27 +257,27 @@ def test_counted_beyond_what_a_result_names(database: Database) -> None:
     runs = RunTable(database)
     runs.add(UID, NAME, NOW, 10.0)
     retention = RetentionOutcome(kept=1, dropped=("a", "b"), more_dropped=40)
-    runs.record_end(UID, NAME, replace(WELL, retention=retention), 3)
-    row = Clusters(database).get(UID)
+    runs.move_to_history(UID, NAME, replace(WELL, retention=retention), 3)
+    row = ClusterTable(database).get(UID)
     assert row is not None
     assert row.dropped == 42
 
 
 def test_requests_of_one_cluster(database: Database) -> None:
     """Two requests stay separate, the older one first, and each gets the result of its run."""
-    requests, runs, clusters = TriggerRequests(database), RunTable(database), Clusters(database)
-    first, second = requests.ask(UID), requests.ask(UID)
-    assert requests.oldest(UID) == first
-    assert requests.waiting() == {UID}
+    requests, runs, clusters = TriggerRequests(database), RunTable(database), ClusterTable(database)
+    first, second = requests.submit(UID), requests.submit(UID)
+    assert requests.oldest_pending(UID) == first
+    assert requests.pending_uids() == {UID}
     accepted = BackupStatus(
         accepted_trigger=first,
         attempt=Attempt(name=NAME, key="a.snap", slot=NOW, trigger=Trigger.MANUAL, accepted=NOW),
     )
     assert clusters.save(UID, 1, accepted, None)
     requests.clear(UID, first)
-    assert requests.oldest(UID) == second
+    assert requests.oldest_pending(UID) == second
     runs.add(UID, NAME, NOW, 60)
-    runs.record_end(UID, NAME, WELL, keep=0)
+    runs.move_to_history(UID, NAME, WELL, history_limit=0)
     one, other = requests.get(UID, first), requests.get(UID, second)
     assert one is not None
     assert (one.run, one.result) == (NAME, WELL)
@@ -283,47 +288,47 @@ def test_requests_of_one_cluster(database: Database) -> None:
 
 def test_no_request_for_a_cluster_that_was_just_removed(database: Database, tmp_path: Path) -> None:
     """Nobody would ever answer the request."""
-    with closing(Database(tmp_path / DATABASE)) as manager:
-        assert Clusters(database).get(UID) is not None
-        Clusters(manager).set_configured([])
+    with closing(Database(tmp_path / DATABASE_FILE)) as manager:
+        assert ClusterTable(database).get(UID) is not None
+        ClusterTable(manager).set_configured([])
     requests = TriggerRequests(database)
-    assert requests.ask(UID) == ""
-    assert (requests.oldest(UID), requests.waiting()) == ("", set())
+    assert requests.submit(UID) == ""
+    assert (requests.oldest_pending(UID), requests.pending_uids()) == ("", set())
 
 
 def test_few_are_kept(database: Database) -> None:
     """Old events and requests that are done go; a request that waits stays."""
-    events, requests = Events(database), TriggerRequests(database)
-    for number in range(KEPT_EVENTS + 50):
+    events, requests = EventTable(database), TriggerRequests(database)
+    for number in range(MAX_EVENTS + 50):
         events.add(UID, EventRow(str(number), "BackupStarted", "it began", False))
-    assert [int(event.time) for event in events.newest(UID, 1000)] == list(range(50, KEPT_EVENTS + 50))
-    waiting = requests.ask(UID)
-    done = [requests.ask(UID) for _ in range(KEPT_REQUESTS + 20)]
-    database.change("UPDATE request SET cleared = 1, result = '{}' WHERE id != 1")
-    requests.ask(UID)
+    assert [int(event.time) for event in events.newest(UID, 1000)] == list(range(50, MAX_EVENTS + 50))
+    waiting = requests.submit(UID)
+    done = [requests.submit(UID) for _ in range(MAX_COMPLETED_REQUESTS + 20)]
+    database.execute("UPDATE request SET cleared = 1, result = '{}' WHERE id != 1")
+    requests.submit(UID)
     assert requests.get(UID, done[0]) is None
     assert requests.get(UID, done[-1]) is not None
-    assert requests.oldest(UID) == waiting
+    assert requests.oldest_pending(UID) == waiting
 
 
 def test_a_damaged_page_in_the_middle_has_the_same_remedy(tmp_path: Path) -> None:
     """SQLite finds it only when it reads that page."""
-    file = tmp_path / DATABASE
+    file = tmp_path / DATABASE_FILE
     with closing(Database(file)) as database, database.transaction():
         for number in range(200):
-            database.change("INSERT INTO complaint VALUES (?)", (f"{number}" * 300,))
+            database.execute("INSERT INTO complaint VALUES (?)", (f"{number}" * 300,))
     size = file.stat().st_size
     with file.open("r+b") as opened:
         opened.seek(size // 2)
         opened.write(b"\xff" * (size // 4))
     with closing(Database(file)) as database, pytest.raises(InternalError) as caught:
-        database.complaints()
+        database.file_problems()
     assert "move the file aside" in caught.value.hint
 
 
 def test_a_file_without_content_is_noticed(tmp_path: Path) -> None:
     """An empty file is not a new installation: something has emptied it."""
-    file = tmp_path / DATABASE
+    file = tmp_path / DATABASE_FILE
     with closing(Database(file)) as database:
         assert not database.was_empty
     for suffix in ("-wal", "-shm"):
@@ -331,18 +336,18 @@ def test_a_file_without_content_is_noticed(tmp_path: Path) -> None:
     file.write_bytes(b"")
     with closing(Database(file)) as database:
         assert database.was_empty
-        assert database.complaints() == ()
+        assert database.file_problems() == ()
 
 
 def test_a_full_disk_is_noticed_and_so_is_its_end(tmp_path: Path) -> None:
     """By a limit of the file's own, which SQLite reports as it reports a full disk."""
-    with closing(Database(tmp_path / DATABASE)) as database:
+    with closing(Database(tmp_path / DATABASE_FILE)) as database:
         assert database.is_writable()
-        database.change("PRAGMA max_page_count = 1")
+        database.execute("PRAGMA max_page_count = 1")
         with pytest.raises(InternalError) as caught:
-            database.put_complaints(("long " * 10_000,))
+            database.set_file_problems(("long " * 10_000,))
         assert "space" in caught.value.hint
         assert not database.is_writable()
-        database.change("PRAGMA max_page_count = 100000")
+        database.execute("PRAGMA max_page_count = 100000")
         assert database.is_writable()
-        assert database.rows("SELECT * FROM event") == []
+        assert database.fetch_all("SELECT * FROM event") == []

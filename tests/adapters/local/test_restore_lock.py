@@ -18,9 +18,9 @@ import pytest
 from msgspec.structs import replace
 from tests.harness.process import wait_until
 
-from bao_backup.adapters.local.clusters import ClusterRow, Clusters
-from bao_backup.adapters.local.database import DATABASE, Database
-from bao_backup.adapters.local.locks import hold
+from bao_backup.adapters.local.clusters import ClusterRow, ClusterTable
+from bao_backup.adapters.local.database import DATABASE_FILE, Database
+from bao_backup.adapters.local.locks import lock_state_directory
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.adapters.local.run_folder import RunFolder
 from bao_backup.adapters.local.runtime import LocalRuntime
@@ -33,7 +33,7 @@ from bao_backup.core.reconcile.backup.preflight import preflight
 
 UID = "default/prod"
 ADDRESS = "https://bao-0.example:8200"
-OWN = RestoreTarget("default", "prod", (ADDRESS,), by_name=True)
+OWN = RestoreTarget("default", "prod", (ADDRESS,), match_by_name=True)
 NOW = datetime(2026, 11, 22, 2, tzinfo=UTC)
 BACKUP = OperationLock(operation="Backup", holder=LOCK_HOLDER, message="backup-prod-1")
 
@@ -86,9 +86,9 @@ class Memory:
             environment=lambda _document, _run: {},
             health=lambda _document: Health(ready=True),
             report=lambda _cluster, _event: None,
-            most_runs=most_runs,
+            max_runs=most_runs,
         )
-        self._runtime.take_documents(list(documents or (document(),)), [])
+        self._runtime.apply_documents(list(documents or (document(),)), [])
         return self._runtime
 
     def close(self) -> None:
@@ -99,16 +99,16 @@ class Memory:
 
     def row(self, uid: str = UID) -> ClusterRow:
         """What is remembered."""
-        with closing(Database(self.state / DATABASE)) as database:
-            row = Clusters(database).get(uid)
+        with closing(Database(self.state / DATABASE_FILE)) as database:
+            row = ClusterTable(database).get(uid)
         assert row is not None
         return row
 
     def lock(self, lock: OperationLock | None, uid: str = UID) -> None:
         """Let this lock be there."""
-        with closing(Database(self.state / DATABASE)) as database:
+        with closing(Database(self.state / DATABASE_FILE)) as database:
             row = self.row(uid)
-            assert Clusters(database).save(uid, row.version, row.status, lock)
+            assert ClusterTable(database).save(uid, row.version, row.status, lock)
 
     def restore(self, overwritten: RestoreTarget = OWN) -> RestoreLocks:
         """A restore by command."""
@@ -183,7 +183,7 @@ def test_a_restore_is_no_run_that_takes_a_place(memory: Memory) -> None:
     """A restore does not count for the limit on runs."""
     runtime = memory.manager(document(), document("other", "https://other:8200"), most_runs=1)
     with memory.restore().hold(NOW):
-        assert asyncio.run(runtime.observe("default/other"))[0].room
+        assert asyncio.run(runtime.observe("default/other"))[0].has_capacity
 
 
 def test_two_restores_at_once_are_refused(memory: Memory) -> None:
@@ -242,11 +242,11 @@ def test_the_lock_of_another_in_the_document(memory: Memory) -> None:
     ("overwritten", "count"),
     [
         (OWN, 1),
-        (RestoreTarget("default", "prod", ("https://elsewhere:8200",), by_name=True), 1),
-        (RestoreTarget("default", "prod", ("https://elsewhere:8200",), by_name=False), 0),
-        (RestoreTarget("team", "copy", (ADDRESS + "/",), by_name=False), 1),
-        (RestoreTarget("team", "copy", (ADDRESS,), by_name=True), 1),
-        (RestoreTarget("team", "copy", ("https://bao-0.example:8201",), by_name=True), 0),
+        (RestoreTarget("default", "prod", ("https://elsewhere:8200",), match_by_name=True), 1),
+        (RestoreTarget("default", "prod", ("https://elsewhere:8200",), match_by_name=False), 0),
+        (RestoreTarget("team", "copy", (ADDRESS + "/",), match_by_name=False), 1),
+        (RestoreTarget("team", "copy", (ADDRESS,), match_by_name=True), 1),
+        (RestoreTarget("team", "copy", ("https://bao-0.example:8201",), match_by_name=True), 0),
     ],
 )
 def test_clusters_are_found_by_name_and_by_servers(
@@ -323,18 +323,20 @@ def test_a_cluster_that_leaves_goes_only_after_the_restore(memory: Memory) -> No
     """The document is removed during the restore."""
     runtime = memory.manager()
     with memory.restore().hold(NOW):
-        runtime.take_documents([document("other", "https://other:8200")], [])
+        runtime.apply_documents([document("other", "https://other:8200")], [])
         seen, version = asyncio.run(runtime.observe(UID))
         assert asyncio.run(runtime.save(UID, version, seen.status, seen.lock))
         runtime.poll()
-        assert UID in runtime.managed()
-    wait_until("it to go", lambda: runtime.poll() is not None and UID not in runtime.managed(), seconds=5)
+        assert UID in runtime.managed_uids()
+    wait_until(
+        "it to go", lambda: runtime.poll() is not None and UID not in runtime.managed_uids(), seconds=5
+    )
 
 
 def test_a_manager_of_another_folder_is_another_matter(memory: Memory, tmp_path: Path) -> None:
     """Its runs do not block a restore here."""
     memory.lock(BACKUP)
     memory.close()
-    held = hold(tmp_path / "other")
+    held = lock_state_directory(tmp_path / "other")
     assert memory.restore().check() == 1
     os.close(held)

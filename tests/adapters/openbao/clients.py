@@ -52,7 +52,7 @@ def logged_in(url: str, folder: Path, stall_seconds: float = 60.0) -> tuple[Http
     """A client that has a token already, and the address it is for."""
     (folder / "token").write_text(TOKEN, encoding="utf-8")
     bao = HttpBao(settings_for(url, folder=folder, stall_seconds=stall_seconds))
-    bao.set_pause(no_pause)
+    bao.set_rate_limit_handler(no_pause)
     leader = Leader(address=url)
     bao.login(leader)
     return bao, leader

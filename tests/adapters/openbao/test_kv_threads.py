@@ -6,9 +6,9 @@ import sys
 #: A second thread decodes just when msgspec has begun to prepare the type of a version for the first.
 PROGRAM = """
 import sys, threading
-from bao_backup.adapters.openbao.secrets.kv import ServerMetadata, VersionedFolder
+from bao_backup.adapters.openbao.secrets.kv import ServerMetadata, KvV2Folder
 
-folder = VersionedFolder.__new__(VersionedFolder)
+folder = KvV2Folder.__new__(KvV2Folder)
 
 def decode():
     print(folder._decode("", {"current_version": 1, "versions": {}}, ServerMetadata).current_version)

@@ -58,7 +58,7 @@ def given(token: str = "s.obtained", **more: object) -> Script:
 def client(server: ScriptedServer, folder: Path, method: AuthMethod) -> tuple[HttpBao, Leader]:
     """A client of this server."""
     bao = HttpBao(settings_for(server.url, folder=folder, method=method))
-    bao.set_pause(no_pause)
+    bao.set_rate_limit_handler(no_pause)
     return bao, Leader(address=server.url)
 
 
@@ -242,7 +242,7 @@ def test_a_failed_login_leaves_the_earlier_one(refused: Script, folder: Path) ->
         server.scripts[path] = refused
         with pytest.raises((LoginError, LeaderLostError)):
             bao.login(leader)
-        assert bao.login_facts(leader).known is True
+        assert bao.look_up_token(leader).valid is True
     assert server.seen[-1].headers["x-vault-token"] == "s.obtained"
 
 
@@ -259,7 +259,7 @@ def test_a_token_file_that_turned_bad_leaves_the_earlier_one(content: str | None
             (folder / "token").write_text(content, encoding="utf-8")
         with pytest.raises(LoginError):
             bao.login(leader)
-        bao.login_facts(leader)
+        bao.look_up_token(leader)
     assert server.seen[-1].headers["x-vault-token"] == token
 
 

@@ -39,7 +39,7 @@ def node_with(*health, unseal=None):
 def test_one_initialised_answer_counts(health, initialized):
     """A server is new only if it says so every time."""
     with node_with(*health) as stub:
-        (status,) = servers_at(stub.url).survey()
+        (status,) = servers_at(stub.url).fetch_statuses()
     assert status.initialized is initialized
 
 
@@ -47,7 +47,7 @@ def test_every_ip_address_of_a_name_is_asked():
     """The one at which nothing listens is reported, too."""
     with node_with(LIVING) as stub:
         address = stub.url.replace("127.0.0.1", "localhost")
-        found = servers_at(address, resolve=lambda *_: ["127.0.0.2", "127.0.0.1"]).survey()
+        found = servers_at(address, resolve=lambda *_: ["127.0.0.2", "127.0.0.1"]).fetch_statuses()
     assert [(node.ip, node.initialized) for node in found] == [("127.0.0.1", True), ("127.0.0.2", None)]
 
 
@@ -58,7 +58,7 @@ def test_a_key_follows_no_redirect():
         with node_with(NEW, unseal=redirect) as stub:
             servers = servers_at(stub.url)
             with pytest.raises(RestoreRefusedError, match="307"):
-                servers.node(servers.survey()[0]).unseal([b"key"])
+                servers.node(servers.fetch_statuses()[0]).unseal([b"key"])
     assert other.requests == []
 
 
@@ -67,7 +67,7 @@ def test_a_key_that_the_server_repeats_is_in_no_error():
     with node_with(NEW, unseal=json_response(400, {"errors": ["bad key a2V5"]})) as stub:
         servers = servers_at(stub.url)
         with pytest.raises(RestoreRefusedError) as refused:
-            servers.node(servers.survey()[0]).unseal([b"key"])
+            servers.node(servers.fetch_statuses()[0]).unseal([b"key"])
     assert refused.value.why == "the server returned 400 Bad Request"
 
 

@@ -15,7 +15,7 @@ from tests.adapters.scripted import DRIPPING, End, Script, ScriptedServer, reply
 from bao_backup.adapters.openbao import HttpBao
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
-from bao_backup.core.server.auth_methods import LoginFacts
+from bao_backup.core.server.auth_methods import TokenInfo
 from bao_backup.core.server.nodes import Leader, NodeState
 from bao_backup.core.snapshot.contents import Seal
 
@@ -101,7 +101,7 @@ def test_who_cannot_say(script: Script, tmp_path: Path) -> None:
             with pytest.raises(LeaderLostError):
                 ask()
         with pytest.raises(LeaderLostError) as caught:
-            bao.login_facts(leader)
+            bao.look_up_token(leader)
     assert TOKEN not in caught.value.message
 
 
@@ -117,7 +117,7 @@ def test_no_answer_in_time(script: Script, tmp_path: Path) -> None:
         bao = HttpBao(settings_for(server.url, folder=tmp_path, connect_seconds=0.2))
         bao.login(Leader(address=server.url))
         with pytest.raises(LeaderLostError, match="no response within 0\\.2 s"):
-            bao.login_facts(Leader(address=server.url))
+            bao.look_up_token(Leader(address=server.url))
 
 
 def test_no_login(tmp_path: Path) -> None:
@@ -127,7 +127,7 @@ def test_no_login(tmp_path: Path) -> None:
         with pytest.raises(InternalError):
             bao.capabilities(leader, PATHS)
         with pytest.raises(InternalError):
-            bao.login_facts(leader)
+            bao.look_up_token(leader)
         with pytest.raises(InternalError):
             bao.members(leader)
     assert server.seen == []
@@ -154,38 +154,38 @@ def test_no_seal(script: Script, tmp_path: Path) -> None:
 
 #: What real servers say of a token, word for word.
 ENDLESS = {"ttl": 0, "expire_time": None, "num_uses": 0, "type": "service"}
-TOLD: dict[str, tuple[Script, LoginFacts]] = {
-    "OpenBao does not know it": (DENIED, LoginFacts(known=False)),
+TOLD: dict[str, tuple[Script, TokenInfo]] = {
+    "OpenBao does not know it": (DENIED, TokenInfo(valid=False)),
     "Vault does not know it": (
         reply(403, b'{"errors":["2 errors occurred:\\n\\t* permission denied\\n\\t* invalid token\\n\\n"]}'),
-        LoginFacts(known=False),
+        TokenInfo(valid=False),
     ),
     "it may not look at itself": (
         reply(403, b'{"errors":["1 error occurred:\\n\\t* permission denied\\n\\n"]}'),
-        LoginFacts(),
+        TokenInfo(),
     ),
-    "a proxy's refusal": (reply(403, b"<html>forbidden</html>"), LoginFacts()),
-    "a refusal without a word": (reply(403), LoginFacts()),
-    "a refusal without an error": (reply(403, b'{"errors":[]}'), LoginFacts()),
-    "a refusal of two": (reply(403, b'{"errors":["permission denied","x"]}'), LoginFacts()),
-    "a root token": (told({"data": ENDLESS}), LoginFacts(known=True)),
-    "one of few uses": (told({"data": {**ENDLESS, "num_uses": 5}}), LoginFacts(known=True, uses_left=5)),
-    "one that ends": (told({"data": {**ENDLESS, "ttl": 60}}), LoginFacts(known=True, seconds_left=60)),
+    "a proxy's refusal": (reply(403, b"<html>forbidden</html>"), TokenInfo()),
+    "a refusal without a word": (reply(403), TokenInfo()),
+    "a refusal without an error": (reply(403, b'{"errors":[]}'), TokenInfo()),
+    "a refusal of two": (reply(403, b'{"errors":["permission denied","x"]}'), TokenInfo()),
+    "a root token": (told({"data": ENDLESS}), TokenInfo(valid=True)),
+    "one of few uses": (told({"data": {**ENDLESS, "num_uses": 5}}), TokenInfo(valid=True, uses_left=5)),
+    "one that ends": (told({"data": {**ENDLESS, "ttl": 60}}), TokenInfo(valid=True, seconds_left=60)),
     "a periodic one": (
         told({"data": {**ENDLESS, "ttl": 60, "period": 90}}),
-        LoginFacts(known=True, seconds_left=60, periodic=True),
+        TokenInfo(valid=True, seconds_left=60, periodic=True),
     ),
-    "one of which it says nothing": (told({"data": {}}), LoginFacts(known=True)),
-    "nonsense": (told({"data": {"num_uses": None}}), LoginFacts(known=True)),
+    "one of which it says nothing": (told({"data": {}}), TokenInfo(valid=True)),
+    "nonsense": (told({"data": {"num_uses": None}}), TokenInfo(valid=True)),
 }
 
 
 @pytest.mark.parametrize(("script", "facts"), TOLD.values(), ids=TOLD)
-def test_what_is_said_of_the_login(script: Script, facts: LoginFacts, tmp_path: Path) -> None:
+def test_what_is_said_of_the_login(script: Script, facts: TokenInfo, tmp_path: Path) -> None:
     """A token is only "unknown" after the server's exact message."""
     with ScriptedServer({LOOKUP: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
-        assert bao.login_facts(leader) == facts
+        assert bao.look_up_token(leader) == facts
     (seen,) = server.calls
     assert seen.headers["x-vault-token"] == TOKEN
 
@@ -196,7 +196,7 @@ def test_no_answer_of_a_login(script: Script, tmp_path: Path) -> None:
     with ScriptedServer({LOOKUP: script}) as server:
         bao, leader = logged_in(server.url, tmp_path)
         with pytest.raises(LeaderLostError):
-            bao.login_facts(leader)
+            bao.look_up_token(leader)
 
 
 MARKER = "s.marker"

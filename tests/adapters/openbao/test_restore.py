@@ -16,7 +16,7 @@ from tests.adapters.scripted import End, Script, ScriptedServer, reply
 from tests.harness.process import wait_until
 
 from bao_backup.adapters.openbao import HttpBao
-from bao_backup.adapters.openbao.restore import HELD_BACK
+from bao_backup.adapters.openbao.restore import HOLD_BACK_BYTES
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.restore import (
     RestoreCutOffError,
@@ -54,8 +54,8 @@ class Site:
         self.leader = Leader(address=server.url)
         self.bao = HttpBao(
             settings_for(server.url, folder=folder, stall_seconds=stall, connect_seconds=connect),
-            answer_seconds=answer,
-            long_seconds=long,
+            response_timeout=answer,
+            slow_upload_seconds=long,
         )
         self.bao.login(self.leader)
 
@@ -103,7 +103,9 @@ def test_accepted(*, force: bool, path: str, script: Script, tmp_path: Path) -> 
 @settings(max_examples=25)
 @given(
     sizes=st.lists(
-        st.sampled_from([0, 1, 7, 1000, HELD_BACK - 1, HELD_BACK, HELD_BACK + 1, 200_000, 1 << 20]),
+        st.sampled_from(
+            [0, 1, 7, 1000, HOLD_BACK_BYTES - 1, HOLD_BACK_BYTES, HOLD_BACK_BYTES + 1, 200_000, 1 << 20]
+        ),
         min_size=1,
         max_size=8,
     )
@@ -230,7 +232,7 @@ def raising(after: int) -> Iterator[bytes]:
     raise SourceError
 
 
-@pytest.mark.parametrize("after", [0, 1, HELD_BACK, 150_000, len(BODY) - 1, len(BODY)])
+@pytest.mark.parametrize("after", [0, 1, HOLD_BACK_BYTES, 150_000, len(BODY) - 1, len(BODY)])
 def test_a_source_that_raises(after: int, tmp_path: Path) -> None:
     """Its exception surfaces, and the server never has the last 64 KiB, not even when all was read."""
     with ScriptedServer({PLAIN: ACCEPTED}) as server:
@@ -238,7 +240,7 @@ def test_a_source_that_raises(after: int, tmp_path: Path) -> None:
         with pytest.raises(SourceError):
             site.restore(raising(after))
         got = site.received()
-    assert len(got) <= max(0, len(BODY) - HELD_BACK)
+    assert len(got) <= max(0, len(BODY) - HOLD_BACK_BYTES)
     assert BODY.startswith(got)
 
 
@@ -258,7 +260,7 @@ def test_a_source_of_another_size(source: Callable[[], Iterator[bytes]], why: st
         site = Site(server, tmp_path)
         with pytest.raises(RestoreCutOffError, match=why):
             site.restore(source())
-        assert len(site.received()) <= len(BODY) - HELD_BACK
+        assert len(site.received()) <= len(BODY) - HOLD_BACK_BYTES
 
 
 def endless() -> Iterator[bytes]:
@@ -343,4 +345,4 @@ def test_interrupted_between_two_chunks(tmp_path: Path) -> None:
 
         with pytest.raises(RestoreCutOffError, match="bao-backup closed"):
             site.restore(source())
-        assert len(site.received()) <= len(BODY) - HELD_BACK
+        assert len(site.received()) <= len(BODY) - HOLD_BACK_BYTES

@@ -35,8 +35,8 @@ class Stored:
 )
 def test_a_database_record(part, record, unknown):
     """A field that is not set is no obstacle."""
-    (item,) = part(None, "db/", "any/").load(Stored(part.stored, record), None)
+    (item,) = part(None, "db/", "any/").load(Stored(part.storage_folder, record), None)
 
-    assert item.absent == (
+    assert item.absent_reason == (
         unknown and f"this version does not support its value of {unknown}; upgrade bao-backup"
     )

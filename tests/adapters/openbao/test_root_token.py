@@ -10,7 +10,7 @@ import pytest
 from tests.adapters.openbao.clients import settings_for
 from tests.adapters.scripted import ScriptedServer, reply
 
-from bao_backup.adapters.openbao.root_token import RootTokenMaker
+from bao_backup.adapters.openbao.root_token import RootTokenGenerator
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.server.nodes import Leader
@@ -34,8 +34,8 @@ def make(folder: Path, pad: str, answer: str) -> str:
         for path, body in bodies.items()
     }
     with ScriptedServer(scripts) as server:
-        maker = RootTokenMaker(Leader(address=server.url), settings_for(server.url, folder=folder))
-        return maker.make(lambda _number, _required: b"share")
+        maker = RootTokenGenerator(Leader(address=server.url), settings_for(server.url, folder=folder))
+        return maker.generate(lambda _number, _required: b"share")
 
 
 def test_the_pad_opens_the_token(tmp_path: Path) -> None:
@@ -78,5 +78,7 @@ def test_the_advice_follows_product_and_version(tmp_path, product, version, advi
     with ScriptedServer({"/v1/sys/generate-root/attempt": reply(403, b"{}")}) as server:
         leader = Leader(address=server.url, product=product, version=version)
         with pytest.raises(ConfigurationError) as caught:
-            RootTokenMaker(leader, settings_for(server.url, folder=tmp_path)).make(lambda *_: b"share")
+            RootTokenGenerator(leader, settings_for(server.url, folder=tmp_path)).generate(
+                lambda *_: b"share"
+            )
     assert {word for word in (OPENBAO_SETTING, VAULT_SETTING, "proxy") if word in caught.value.hint} == advice

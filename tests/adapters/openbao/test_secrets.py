@@ -10,18 +10,18 @@ import pytest
 from tests.adapters.openbao.clients import TOKEN, settings_for
 from tests.adapters.scripted import HEALTHY, End, Script, ScriptedServer, reply
 
-from bao_backup.adapters.openbao.secrets.kv import PlainFolder, VersionedFolder
+from bao_backup.adapters.openbao.secrets.kv import KvV1Folder, KvV2Folder
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.plan import Found, Presence
+from bao_backup.core.secrets.plan import Comparison, Presence
 
-PLAIN = partial(PlainFolder, mismatch="")
-VERSIONED = partial(VersionedFolder, mismatch="", overwrite=False, blind=True)
+PLAIN = partial(KvV1Folder, mismatch="")
+VERSIONED = partial(KvV2Folder, mismatch="", overwrite=False, skip_value_read=True)
 VALUE = "a-secret-value"
 ITEM = Item("db", {"password": VALUE})
-FOUND = Found(Presence.DIFFERENT, {"version": 1, "value": True, "changes": [], "metadataVersion": 0})
+FOUND = Comparison(Presence.DIFFERENT, {"version": 1, "value": True, "changes": [], "metadataVersion": 0})
 WEB_PAGE = reply(200, b"<html>Sign in</html>")
 UNCLEAR = {
     "closed": Script(()),
@@ -116,4 +116,4 @@ def test_a_web_page_is_no_version(engine, tmp_path: Path) -> None:
         client(server, tmp_path, engine) as secrets,
         pytest.raises(SecretNotWrittenError, match="not from OpenBao or Vault"),
     ):
-        secrets.look(ITEM)
+        secrets.compare(ITEM)

@@ -65,8 +65,8 @@ def test_a_server_that_refuses_the_headers_is_asked_without(tmp_path) -> None:
         return json_response(200, HEALTH)
 
     with HttpServer(answer) as server:
-        certain = LeaderSession.certain(settings_for(server.url, folder=tmp_path))
+        certain = LeaderSession.open_consistent(settings_for(server.url, folder=tmp_path))
         plain = LeaderSession(certain.leader, certain.settings, certain.context)
-        assert (certain.connect().to_leader, bool(plain.forwarding)) == (True, True)
+        assert (certain.connect().must_reach_leader, bool(plain.forwarding_headers)) == (True, True)
         for session in (certain, plain):
             assert json.loads(call(session.connect(), "GET", "/v1/secret/db").body) == HEALTH

@@ -104,7 +104,7 @@ def test_the_leader_at_two_addresses(tmp_path: Path) -> None:
     ):
         bao, leader = logged_in(front.url, tmp_path)
         assert not bao.route(leader).direct
-        bao.prefer(own.url)
+        bao.prefer_address(own.url)
         for _ in range(2):  # the balancer's two nodes
             assert HealthSample(nodes=bao.nodes()).leader.address == own.url
 
@@ -118,12 +118,12 @@ def test_a_rate_limit(tmp_path: Path) -> None:
     pauses = []
     with balancer(SNAPSHOT, QUOTA, HttpResponse(429), snapshot(100), QUOTA) as server:
         bao, leader = logged_in(server.url, tmp_path)
-        bao.set_pause(lambda seconds, _why: pauses.append(seconds))
+        bao.set_rate_limit_handler(lambda seconds, _why: pauses.append(seconds))
         assert b"".join(bao.snapshot(leader)) == snapshot(100).body
         assert pauses == [7, 7]
         with pytest.raises(ServerThrottledError):
             bao.snapshot(leader)
-        bao.set_pause(interrupt)
+        bao.set_rate_limit_handler(interrupt)
         with pytest.raises(InterruptedRunError):
             bao.snapshot(leader)
 
@@ -133,7 +133,7 @@ def test_the_rate_limit_of_nginx(tmp_path: Path) -> None:
     pauses = []
     with balancer(SNAPSHOT, NGINX_503, snapshot(100), NGINX_503) as server:
         bao, leader = logged_in(server.url, tmp_path)
-        bao.set_pause(lambda seconds, _why: pauses.append(seconds))
+        bao.set_rate_limit_handler(lambda seconds, _why: pauses.append(seconds))
         assert b"".join(bao.snapshot(leader)) == snapshot(100).body
         with pytest.raises(LeaderLostError, match="503"):
             bao.snapshot(leader)

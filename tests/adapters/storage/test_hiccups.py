@@ -32,7 +32,7 @@ from tests.harness.storage.gcs_identities import AccountKey
 from tests.harness.storage.minio import Minio
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import ObjectExistsError, StorageUnavailableError
@@ -40,8 +40,8 @@ from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import LockMode
 from bao_backup.flows.backup.run import BackupFlow
-from bao_backup.flows.retention.plan import store_clock_offset
-from bao_backup.flows.retention.prune import carry_out
+from bao_backup.flows.retention.plan import measure_store_clock_offset
+from bao_backup.flows.retention.prune import execute_plan
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.targets.copy import CopyFlow
 from bao_backup.flows.verify.verify import VerifyVerdict
@@ -158,15 +158,15 @@ def test_every_request_fails_once(request, name, way):
     assert back_up(site, OLDEST).warnings == ()
 
     for source, copies, key in ((site.store, elsewhere, OLDEST), (elsewhere, site.store, EARLIER)):
-        (backup,) = [each for each in catalogue(source.list(PREFIX), PREFIX) if each.key == key]
+        (backup,) = [each for each in build_catalog(source.list(PREFIX), PREFIX) if each.key == key]
         assert CopyFlow(source, copies, context_of(site)).copy(backup).verdict is VerifyVerdict.COPIED
 
     site.run()
     assert site.data() == "old"
 
-    store_clock_offset(site.store, PREFIX, site.clock, 1)
+    measure_store_clock_offset(site.store, PREFIX, site.clock, 1)
     plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
-    assert carry_out(site.store, plan).dropped == (OLDEST,)
+    assert execute_plan(site.store, plan).dropped == (OLDEST,)
     assert site.store.delete_many(["one", "other"]) == {}
 
     service.proxy.set()

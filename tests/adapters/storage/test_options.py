@@ -54,7 +54,7 @@ def document_of(provider: str) -> dict[str, Any]:
 @pytest.mark.parametrize("provider", Provider)
 def test_what_is_lacked_is_an_option(provider: Provider) -> None:
     """A record that names another field is wrong."""
-    assert set(provider.facts.lacks) <= {field for field, *_ in OPTIONS}
+    assert set(provider.facts.unsupported_fields) <= {field for field, *_ in OPTIONS}
 
 
 @pytest.mark.parametrize("provider", Provider)
@@ -64,7 +64,7 @@ def test_an_option_is_there_or_refused_with_its_reason(
 ) -> None:
     """By the document, with its path; the others reach the store."""
     problems = problems_of(document({**document_of(provider), f"{TARGET}.{field}": value}))
-    why = provider.facts.lacks.get(field)
+    why = provider.facts.unsupported_fields.get(field)
     if why is not None:
         assert problems == {f"{TARGET}.{field}": f"expected no value with provider {provider}: {why}"}
         return

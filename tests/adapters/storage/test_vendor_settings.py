@@ -15,7 +15,7 @@ from botocore.utils import IMDSFetcher, resolve_imds_endpoint_mode
 from google.auth import environment_vars
 
 from bao_backup.adapters import storage
-from bao_backup.adapters.storage.s3.endpoints import instance_service
+from bao_backup.adapters.storage.s3.endpoints import instance_metadata_url
 
 #: Why the source does not read a variable -> patterns of names.
 NOT_READ = {
@@ -83,4 +83,4 @@ def test_the_metadata_service_of_aws_is_where_botocore_looks(endpoint, mode, old
         "ec2_metadata_service_endpoint": session.get_config_variable("ec2_metadata_service_endpoint"),
         "ec2_metadata_service_endpoint_mode": resolve_imds_endpoint_mode(session),
     }
-    assert instance_service(variables) == IMDSFetcher(config=config).get_base_url().rstrip("/")
+    assert instance_metadata_url(variables) == IMDSFetcher(config=config).get_base_url().rstrip("/")

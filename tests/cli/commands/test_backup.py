@@ -15,8 +15,8 @@ from tests.cli.conftest import Command, move_to_closed_port
 from tests.cli.world import World, both, finish, start
 
 from bao_backup.adapters.devserver import DevelopmentServer
-from bao_backup.adapters.local.clusters import Clusters
-from bao_backup.adapters.local.database import DATABASE, Database
+from bao_backup.adapters.local.clusters import ClusterTable
+from bao_backup.adapters.local.database import DATABASE_FILE, Database
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.errors.base import InternalError
@@ -42,8 +42,8 @@ def state(world: World) -> Path:
     """The folder of a manager that knows the cluster."""
     folder = world.folder / "manager"
     folder.mkdir()
-    with closing(Database(folder / DATABASE)) as database:
-        Clusters(database).put_document("default/prod", "default", "prod", json.dumps(world.document()))
+    with closing(Database(folder / DATABASE_FILE)) as database:
+        ClusterTable(database).put_document("default/prod", "default", "prod", json.dumps(world.document()))
     return folder
 
 
@@ -53,7 +53,7 @@ def test_while_somebody_restores_no_backup_begins(
 ) -> None:
     """It would be one of half a restore; found by name, in the folder that is named or the usual one."""
     monkeypatch.setenv("STATE_DIRECTORY", str(state))
-    overwritten = RestoreTarget("default", "prod", (), by_name=True)
+    overwritten = RestoreTarget("default", "prod", (), match_by_name=True)
     with RestoreLocks(state, overwritten).hold(datetime.now(UTC)):
         for more in ([], ["--state", str(state)]):
             answer = command("backup", *more)
@@ -69,7 +69,7 @@ def test_a_memory_that_cannot_be_read_hinders_no_backup(
     command: Command, state: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An unreadable default folder is ignored. A given folder must be readable."""
-    (state / DATABASE).write_bytes(b"no database" * 100)
+    (state / DATABASE_FILE).write_bytes(b"no database" * 100)
     monkeypatch.setenv("STATE_DIRECTORY", str(state))
     answer = command("backup")
     assert answer.code == 0

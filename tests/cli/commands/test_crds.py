@@ -7,14 +7,14 @@ from pathlib import Path
 import yaml
 from tests.cli.conftest import Command
 
-from bao_backup.adapters.kubernetes.crds.crds import crds, to_yaml
+from bao_backup.adapters.kubernetes.crds.crds import build_crds, to_yaml
 
 
 def test_they_are_printed_for_kubectl(command: Command) -> None:
     """The output has both CRDs, and nothing else."""
     answer = command("crds", config=None)
     assert (answer.code, answer.err) == (0, "")
-    assert list(yaml.safe_load_all(answer.out)) == list(crds().values())
+    assert list(yaml.safe_load_all(answer.out)) == list(build_crds().values())
 
 
 def test_they_are_written_into_a_folder(command: Command, tmp_path: Path) -> None:
@@ -25,7 +25,7 @@ def test_they_are_written_into_a_folder(command: Command, tmp_path: Path) -> Non
     answer = command("crds", "--output-folder", str(folder), config=None)
     assert (answer.code, answer.out) == (0, "")
     found = {path.name: path.read_text() for path in folder.iterdir()}
-    assert found == {f"{plural}.yaml": to_yaml(crd) for plural, crd in crds().items()}
+    assert found == {f"{plural}.yaml": to_yaml(crd) for plural, crd in build_crds().items()}
 
 
 def test_a_folder_that_cannot_be_is_told(command: Command, tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.attestations.predicates import DamagedBackup
 from bao_backup.core.attestations.statement import AttestationKind, encode_attestation
-from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key, short_name
+from bao_backup.core.catalog.names import attestation_key, display_id, pin_key, receipt_key
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectLockedError, StorageFullError, StorageUnavailableError
@@ -37,7 +37,7 @@ def bad(command, world):
     """The key of a backup that is recorded as damaged."""
     key = world.add(0)
     flip(world.target / key, -20)
-    assert f"bao-backup discard {short_name(key)}" in command("verify", key).out
+    assert f"bao-backup discard {display_id(key)}" in command("verify", key).out
     return key
 
 
@@ -61,7 +61,9 @@ def discard(world, key, *faults, meanwhile=lambda: None):
     store = FaultyStore(open_store(target, {}), faults)
     selected = SelectedBackups(OpenTarget(store, target, CredentialFiles()), "default", "prod")
     context = RunContext(SystemClock(), Cancellation(SystemClock()), LogReporter())
-    discard_backup(selected, key, context, order_of=None, confirm=lambda *_: meanwhile(), by="a", reason="r")
+    discard_backup(
+        selected, key, context, drill_request_for=None, confirm=lambda *_: meanwhile(), by="a", reason="r"
+    )
 
 
 @pytest.mark.parametrize("state", ["damaged", "lost", "without a receipt"])
@@ -104,13 +106,13 @@ def test_an_id_means_the_broken_form_of_a_backup(command, world, bad):
     twin = f"{bad}.age"
     for key in both(twin):
         (world.target / key).write_bytes(b"-")
-    assert command("discard", short_name(bad), "--yes", "-o", "json").json["key"] == bad
+    assert command("discard", display_id(bad), "--yes", "-o", "json").json["key"] == bad
     assert both(twin) <= set(world.files())
 
 
 def test_a_prefix_must_be_unique_in_all_targets(command, world, bad):
     """`list` shows the other backup, too, so that one may be meant."""
-    far, short = world.folder / "far", short_name(bad)
+    far, short = world.folder / "far", display_id(bad)
     world.configure(
         world.document(secondaryTargets=[{"name": "far", "target": {"provider": "file", "path": str(far)}}])
     )

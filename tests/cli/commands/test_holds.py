@@ -18,13 +18,13 @@ from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.storage import StorageDeniedError
-from bao_backup.core.retention.holds import RELEASE_LASTS
+from bao_backup.core.retention.holds import RELEASE_RETENTION
 from bao_backup.flows.retention.continuity import InventoryWatch
 from bao_backup.flows.retention.pins import pin_backup
-from bao_backup.flows.retention.release import pass_on_releases, release
+from bao_backup.flows.retention.release import propagate_releases, release_hold
 from bao_backup.flows.storage.read import read_receipt
 
 
@@ -88,7 +88,7 @@ def test_a_release_leaves_a_trace_that_outlives_its_backup(command, world, keys)
     assert (trace["kind"], trace["backup"], trace["reason"]) == ("accepted", keys[1], "engine retired")
     assert "engine retired" in command("report").out
     (file,) = world.target.rglob("*.accepted-*")
-    old = datetime.now(UTC) - RELEASE_LASTS - timedelta(days=1)
+    old = datetime.now(UTC) - RELEASE_RETENTION - timedelta(days=1)
     file.rename(file.with_name(f"{keys[1].rpartition('/')[2]}.accepted-{old:%Y-%m-%dT%H-%M-%SZ}.json"))
     world.add(3)
     command("prune", "--max-count", "1")
@@ -155,7 +155,7 @@ def test_a_release_that_cannot_be_passed_on_is_a_warning(obstacle, tmp_path):
     copy_missing(site, copies)
     signer = None if obstacle == "unsigned" else key
     (backup,) = backups_in(site.store)
-    release(
+    release_hold(
         site.store,
         backup,
         AttestationKind.UNPINNED,
@@ -167,7 +167,7 @@ def test_a_release_that_cannot_be_passed_on_is_a_warning(obstacle, tmp_path):
     faults = [Fault("delete", StorageDeniedError("delete", "no"))] if obstacle == "denied" else []
     trusted = [read_public_key(pem, "of the test")]
     warnings = list(
-        pass_on_releases(site.store, FaultyStore(copies, faults), backups_in(copies), trusted, site.context)
+        propagate_releases(site.store, FaultyStore(copies, faults), backups_in(copies), trusted, site.context)
     )
     assert [f"bao-backup unpin {EARLIER.rpartition('/')[2]}" in each for each in warnings] == [True] * bool(
         obstacle
@@ -181,7 +181,7 @@ def test_who_may_only_delete_still_ends_a_hold():
     pin_backup(site.store, backups_in(site.store)[0], FOREVER, b"{}")
     store = FaultyStore(site.store, [Fault("create", StorageDeniedError("write", "no"))])
     (backup,) = backups_in(site.store)
-    assert "not recorded" in release(
+    assert "not recorded" in release_hold(
         store, backup, AttestationKind.UNPINNED, by="a", reason="", now=site.clock.now()
     )
     assert backups_in(site.store)[0].pinned_until is None
@@ -233,7 +233,7 @@ def test_the_next_copy_gets_the_mark_of_a_damaged_backup(command, world, second,
     file.write_bytes(file.read_bytes()[:-1])
     answer = command("copy", "--into", (world.folder / "second").as_uri())
     assert answer.code == 6
-    assert f"bao-backup accept {short_name(keys[2])}" in answer.err
+    assert f"bao-backup accept {display_id(keys[2])}" in answer.err
     assert second.copy(warnings=2) == {("shrunk", keys[2])}
     assert second("prune", "--max-count", "1").code == 0
     assert (world.folder / "second" / keys[0]).exists()

@@ -15,8 +15,8 @@ from tests.harness.certificates import Authority
 
 from bao_backup import api
 from bao_backup.adapters.openbao.connection import tls_context
-from bao_backup.api.server_access import access_of
-from bao_backup.pipes import as_pipe, reading_once
+from bao_backup.api.server_access import build_server_access
+from bao_backup.pipes import as_pipe, caching_pipe_reads
 from bao_backup.user_input import read_bytes
 
 pytestmark = pytest.mark.usefixtures("server")
@@ -218,7 +218,9 @@ def test_a_client_key_from_a_pipe(tmp_path, piped):
     certificate, key, wrong = (Path(piped(file)) for file in (own.certificate, own.key, other.key))
 
     def load(key):
-        tls_context(access_of(api.Server(("https://127.0.0.1:9",), client_certificate=(certificate, key))))
+        tls_context(
+            build_server_access(api.Server(("https://127.0.0.1:9",), client_certificate=(certificate, key)))
+        )
 
     for _ in range(2):
         load(key)
@@ -248,7 +250,7 @@ def write_into(pipe, content):
 def test_rotated_secrets_are_seen(tmp_path):
     """A file always. A named pipe outside of a command, as in a manager, if it has a new writer."""
     file, pipe = tmp_path / "file", tmp_path / "pipe"
-    with reading_once():
+    with caching_pipe_reads():
         for content in (b"old", b"new"):
             file.write_bytes(content)
             assert read_bytes(file, "read it") == content

@@ -7,7 +7,7 @@ import pytest
 
 from bao_backup import api
 from bao_backup.adapters.devserver.records import Secret
-from bao_backup.core.retention.continuity import AFTER_RESTORE
+from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
 
 FORECAST = "expect the finding InventoryDropped"
 
@@ -68,7 +68,7 @@ def test_the_restore_is_foretold_and_named(story, command, world, how):
 
     result = story.back_up().json
     name = result["key"].rpartition("/")[2]
-    cause = f"{AFTER_RESTORE} of {story.before.rpartition('/')[2]}"
+    cause = f"{RESTORE_CAUSE_PHRASE} of {story.before.rpartition('/')[2]}"
     assert (result["shrunk"], cause in result["warnings"][0]) == (name, True)
     (finding,) = command("health", "--output", "json").json["clusters"][0]["findings"]
     assert (finding["code"], cause in finding["message"]) == ("InventoryDropped", True)
@@ -91,7 +91,7 @@ def test_the_restore_is_named_where_a_fallback_takes_the_next_backup(story, comm
     if down == "after the restore":
         world.target.rename(world.folder / "disk")
     result = story.back_up().json
-    assert (result["target"], AFTER_RESTORE in result["loss"]) == ("spare", True)
+    assert (result["target"], RESTORE_CAUSE_PHRASE in result["loss"]) == ("spare", True)
 
 
 @pytest.mark.parametrize("safety_backup", [True, False])
@@ -105,7 +105,7 @@ def test_a_restore_by_the_api(story, world, server, safety_backup):
         safety_backup=safety_backup,
     )
     assert [any(FORECAST in line for line in each.warnings) for each in (*proposals, done)] == [True, True]
-    assert AFTER_RESTORE in story.back_up().json["loss"]
+    assert RESTORE_CAUSE_PHRASE in story.back_up().json["loss"]
 
 
 def test_a_restore_into_other_servers_foretells_the_loss_only_for_them(story, world):
@@ -178,7 +178,7 @@ def test_a_real_loss_is_blamed_on_no_restore(story, event):
     event(story)
     result = story.back_up().json
     assert result["shrunk"] == result["key"].rpartition("/")[2]
-    assert AFTER_RESTORE not in " ".join((result["loss"], *result["warnings"]))
+    assert RESTORE_CAUSE_PHRASE not in " ".join((result["loss"], *result["warnings"]))
 
 
 def test_an_explained_loss_hides_no_earlier_one(story):
@@ -190,4 +190,4 @@ def test_an_explained_loss_hides_no_earlier_one(story):
     story.restore()
     result = story.back_up().json
     assert result["loss"].startswith(story.before.rpartition("/")[2])
-    assert AFTER_RESTORE not in result["loss"]
+    assert RESTORE_CAUSE_PHRASE not in result["loss"]

@@ -19,7 +19,7 @@ from tests.cli.world import Answer, World
 from tests.core.snapshot.archives import GENUINE
 
 from bao_backup.adapters.devserver import DevelopmentServer
-from bao_backup.adapters.devserver.archive import take
+from bao_backup.adapters.devserver.archive import take_snapshot
 from bao_backup.core.snapshot.wrapping import HEAD_SIZE, Wrapping, find_wrapping
 from bao_backup.core.snapshot.writer import build_archive
 
@@ -233,7 +233,7 @@ def test_a_packed_one_in_the_store(command: Command, world: World) -> None:
 
 def test_restore_takes_the_key(command: Command, world: World, server: DevelopmentServer) -> None:
     """The target has no backup of ours, and the script's own .json is not taken for a receipt."""
-    (world.target / "old.snapshot").write_bytes(b"".join(take(server.cluster)))
+    (world.target / "old.snapshot").write_bytes(b"".join(take_snapshot(server.cluster)))
     (world.target / "old.snapshot.json").write_text("{}")
     server.cluster.write("later", {"a": "b"})
     Path("token").write_text(server.cluster.root_token)

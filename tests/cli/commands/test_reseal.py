@@ -13,7 +13,7 @@ from tests.cli.conftest import Command
 from tests.cli.world import Answer, World
 from tests.core.snapshot.archives import GENUINE
 
-from bao_backup.cli.selection.backups import CLASSES
+from bao_backup.cli.selection.backups import BACKUP_CLASSES
 
 KEY = json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"]
 AGE, OTHER_AGE = (str(pyrage.x25519.Identity.generate().to_public()) for _ in range(2))
@@ -58,7 +58,7 @@ def test_a_copy_in_another_target(command: Command, world: World, tmp_path: Path
         "backups"
     ]
     assert (backup["kind"], backup["proven"]) == ("break-glass", True)
-    assert "break-glass" in CLASSES
+    assert "break-glass" in BACKUP_CLASSES
     assert command("show", "--target", f"file://{other}", "latest", config=None).code == 5
     again = command(*arguments)
     assert (again.code, again.out) == (5, "")

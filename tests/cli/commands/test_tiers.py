@@ -12,7 +12,7 @@ from tests.flows.site import snapshot
 from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.storage.tiered_s3 import BUCKET, TIERING, TieredS3, tag_set
 
-from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
 #: The day of `World.add` on which the oldest backup of a test was taken: 200 days ago.
 LONG_AGO = (datetime.now(UTC) - FIRST).days - 200
@@ -253,22 +253,22 @@ def test_pin_claims_no_rule_that_it_has_not_seen(world, bucket, command):
 
 def test_a_rule_with_the_tag_spares_pinned_backups(world, bucket, command):
     """The backup, its receipt and the pin leave the rule. After `unpin` they are subject to it again."""
-    configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRES}}, retention={"maxAge": "300d"})
+    configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRY_TAG_EXPIRES}}, retention={"maxAge": "300d"})
     (key,) = old_backups(world, 1)
-    bucket.tags = dict.fromkeys((key, f"{key}.json"), tag_set(EXPIRY_TAG, EXPIRES))
+    bucket.tags = dict.fromkeys((key, f"{key}.json"), tag_set(EXPIRY_TAG, EXPIRY_TAG_EXPIRES))
     bucket.rules, _ = printed_rules(command)
-    assert f"<Tag><Key>{EXPIRY_TAG}</Key><Value>{EXPIRES}</Value></Tag></And>" in bucket.rules
+    assert f"<Tag><Key>{EXPIRY_TAG}</Key><Value>{EXPIRY_TAG_EXPIRES}</Value></Tag></And>" in bucket.rules
     assert command("pin", key).err == ""
     assert ["<Value>pinned</Value>" in bucket.tags[name] for name in world.files()] == [True] * 3
     assert lifecycle_line(bucket, command)["state"] == "Passed"
     assert command("unpin", key).err == ""
-    assert all(f"<Value>{EXPIRES}</Value>" in tags for tags in bucket.tags.values())
+    assert all(f"<Value>{EXPIRY_TAG_EXPIRES}</Value>" in tags for tags in bucket.tags.values())
 
 
 @pytest.mark.parametrize("order", [("verify", "pin"), ("pin", "verify")], ids="-".join)
 def test_a_record_of_damage_stays_with_a_pinned_backup(world, bucket, command, order):
     """Without it, the backup would count as good again."""
-    configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRES}})
+    configure(world, bucket, {"tags": {EXPIRY_TAG: EXPIRY_TAG_EXPIRES}})
     (key,) = old_backups(world, 1)
     (world.target / key).write_bytes(snapshot(9))
     for name in order:
@@ -276,7 +276,7 @@ def test_a_record_of_damage_stays_with_a_pinned_backup(world, bucket, command, o
     (record,) = (name for name in world.files() if ".damaged-" in name)
     assert "<Value>pinned</Value>" in bucket.tags[record]
     assert command("unpin", key).code == 0
-    assert f"<Value>{EXPIRES}</Value>" in bucket.tags[record]
+    assert f"<Value>{EXPIRY_TAG_EXPIRES}</Value>" in bucket.tags[record]
 
 
 # --- the region --------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from tests.cli.world import World
 from tests.fakes.store import Fault, FaultyStore, MemoryStore
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.executor.tasks.verdicts import collect_verdicts
@@ -119,7 +119,7 @@ def test_a_signal_leaves_the_verdicts_until_then(world: World) -> None:
     context = RunContext(clock, Cancellation(clock), LogReporter(quiet=True))
     flow = VerifyFlow("default", "prod", faulty, context)
     verdicts, ended_by = collect_verdicts(
-        flow.verify_all(catalogue(store.list("default/prod"), "default/prod"))
+        flow.verify_all(build_catalog(store.list("default/prod"), "default/prod"))
     )
     assert [verdict.key for verdict in verdicts] == [keys[2]]
     assert ended_by is interrupted

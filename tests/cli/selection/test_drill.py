@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bao_backup.cli.selection.drill import keys_of_secret
+from bao_backup.cli.selection.drill import key_source_from_secret
 from bao_backup.cli.selection.keys import KeySource
 
 TRANSIT = "https://bao.example:8200/transit/unseal"
@@ -37,9 +37,9 @@ def test_the_keys_of_each_seal(
     """An empty Secret is one without unseal keys, which the error then names."""
     for name, content in files.items():
         (tmp_path / name).write_text(content)
-    assert keys_of_secret(str(tmp_path)) == expected(tmp_path)
+    assert key_source_from_secret(str(tmp_path)) == expected(tmp_path)
 
 
 def test_a_document_without_keys() -> None:
     """The drill ends when a server has loaded the backup."""
-    assert keys_of_secret("") is None
+    assert key_source_from_secret("") is None

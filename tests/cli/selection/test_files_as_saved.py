@@ -101,7 +101,7 @@ def test_the_manager_logs_a_warning_once(tmp_path):
     (tmp_path / "c.yaml").write_text(CLEAN.replace("10", "010"))
     logged = []
     files = WatchedFiles(tmp_path, logged.append)
-    changes = files.changes()
-    files.taken(changes)
-    files.taken(changes)
+    changes = files.poll_changes()
+    files.mark_applied(changes)
+    files.mark_applied(changes)
     assert ["YAML reads 010 as 8" in line for line in logged] == [True]

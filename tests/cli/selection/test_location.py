@@ -11,10 +11,10 @@ from tests.fakes.store.memory import MemoryStore
 
 from bao_backup import api
 from bao_backup.adapters.devserver import DevelopmentServer
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.executor.targets.enclosing import find_enclosing, location_url
+from bao_backup.executor.targets.enclosing import find_enclosing_target, location_url
 from bao_backup.executor.targets.selected import OpenTarget
 
 NAME = "2026-11-22T02-00-00Z-5c7ad90e.snap"
@@ -38,7 +38,7 @@ def test_each_name_in_a_listing_selects_its_backup(command, world, line):
     key = world.add(0)
     world.add(1)
     short, day, time, *_ = command("list").out.splitlines()[2].split()
-    assert command("list", "-o", "json").json["backups"][1]["id"] == short == short_name(key)
+    assert command("list", "-o", "json").json["backups"][1]["id"] == short == display_id(key)
     by_key = command(*line.split(), key)
     for name in (short[:3], f"{day} {time}", f"file://{world.target}/{key}.json"):
         answer = command(*line.split(), name)
@@ -62,7 +62,7 @@ def test_an_ambiguous_prefix_changes_nothing_in_any_target(command, world):
 
 def test_another_tools_object_keeps_a_name_that_starts_an_id(command, world):
     """Its name is exact."""
-    prefix = short_name(world.add(0))[:2]
+    prefix = display_id(world.add(0))[:2]
     shutil.copy(world.target / world.add(1), world.target / prefix)
     assert command("download", prefix, "got.snap", "-o", "json").json["key"] == prefix
 
@@ -83,7 +83,7 @@ def test_a_url_needs_no_target_and_a_name_no_cluster(command, world):
     (world.target / "default/test").mkdir()
     (world.target / "default/test" / NAME).write_bytes(b"-")
     assert key in command("verify", f"file://{world.target}/{key}", config=None).out
-    assert key in command("show", short_name(key), "--target", str(world.target), config=None).out
+    assert key in command("show", display_id(key), "--target", str(world.target), config=None).out
     assert f"is in file://{world.target}/default/test" in command("show", "5c7ad90e").complaint
 
 
@@ -136,12 +136,12 @@ def test_a_missing_cluster_is_found_under_its_name(command, world):
 def test_tables_show_the_id_and_the_key(command, world, line):
     """People match the ID with `list`, and scripts read the key."""
     key = world.add(0)
-    assert {short_name(key), key} <= set(command(*line.split()).out.split())
+    assert {display_id(key), key} <= set(command(*line.split()).out.split())
 
 
 def test_a_file_does_not_pass_for_the_backup_with_its_name(command, world):
     """A restore refuses to guess, and readers say which one they took."""
-    short = short_name(world.add(0))
+    short = display_id(world.add(0))
     shutil.copy(world.target / world.add(1), short)
     assert f"give --key {short} for the stored backup" in command("restore", short, "--yes").complaint
     assert f"reading the file ./{short}" in command("inspect", short).err
@@ -163,7 +163,7 @@ def test_a_target_that_is_too_high_names_the_folder(command, world):
 
 def test_the_api_names_the_folder_with_the_backups(world):
     """It opens a target as it is given."""
-    short = short_name(world.add(0))
+    short = display_id(world.add(0))
     catalogue = api.open_catalogue(f"file://{world.target}", "default/prod")
     assert catalogue.find(short[:2]).id == short
     with pytest.raises(api.BaoBackupError) as raised:
@@ -182,7 +182,7 @@ def test_the_location_in_a_bucket_leads_back_to_its_target(url):
     folder = f"{target.path_prefix}/default/prod".lstrip("/")
     store.create(f"{folder}/{NAME}", b"-")
     typed = parse_target_url(location_url(target, folder))
-    found = find_enclosing(OpenTarget(store, typed, CredentialFiles()))
+    found = find_enclosing_target(OpenTarget(store, typed, CredentialFiles()))
     assert (found.target, found.clusters) == (target, ("default/prod",))
 
 

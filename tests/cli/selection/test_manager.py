@@ -11,8 +11,8 @@ from tests.cli.conftest import Command
 from tests.cli.world import World, plain_environment
 from tests.harness.ports import free_ports
 
-from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of
-from bao_backup.cli.selection.manager import load
+from bao_backup.cli.commands.manager.on_kubernetes import exit_code_for_reason
+from bao_backup.cli.selection.manager import import_with_operator_extra
 
 #: As where the extra "operator" is not installed: Python itself then says that there is no such module.
 WITHOUT = """
@@ -93,8 +93,8 @@ def test_the_operators_help_needs_nothing(library: str) -> None:
 def test_a_module_of_our_own_that_is_missing_is_a_defect() -> None:
     """It is not reported as a missing library."""
     with pytest.raises(ModuleNotFoundError):
-        load("bao_backup.cli.commands.of_nothing")
-    assert load("bao_backup.core.text").age_in_words
+        import_with_operator_extra("bao_backup.cli.commands.of_nothing")
+    assert import_with_operator_extra("bao_backup.core.text").format_age
 
 
 def test_a_kubeconfig_that_is_not_there(command: Command, world: World) -> None:
@@ -167,4 +167,4 @@ def test_an_api_server_that_is_not_there(command: Command, world: World, words: 
 )
 def test_the_reason_of_a_run_has_an_exit_code(reason: str, code: int) -> None:
     """Reasons of the executor and of Kubernetes have exit codes."""
-    assert exit_code_of(reason) == code
+    assert exit_code_for_reason(reason) == code

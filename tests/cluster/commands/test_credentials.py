@@ -80,7 +80,7 @@ async def who(api):
 @pytest.fixture
 def desk(plane, tmp_path, monkeypatch):
     """Renewals need no pause."""
-    monkeypatch.setattr(credentials, "PAUSE", 0)
+    monkeypatch.setattr(credentials, "MIN_RENEWAL_INTERVAL_SECONDS", 0)
     return Desk(plane, tmp_path)
 
 
@@ -102,7 +102,7 @@ def test_files_are_read_again_before_they_are_refused(desk, monkeypatch):
     """While one is missing, the credentials stay."""
 
     async def work(api):
-        monkeypatch.setattr(credentials, "READ_EVERY", 0)
+        monkeypatch.setattr(credentials, "RELOAD_INTERVAL_SECONDS", 0)
         (desk.folder / "token").unlink()
         assert (await who(api))["username"].endswith(":first")
         desk.write("tokenFile", "second")

@@ -17,7 +17,7 @@ from tests.harness import forks
 from tests.harness.kubernetes.kubeconfig import write
 from tests.harness.kubernetes.pod_fates import SHA256, SIZE, Fails, Hangs, SaysNothing
 
-from bao_backup.adapters.kubernetes.api.objects import KEY, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import KEY_ANNOTATION, TRIGGER_ANNOTATION
 
 pytestmark = pytest.mark.servers
 
@@ -68,7 +68,7 @@ def test_a_request_is_an_annotation(site: Site) -> None:
     assert began <= datetime.fromisoformat(value) <= datetime.now(UTC)
     assert words == "is requested; the manager will start it\n"
     after = site.cluster()
-    assert after["metadata"]["annotations"] == {TRIGGER: value}
+    assert after["metadata"]["annotations"] == {TRIGGER_ANNOTATION: value}
     assert after["spec"] == before["spec"]
     assert "status" not in after
 
@@ -80,7 +80,7 @@ def test_a_request_that_is_waited_for(site: Site, kind: str, word: str) -> None:
     with site.managed():
         answer = trigger(site, "--wait", "--class", kind)
     (job,) = site.jobs()
-    assert (answer.code, answer.out) == (0, job["metadata"]["annotations"][KEY] + "\n")
+    assert (answer.code, answer.out) == (0, job["metadata"]["annotations"][KEY_ANNOTATION] + "\n")
     assert "is requested" in answer.err
     assert site.backup()["lastSuccessfulBackup"]["trigger"] == word
     assert ("/pre-upgrade-" in answer.out) == (kind == "pre-upgrade")
@@ -143,7 +143,7 @@ def test_a_request_ends_with_its_gate(site: Site) -> None:
         killed.kill()
         late = trigger(site, *gate, "--timeout", "2", name="late")
         assert (late.code, "the request was cancelled" in late.complaint) == (7, True)
-        assert TRIGGER not in site.cluster("late")["metadata"]["annotations"]
+        assert TRIGGER_ANNOTATION not in site.cluster("late")["metadata"]["annotations"]
         for name in ("late", "killed"):
             site.set_status({"operationLock": None}, name)
         assert any(" is waiting for the run backup-running-" in line for line in running.stderr)
@@ -183,7 +183,7 @@ def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> No
         return [(each["namespace"], each["name"]) for each in json.loads(answer.out).get("clusters", ())]
 
     answer = command("trigger", name, "--kubernetes", kubeconfig=config)
-    asked = site.cluster(name)["metadata"]["annotations"][TRIGGER]
+    asked = site.cluster(name)["metadata"]["annotations"][TRIGGER_ANNOTATION]
     assert (answer.code, answer.err, answer.out.split()[0]) == (0, "", asked)
     assert judged() == [(name, name)]
     site.create(document | {"metadata": {"name": name, "namespace": "default"}})
@@ -191,8 +191,11 @@ def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> No
         assert judged() == [("default", name)]
         answer = command("trigger", name, "--kubernetes", kubeconfig=config)
         assert (answer.code, f"means default/{name}; use {name}/{name}" in answer.err) == (0, True)
-        assert TRIGGER in site.plane.get("openbaoclusters.openbao.org", name)["metadata"]["annotations"]
-        assert site.cluster(name)["metadata"]["annotations"][TRIGGER] == asked
+        assert (
+            TRIGGER_ANNOTATION
+            in site.plane.get("openbaoclusters.openbao.org", name)["metadata"]["annotations"]
+        )
+        assert site.cluster(name)["metadata"]["annotations"][TRIGGER_ANNOTATION] == asked
     finally:
         site.plane.delete("openbaoclusters.openbao.org", name)
 

@@ -13,9 +13,9 @@ from tests.harness.kubernetes import pod_fates
 from tests.harness.receivers import Hook
 
 from bao_backup.cli.commands.restore.command import restore_command
-from bao_backup.cli.commands.restore.kubernetes_options import REFUSED
-from bao_backup.core.restore.rewording import FIELDS
-from bao_backup.flows.catalog.hints import DocumentAdvice
+from bao_backup.cli.commands.restore.kubernetes_options import REJECTED_OPTIONS
+from bao_backup.core.restore.rewording import FIELD_BY_OPTION
+from bao_backup.flows.catalog.hints import DocumentLookupHints
 
 pytestmark = pytest.mark.servers
 
@@ -65,14 +65,14 @@ def test_options_with_a_field_reach_it(site, choice):
     """As the API server stored the document."""
     site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
     add_with_secondary(site)
-    given = [name for name in OPTIONS if name in FIELDS and (name == choice or name not in CHOICES)]
+    given = [name for name in OPTIONS if name in FIELD_BY_OPTION and (name == choice or name not in CHOICES)]
     # --init excludes some others. test_initialize.py of the restores gives it.
     given.remove("--init")
     words = [word for name in given for word in (name, *VALUES.get(name, ())[:1])]
     with site.managed():
         _, document = created_by(site, lambda: restore(site, *words, "--yes"))
     for name in given:
-        path, _, flag = FIELDS[name].partition(": ")
+        path, _, flag = FIELD_BY_OPTION[name].partition(": ")
         expected = flag == "true" if OPTIONS[name].is_flag else VALUES[name][1]
         assert reduce(dict.get, path.split("."), document) == expected, name
 
@@ -83,8 +83,10 @@ def test_all_other_options_are_refused_with_their_reason(site, tmp_path):
     (tmp_path / "file").touch()
     values = {"DURATION": "1m", "RECIPIENT": str(x25519.Identity.generate().to_public())}
     reasons = {"--find-out": "cannot use --kubernetes", "--former": "requires --find-out"}
-    reasons |= {name: f"{name} cannot be used with --kubernetes: {why}" for name, (why, _) in REFUSED.items()}
-    for name in OPTIONS.keys() - FIELDS.keys() - OF_COMMAND:
+    reasons |= {
+        name: f"{name} cannot be used with --kubernetes: {why}" for name, (why, _) in REJECTED_OPTIONS.items()
+    }
+    for name in OPTIONS.keys() - FIELD_BY_OPTION.keys() - OF_COMMAND:
         option = OPTIONS[name]
         is_folder = isinstance(option.type, click.Path) and not option.type.file_okay
         value = values.get(option.metavar) or str(tmp_path if is_folder else tmp_path / "file")
@@ -112,7 +114,7 @@ def test_the_way_back_from_a_secondary_target(site):
 
 def test_a_refusal_of_the_job_becomes_a_command(site):
     """The Job's hint names a field."""
-    hint = f"for the one with more data, {DocumentAdvice().restore_key(f'vault/prod/{KEY}')}"
+    hint = f"for the one with more data, {DocumentLookupHints().restore_key(f'vault/prod/{KEY}')}"
     site.node.decide(site.namespace, "bao", pod_fates.Fails("BackupUnexpected", f"choose: no; {hint}", 6))
     add(site)
     with site.managed():

@@ -10,9 +10,9 @@ from tests.harness.client import Answer
 from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.process import wait_until
 
-from bao_backup.adapters.kubernetes.crds.crds import crds
+from bao_backup.adapters.kubernetes.crds.crds import build_crds
 
-CRDS = tuple(crds().values())
+CRDS = tuple(build_crds().values())
 DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 
 

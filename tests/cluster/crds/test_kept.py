@@ -17,21 +17,21 @@ from tests.harness.kubernetes.existing_documents import sample_documents
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import (
-    ActiveUpkeep,
+    ActiveMaintenance,
     Attempt,
     BackupStatus,
     CheckAttempt,
     Condition,
     EarlierFailure,
-    FinishedUpkeep,
+    FinishedMaintenance,
     LatestSnapshot,
+    MaintenanceStatus,
     ObservedSchedule,
     OperationLock,
     RepeatedSlots,
     RunWarnings,
     SuccessfulBackup,
     TargetStatus,
-    UpkeepStatus,
     WaitingSlot,
 )
 from bao_backup.core.schedule.credential_expiry import Expiry
@@ -125,9 +125,11 @@ def with_status(server: Server, what: dict[str, Any], status: dict[str, Any]) ->
 
 
 MOMENT = datetime(2026, 11, 22, 2, 0, 5, 120000, tzinfo=UTC)
-UPKEEP = UpkeepStatus(
-    active=ActiveUpkeep(name="scrub-prod", started_at=MOMENT),
-    last=FinishedUpkeep(name="scrub-prod", finished_at=MOMENT, outcome="Passed", key=KEY, digest="sha256:00"),
+UPKEEP = MaintenanceStatus(
+    active=ActiveMaintenance(name="scrub-prod", started_at=MOMENT),
+    last=FinishedMaintenance(
+        name="scrub-prod", finished_at=MOMENT, outcome="Passed", key=KEY, digest="sha256:00"
+    ),
     last_success_time=MOMENT,
     last_scheduled_at=MOMENT,
     last_backup_count=2,

@@ -26,7 +26,11 @@ from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.kubernetes.existing_documents import sample_clusters
 from tests.harness.kubernetes.stand_in_node import StandInNode
 
-from bao_backup.adapters.kubernetes.api.objects import MEMORY, RECORDED, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import (
+    RECORDED_ANNOTATION,
+    STATE_ANNOTATION,
+    TRIGGER_ANNOTATION,
+)
 
 pytestmark = pytest.mark.servers
 
@@ -81,7 +85,10 @@ def asked(existing_site: Site, prefix: str) -> dict[str, dict[str, Any]]:
     documents = {}
     for document in sample_clusters(existing_site.namespace):
         name = f"{prefix}-{document['metadata']['name']}"
-        document["metadata"] |= {"name": name, "annotations": {TRIGGER: "please", "their/own": "note"}}
+        document["metadata"] |= {
+            "name": name,
+            "annotations": {TRIGGER_ANNOTATION: "please", "their/own": "note"},
+        }
         if "backup" in document["spec"]:  # no slot may come while runs are counted
             backup_of(document)["schedule"] = f"0 {(datetime.now(UTC).hour + 12) % 24} * * *"
         existing_site.create(document)
@@ -99,7 +106,7 @@ def until_recorded(site: Site, documents: dict[str, dict[str, Any]]) -> None:
     """Wait until those that have backups have a Job whose end is in the status."""
 
     def recorded(name: str) -> bool:
-        return any(RECORDED in job["metadata"]["annotations"] for job in site.jobs(name))
+        return any(RECORDED_ANNOTATION in job["metadata"]["annotations"] for job in site.jobs(name))
 
     site.until("the ends of all runs", lambda: all(map(recorded, with_backups(documents))))
 
@@ -117,7 +124,7 @@ def test_its_documents_work_unchanged(existing_site: Site, operator: Operator) -
         assert backup["lastBackupName"] == job["metadata"]["annotations"]["openbao.org/backup-key"]
         assert (backup["lastBackupSize"], backup["consecutiveFailures"]) == (pod_fates.SIZE, 0)
         assert job["spec"]["ttlSecondsAfterFinished"]
-        assert now["metadata"]["annotations"].keys() == {MEMORY, "their/own"}
+        assert now["metadata"]["annotations"].keys() == {STATE_ANNOTATION, "their/own"}
         assert now["spec"] == documents[name]["spec"]
         theirs = deepcopy(now["status"])
         del theirs["backup"]

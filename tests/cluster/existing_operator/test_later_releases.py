@@ -13,7 +13,12 @@ from tests.harness.errors import HarnessError
 from tests.harness.kubernetes import existing_operator, pod_fates
 from tests.harness.kubernetes.later_operator import NEW_GROUP, REFUSAL, new_group, secret_policy
 
-from bao_backup.adapters.kubernetes.api.objects import CLUSTER_UID, MEMORY, RECORDED, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import (
+    CLUSTER_UID,
+    RECORDED_ANNOTATION,
+    STATE_ANNOTATION,
+    TRIGGER_ANNOTATION,
+)
 from bao_backup.core.errors.restore import RestoreError
 
 pytestmark = pytest.mark.servers
@@ -46,7 +51,9 @@ def until_recorded(site, name, runs):
     """Wait until the cluster has this number of runs, all with their result in the status."""
 
     def recorded():
-        return [RECORDED in job["metadata"]["annotations"] for job in site.jobs(name)] == [True] * runs
+        return [RECORDED_ANNOTATION in job["metadata"]["annotations"] for job in site.jobs(name)] == [
+            True
+        ] * runs
 
     site.until(f"{runs} recorded runs of {name}", recorded)
 
@@ -55,7 +62,7 @@ def remembered(site, uid):
     """The status in the cluster's Lease."""
     lease = site.plane.get("lease", f"bao-backup-memory-{uid}", site.namespace)
     assert lease["metadata"]["ownerReferences"][0]["uid"] == uid
-    return json.loads(lease["metadata"]["annotations"][MEMORY])["status"]
+    return json.loads(lease["metadata"]["annotations"][STATE_ANNOTATION])["status"]
 
 
 def is_refused(site, name):
@@ -73,14 +80,17 @@ def test_backups_go_on_under_its_policy(site):
     existing_operator.install(site.plane)
     uid = add(site, OLD, "bao")
     earlier = json.dumps({"uid": uid, "status": {"successfulBackups": 7}})
-    site.change({"metadata": {"annotations": {MEMORY: earlier, TRIGGER: "first"}}})
+    site.change({"metadata": {"annotations": {STATE_ANNOTATION: earlier, TRIGGER_ANNOTATION: "first"}}})
     with secret_policy(site.plane, site.namespace):
         site.until("the policy", lambda: is_refused(site, "bao"), every=0.5)
         with site.managed():
             until_recorded(site, "bao", 1)
             site.until("the event", lambda: site.told("TriggerNotCleared"))
         assert REFUSAL in site.told("TriggerNotCleared")[0]
-        assert site.cluster()["metadata"]["annotations"] == {MEMORY: earlier, TRIGGER: "first"}
+        assert site.cluster()["metadata"]["annotations"] == {
+            STATE_ANNOTATION: earlier,
+            TRIGGER_ANNOTATION: "first",
+        }
         assert "operationLock" not in site.status()
         assert remembered(site, uid)["successfulBackups"] == 8
 
@@ -98,10 +108,12 @@ def test_both_groups_are_served_and_one_cluster_is_backed_up_once(site):
     """Backups, restores and commands follow the group of the document."""
     existing_operator.install(site.plane)
     with new_group(site.plane):
-        add(site, OLD, "old", annotations={TRIGGER: "please"})
+        add(site, OLD, "old", annotations={TRIGGER_ANNOTATION: "please"})
         asked = {f"{NEW_GROUP}/trigger-backup": "please"}
         add(site, NEW, "new", annotations=asked, restore=FINISHED, blueGreen={"blueRevision": "4f2a"})
-        _, moved = (add(site, version, "both", annotations={TRIGGER: "please"}) for version in (OLD, NEW))
+        _, moved = (
+            add(site, version, "both", annotations={TRIGGER_ANNOTATION: "please"}) for version in (OLD, NEW)
+        )
         with site.managed():
             for name in ("old", "new", "both"):
                 until_recorded(site, name, 1)
@@ -112,7 +124,7 @@ def test_both_groups_are_served_and_one_cluster_is_backed_up_once(site):
             (job,), new = site.jobs("new"), read(site, NEW, "new")
             assert job["metadata"]["ownerReferences"][0]["apiVersion"] == NEW
             assert "https://new-4f2a-0.new." in json.dumps(job["spec"])
-            assert new["metadata"]["annotations"].keys() == {MEMORY}
+            assert new["metadata"]["annotations"].keys() == {STATE_ANNOTATION}
             assert new["status"]["backup"]["latestSnapshot"] == {
                 "digest": f"sha256:{pod_fates.SHA256}",
                 "clusterID": pod_fates.CLUSTER_ID,

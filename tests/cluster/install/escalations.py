@@ -9,7 +9,7 @@ from typing import Any
 from tests.adapters.kubernetes.manifests.expected import drill_job, expected
 
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.state_lease import lease_of
+from bao_backup.adapters.kubernetes.cache.state_lease import build_state_lease
 
 Object = dict[str, Any]
 Change = Callable[[Object], object]
@@ -19,7 +19,9 @@ ACCOUNT, POLICY, JOB = expected("managed")
 DRILL = drill_job()
 _MOVED = {"namespace": "vault", "name": "prod", "uid": "1", "resourceVersion": "1"}
 #: The Lease with the memory of a cluster in the operator's newer group.
-MEMORY = lease_of(CachedCluster.of({"apiVersion": "kubebao.org/v1alpha1", "metadata": _MOVED}), "{}")
+MEMORY = build_state_lease(
+    CachedCluster.from_json({"apiVersion": "kubebao.org/v1alpha1", "metadata": _MOVED}), "{}"
+)
 
 
 def pod(job: Object) -> Object:

@@ -18,7 +18,7 @@ from tests.harness.errors import HarnessError
 from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.process import wait_until
 
-from bao_backup.adapters.kubernetes.api.objects import RECORDED, RELEASED
+from bao_backup.adapters.kubernetes.api.objects import RECORDED_ANNOTATION, RELEASED_ANNOTATION
 
 pytestmark = pytest.mark.servers
 
@@ -143,9 +143,12 @@ def test_the_manager_carries_a_restore_through(guarded: Guarded) -> None:
     try:
         plane.kubectl("create", *as_manager, "-f", "-", stdin=json.dumps(job))
         for change in (
-            {"metadata": {"annotations": {RELEASED: "true"}}, "spec": {"suspend": False}},
+            {"metadata": {"annotations": {RELEASED_ANNOTATION: "true"}}, "spec": {"suspend": False}},
             {"spec": {"activeDeadlineSeconds": 1}},
-            {"metadata": {"annotations": {RECORDED: "true"}}, "spec": {"ttlSecondsAfterFinished": 86400}},
+            {
+                "metadata": {"annotations": {RECORDED_ANNOTATION: "true"}},
+                "spec": {"ttlSecondsAfterFinished": 86400},
+            },
         ):
             plane.kubectl("patch", "job", name, "--type=merge", "-p", json.dumps(change), *as_manager)
         plane.kubectl("delete", "job", name, *as_manager)

@@ -11,7 +11,7 @@ from tests.deploy.rendering import CHART, call_helm
 from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
 from tests.upgrades.releases import RELEASES
 
-from bao_backup.adapters.kubernetes.api.objects import RECORDED
+from bao_backup.adapters.kubernetes.api.objects import RECORDED_ANNOTATION
 
 pytestmark = pytest.mark.servers
 
@@ -93,7 +93,8 @@ class Rollout:
         site.until("the backup", lambda: site.backup(f"{stage}-backup").get("lastBackupName"))
         site.until("the drill", lambda: site.backup(f"{stage}-drill")["restoreTest"].get("lastSuccessTime"))
         site.until(
-            "the Jobs", lambda: all(RECORDED in job["metadata"]["annotations"] for job in self.jobs(stage))
+            "the Jobs",
+            lambda: all(RECORDED_ANNOTATION in job["metadata"]["annotations"] for job in self.jobs(stage)),
         )
 
 

@@ -12,8 +12,8 @@ from tests.harness.errors import HarnessError
 from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.process import SLOWER
 
-from bao_backup.adapters.kubernetes.job_outcome.outcome import START_LIMIT, could_not_start
-from bao_backup.adapters.kubernetes.job_outcome.reasons import ended_because
+from bao_backup.adapters.kubernetes.job_outcome.outcome import START_TIMEOUT, find_fatal_start_failure
+from bao_backup.adapters.kubernetes.job_outcome.reasons import format_ended_because
 
 #: Half a minute where nothing else runs.
 PATIENCE = 150.0 * SLOWER
@@ -64,10 +64,10 @@ def _next(plane: ControlPlane, case: Case, moment: Seen, seen: list[Seen]) -> bo
         return len(seen) == 2
     if is_over(moment):
         raise HarnessError(f"the Job of {case.name} ended, and should not have started")
-    verdict = could_not_start(
-        moment.job, moment.pods, moment.events, moment.at + START_LIMIT + timedelta(minutes=1)
+    verdict = find_fatal_start_failure(
+        moment.job, moment.pods, moment.events, moment.at + START_TIMEOUT + timedelta(minutes=1)
     )
     if case.until(moment) and verdict is not None:
         seen.append(moment)
-        end(plane, case, ended_because(*verdict))
+        end(plane, case, format_ended_because(*verdict))
     return False

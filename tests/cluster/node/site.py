@@ -20,7 +20,11 @@ from tests.harness.storage.minio import Minio
 from tests.servers.program import FILLED, PART, Witness
 from tests.servers.program import Site as Program
 
-from bao_backup.adapters.kubernetes.api.objects import BACKUP_COMPONENT, TRIGGER, service_account_name
+from bao_backup.adapters.kubernetes.api.objects import (
+    BACKUP_COMPONENT,
+    TRIGGER_ANNOTATION,
+    service_account_name,
+)
 
 Json = dict[str, Any]
 
@@ -131,7 +135,7 @@ class NodeSite:
         """The document of a cluster; `backup` are fields of spec.backup."""
         metadata: Json = {"name": name, "namespace": self.namespace}
         if trigger:
-            metadata["annotations"] = {TRIGGER: trigger}
+            metadata["annotations"] = {TRIGGER_ANNOTATION: trigger}
         connection = {"addresses": self.openbao.addresses, "caSecretRef": {"name": "bao-ca"}}
         given = {"schedule": schedule, "target": self.with_keys(), **backup}
         return {
@@ -154,7 +158,7 @@ class NodeSite:
 
     def ask(self, name: str, value: str = "now") -> None:
         """Request a run, as documented."""
-        annotation = f"{TRIGGER}={value}"
+        annotation = f"{TRIGGER_ANNOTATION}={value}"
         self.plane.kubectl("annotate", "baoc", name, "-n", self.namespace, annotation)
 
     # --- what there is -------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from tests.cluster.operator.site import Site
 from tests.harness.kubernetes.api_request import ApiRequest, Match
 from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
 
-from bao_backup.adapters.kubernetes.api.objects import TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION
 
 #: In their order, but that the request may be forgotten after the run's end, too.
 WRITES = (
@@ -48,7 +48,7 @@ def write_of(request: ApiRequest) -> str:
             return "time-to-live"
         case "PATCH", "openbaoclusters", "":
             annotations = request.json()["metadata"].get("annotations", {})
-            return "clear-annotation" if TRIGGER in annotations else "remember"
+            return "clear-annotation" if TRIGGER_ANNOTATION in annotations else "remember"
         case "PATCH", "openbaoclusters", "status":
             return _of_status(request.json()["status"].get("backup", {}))
     return ""
@@ -118,7 +118,7 @@ def faults_of(
         "last": (last.get("key"), backup.get("lastBackupName")),
         "accepted": (backup.get("acceptedTrigger"), None),
         "waiting": (backup.get("waiting"), None),
-        "annotation": (document["metadata"].get("annotations", {}).get(TRIGGER), None),
+        "annotation": (document["metadata"].get("annotations", {}).get(TRIGGER_ANNOTATION), None),
         "failure": (backup.get("lastFailureReason"), None),
     }
     return {name: pair for name, pair in found.items() if pair[0] != pair[1]}

@@ -21,12 +21,12 @@ from tests.harness.kubernetes.stand_in_node import StandInNode
 from tests.harness.process import wait_until
 
 from bao_backup.adapters.kubernetes.api.objects import (
-    CLUSTER,
+    CLUSTER_LABEL,
     CLUSTER_NAME,
     COMPONENT,
     MANAGED_BY,
-    OURS,
-    TRIGGER,
+    MANAGER_NAME,
+    TRIGGER_ANNOTATION,
 )
 from bao_backup.core.schedule.cron import Schedule
 
@@ -159,7 +159,7 @@ class Site:
         """A document of a cluster without another manager. `backup` has more fields of spec.backup."""
         metadata: Json = {"name": name, "namespace": self.namespace}
         if trigger:
-            metadata["annotations"] = {TRIGGER: trigger}
+            metadata["annotations"] = {TRIGGER_ANNOTATION: trigger}
         return {
             "apiVersion": "openbao.org/v1alpha1",
             "kind": "OpenBaoCluster",
@@ -212,7 +212,7 @@ class Site:
 
     def ask(self, value: str = "now", name: str = "bao") -> None:
         """Ask for a manual run."""
-        self.change({"metadata": {"annotations": {TRIGGER: value}}}, name)
+        self.change({"metadata": {"annotations": {TRIGGER_ANNOTATION: value}}}, name)
 
     def let_a_slot_be_due(self, name: str = "bao") -> datetime:
         """Create the state of a manager that was down at the last slot of `SELDOM`."""
@@ -229,7 +229,7 @@ class Site:
         """A Job of another manager, suspended, so that it never ends by itself."""
         container = {"name": "backup", "image": "registry.example/other:1"}
         job = {
-            "metadata": {"name": name, "labels": {CLUSTER: cluster, **labels}},
+            "metadata": {"name": name, "labels": {CLUSTER_LABEL: cluster, **labels}},
             "spec": {
                 "suspend": True,
                 "template": {"spec": {"restartPolicy": "Never", "containers": [container]}},
@@ -272,7 +272,7 @@ class Site:
 
     def jobs(self, name: str | None = "bao") -> list[Json]:
         """Our Jobs of a cluster, or of all here."""
-        path = f"{JOBS.format(self.namespace)}?labelSelector={MANAGED_BY}={OURS},{COMPONENT}=backup"
+        path = f"{JOBS.format(self.namespace)}?labelSelector={MANAGED_BY}={MANAGER_NAME},{COMPONENT}=backup"
         items: list[Json] = self.plane.request("GET", path).json()["items"]
         return [
             each for each in items if name is None or each["metadata"]["annotations"][CLUSTER_NAME] == name

@@ -6,7 +6,7 @@ import pytest
 from tests.cluster.operator.site import SELDOM
 from tests.harness.kubernetes import existing_operator
 
-from bao_backup.adapters.kubernetes.api.objects import MEMORY
+from bao_backup.adapters.kubernetes.api.objects import STATE_ANNOTATION
 
 pytestmark = pytest.mark.servers
 
@@ -62,7 +62,10 @@ def test_with_the_crd_of_another_operator(site):
         site.until("our condition", lambda: reason(site, "shared") == "AwaitingFirstBackup")
         site.until("the status", lambda: site.backup("taken"))
         # Their CRD prunes our status.
-        site.until("the memory", lambda: MEMORY in site.cluster("shared")["metadata"].get("annotations", ()))
+        site.until(
+            "the memory",
+            lambda: STATE_ANNOTATION in site.cluster("shared")["metadata"].get("annotations", ()),
+        )
         site.until_at_rest(quiet=1)
     assert site.status("shared")["conditions"][:-1] == others["shared"]
     assert [site.status(name)["conditions"] for name in ("taken", "plain")] == [

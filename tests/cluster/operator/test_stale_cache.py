@@ -19,7 +19,7 @@ def test_events_that_are_held_back(site, monkeypatch):
     """With the chart's permissions: changes are seen, the cause is a finding, and that ends with it."""
     site.add()
     cache, clock, errors = ObjectCache(lambda _: None, lambda _: None), HandClock(), []
-    monkeypatch.setattr(staleness, "GRACE", 0)
+    monkeypatch.setattr(staleness, "EVENT_GRACE_SECONDS", 0)
 
     async def whole():
         connection = await connect(str(site.proxy.kubeconfig(site.folder / "config")))
@@ -29,24 +29,24 @@ def test_events_that_are_held_back(site, monkeypatch):
             checker = staleness.StalenessCheck(api, cache, clock, errors.append)
 
             async def check(first_event_within):
-                monkeypatch.setattr(staleness, "FIRST_EVENT_WITHIN", first_event_within)
+                monkeypatch.setattr(staleness, "FIRST_EVENT_TIMEOUT_SECONDS", first_event_within)
                 clock.advance(60)
                 await checker.check(watches)
                 return [each.code for each in checker.findings]
 
             await cache.relist(api, [site.namespace])
-            watches.follow(tasks)
+            watches.sync_scopes(tasks)
             assert (await check(60), errors) == ([], [])
             loss = site.proxy.lose_events(lambda _: True)
             site.add("new")
             site.ask()
             assert await check(1) == []
-            await until(lambda: cache.named(site.namespace, "new"))
-            assert cache.named(site.namespace, "bao").trigger == "now"
+            await until(lambda: cache.find_cluster_by_name(site.namespace, "new"))
+            assert cache.find_cluster_by_name(site.namespace, "bao").trigger == "now"
             assert await check(1) == ["WatchStalled"]
             loss.remove()
             assert await check(60) == []
-            cache.listed_at = {}
-            watches.follow(tasks)
+            cache.list_versions = {}
+            watches.sync_scopes(tasks)
 
     asyncio.run(whole())

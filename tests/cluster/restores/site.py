@@ -8,7 +8,7 @@ from typing import Any, Protocol
 from tests.cluster.operator.site import JOBS, RESTORES, Site
 from tests.harness.kubernetes.control_plane import PATIENCE, ControlPlane
 
-from bao_backup.adapters.kubernetes.api.objects import COMPONENT, MANAGED_BY, OURS, RESTORE_NAME
+from bao_backup.adapters.kubernetes.api.objects import COMPONENT, MANAGED_BY, MANAGER_NAME, RESTORE_NAME
 
 Json = dict[str, Any]
 KEY = "vault/prod/2026-11-22T02-00-00Z-1a2b3c4d.snap"
@@ -54,7 +54,7 @@ def status_of_restore(site: Namespace, name: str) -> Json:
 
 def restore_jobs(site: Namespace, name: str = "") -> list[Json]:
     """Our Jobs that restore: of one restore's name, or all here, the oldest first."""
-    path = f"{JOBS.format(site.namespace)}?labelSelector={MANAGED_BY}={OURS},{COMPONENT}=restore"
+    path = f"{JOBS.format(site.namespace)}?labelSelector={MANAGED_BY}={MANAGER_NAME},{COMPONENT}=restore"
     items: list[Json] = site.plane.request("GET", path).json()["items"]
     found = [job for job in items if name in ("", job["metadata"]["annotations"][RESTORE_NAME])]
     return sorted(found, key=lambda job: int(job["metadata"]["resourceVersion"]))

@@ -16,7 +16,7 @@ from tests.harness.process import wait_until
 
 from bao_backup.core.errors.drill import DrillFailedError
 from bao_backup.core.server.nodes import NodeState
-from bao_backup.core.snapshot.record_comparison import is_own_record
+from bao_backup.core.snapshot.record_comparison import is_server_managed
 from bao_backup.core.snapshot.records import read_records
 from bao_backup.flows.drill.resealed_copy import SnapshotCopy, prepare_copy
 from bao_backup.flows.secrets.get import find_mount, read_mounts
@@ -80,14 +80,14 @@ def test_the_life_of_a_server(server: Server) -> None:
     mount, name = find_mount(read_mounts(source, keys.unsealed.keyrings, everywhere=False), "", CANARY)
     assert setup.read_secret(mount, name) == {"value": "fixture-7"}
     assert setup.read_secret(mount, "app/none") is None
-    assert [each.path for each in prepared.survey.mounts if setup.ask_mount(each)] == []
-    assert "404" in setup.ask_mount(replace(mount, path="nothing/"))
-    assert process.trouble(failed=False) is None
+    assert [each.path for each in prepared.survey.mounts if setup.probe_mount(each)] == []
+    assert "404" in setup.probe_mount(replace(mount, path="nothing/"))
+    assert process.diagnose(request_failed=False) is None
     stream = setup.snapshot()
     with closing(stream):
         held = {record.key for record in read_records(stream)}
     # An active server removes what names the former leader, and tokens whose time is over.
-    assert all(is_own_record(record.key) or record.key in held for record in read_records(copy.chunks()))
+    assert all(is_server_managed(record.key) or record.key in held for record in read_records(copy.chunks()))
     process.stop()
     until(setup, NodeState.UNREACHABLE)
 

@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.receivers import SECRET, Hook, Mailbox
 
-from bao_backup.adapters.notify.receivers import FILE, Receivers, open_notifier, send_test
+from bao_backup.adapters.notify.receivers import RECEIVERS_FILE_NAME, Receivers, open_notifier, send_test
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.health.finding import Severity
-from bao_backup.core.notify.message import Kind, Message, Notice, State
+from bao_backup.core.notify.message import Message, MessageKind, Notice, NoticeState
 from bao_backup.core.notify.receivers import Receiver, parse_receivers
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
@@ -27,7 +27,7 @@ MARKUP = ("<b>", "[click]", "*bold*", "`code`", "_slanted_")
 HOSTILE = " ".join(MARKUP + MENTIONS) + " thief@example.com"
 ADVICE = 'write "0 2 * * *" or @daily, as backup_user@example.com'
 NOTICE = Notice(
-    state=State.FIRING,
+    state=NoticeState.FIRING,
     cluster=HOSTILE,
     code="BackupFailing",
     severity=Severity.CRITICAL,
@@ -35,7 +35,9 @@ NOTICE = Notice(
     message=HOSTILE,
     remedy=ADVICE,
 )
-MESSAGE = Message(id="msg_1", kind=Kind.FINDINGS, time=NOW, source="a test", notices=(NOTICE,), open=1)
+MESSAGE = Message(
+    id="msg_1", kind=MessageKind.FINDINGS, time=NOW, source="a test", notices=(NOTICE,), open_count=1
+)
 
 
 def of_json(*fields):
@@ -119,7 +121,7 @@ def test_a_ping_that_healthchecks_ignores_has_failed(body, why):
     """Its status is 200. An ending that was copied with the URL is dropped."""
     with HttpServer(lambda _: HttpResponse(200, body)) as server, pytest.raises(NotificationError, match=why):
         open_notifier(Receiver("hc", f"{server.url}/ping/{UUID}/fail")).send(
-            replace(MESSAGE, kind=Kind.SUCCESS)
+            replace(MESSAGE, kind=MessageKind.SUCCESS)
         )
     assert [each.path for each in server.requests] == [f"/ping/{UUID}"]
 
@@ -129,7 +131,7 @@ def test_uptime_kuma_gets_up_and_down_only():
     with Hook() as hook:
         kuma = open_notifier(Receiver("kuma", f"{hook.url}/api/push/a1?status=up&msg=OK&ping="))
         assert "no test message" in send_test(kuma)
-        for each in (Kind.START, Kind.FAILURE, Kind.SUCCESS):
+        for each in (MessageKind.START, MessageKind.FAILURE, MessageKind.SUCCESS):
             kuma.send(replace(MESSAGE, kind=each))
     sent = [(each.method, each.path, each.query["status"]) for each in hook.accepted]
     assert sent == [("GET", "/api/push/a1", "down"), ("GET", "/api/push/a1", "up")]
@@ -143,7 +145,7 @@ def test_an_optional_folder_that_vanishes_keeps_its_receivers(tmp_path):
     (tmp_path / "secret" / "ops").write_text("http://127.0.0.1:1/")
     assert list(receivers.read()) == ["ops"]
     (tmp_path / "secret").rename(tmp_path / "gone")
-    assert list(receivers.read()) == ["ops", FILE]
+    assert list(receivers.read()) == ["ops", RECEIVERS_FILE_NAME]
 
 
 def test_lines_are_read_as_a_shell_would():
@@ -163,7 +165,7 @@ def test_a_comment_is_no_part_of_a_url(line, url):
 def test_a_ping_has_the_paths_of_healthchecks():
     """A trial is no success."""
     with Hook() as hook:
-        for each in (Kind.START, Kind.SUCCESS, Kind.FAILURE, Kind.TEST):
+        for each in (MessageKind.START, MessageKind.SUCCESS, MessageKind.FAILURE, MessageKind.TEST):
             open_notifier(Receiver("ping", f"{hook.address}?create=1")).send(replace(MESSAGE, kind=each))
     endings = ("/start", "", "/fail", "/log")
     assert [each.target for each in hook.accepted] == [f"/{SECRET}{end}?create=1" for end in endings]
@@ -240,5 +242,5 @@ def test_receivers_of_a_file_and_of_a_mounted_secret(tmp_path):
     assert [name for name, each in before.items() if isinstance(each, Exception)] == ["bad"]
     file.unlink()
     after = receivers.read()
-    assert isinstance(after.pop(FILE), ConfigurationError)
+    assert isinstance(after.pop(RECEIVERS_FILE_NAME), ConfigurationError)
     assert after == before

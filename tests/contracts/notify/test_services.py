@@ -14,14 +14,14 @@ from tests.harness.receivers import SECRET, Mailbox
 
 from bao_backup.adapters.notify.receivers import open_notifier, send_test
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
-from bao_backup.core.health.finding import Code, failure
-from bao_backup.core.notify.ledger import notice_of
-from bao_backup.core.notify.message import Kind, Message, State
+from bao_backup.core.health.finding import Code, failure_finding
+from bao_backup.core.notify.ledger import build_notice
+from bao_backup.core.notify.message import Message, MessageKind, NoticeState
 from bao_backup.core.notify.receivers import Receiver
 from bao_backup.net.client import Client
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
-FAILING = failure(Code.BACKUP_FAILING, NOW, "backup", "StorageDenied", "*a* <b> é " * 100)
+FAILING = failure_finding(Code.BACKUP_FAILING, NOW, "backup", "StorageDenied", "*a* <b> é " * 100)
 TEAMS = (
     "https://prod-1.westeurope.logic.azure.com:443/workflows/abc123/triggers/manual/paths/invoke"
     "?api-version=2016-06-01&sp=%2Ftriggers%2Fmanual%2Frun&sv=1.0&sig=abc"
@@ -31,10 +31,15 @@ DISCORD = f"https://discord.com/api/webhooks/{'1' * 20}/{'t' * 40}"
 
 def message(firing="", resolved=""):
     """A message about a cluster for each letter."""
-    notices = [notice_of(f"ns/{each}", FAILING) for each in firing]
-    notices += [notice_of(f"ns/{each}", FAILING, State.RESOLVED) for each in resolved]
+    notices = [build_notice(f"ns/{each}", FAILING) for each in firing]
+    notices += [build_notice(f"ns/{each}", FAILING, NoticeState.RESOLVED) for each in resolved]
     return Message(
-        id="1", kind=Kind.FINDINGS, time=NOW, source="a test", notices=tuple(notices), open=len(firing)
+        id="1",
+        kind=MessageKind.FINDINGS,
+        time=NOW,
+        source="a test",
+        notices=tuple(notices),
+        open_count=len(firing),
     )
 
 
@@ -183,7 +188,7 @@ def test_the_failures_of_mail_are_told_apart(tmp_path, monkeypatch):
 
     def send(password):
         url = f"mailtos://bao:{password}@127.0.0.1:{mailbox.port}?from=a@example.com&to=b@example.com"
-        open_notifier(Receiver("mail", url), 30).send(replace(message("a"), kind=Kind.TEST))
+        open_notifier(Receiver("mail", url), 30).send(replace(message("a"), kind=MessageKind.TEST))
 
     with Mailbox(context=authority.server_context("mail")) as mailbox:
         with pytest.raises(NotificationError, match="certificate failed verification"):

@@ -28,7 +28,7 @@ from tests.harness.process import wait_until
 from tests.harness.proxies.tcp_proxy import ByteFault, ByteFaultKind, TcpProxy
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
-from bao_backup.adapters.devserver.archive import take
+from bao_backup.adapters.devserver.archive import take_snapshot
 from bao_backup.adapters.openbao import HttpBao
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -274,7 +274,7 @@ class InDevelopment(OverHttp):
 
     def foreign(self, value: str) -> bytes:
         self._other.write("value", {"value": value})
-        return b"".join(take(self._other))
+        return b"".join(take_snapshot(self._other))
 
     def unseal_foreign(self) -> None:
         for node in self.cluster.nodes:

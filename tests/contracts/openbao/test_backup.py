@@ -22,7 +22,7 @@ from bao_backup.core.errors.server import (
     SnapshotDeniedError,
     SnapshotStalledError,
 )
-from bao_backup.core.server.auth_methods import AuthMethod, LoginFacts
+from bao_backup.core.server.auth_methods import AuthMethod, TokenInfo
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.ports import Bao
@@ -206,20 +206,20 @@ class BaoContract:
         bao = cluster.open()
         leader = bao.find_leader()
         with pytest.raises(InternalError):
-            bao.login_facts(leader)
+            bao.look_up_token(leader)
         bao.login(leader)
-        facts = bao.login_facts(leader)
-        assert (facts.known, facts.uses_left, facts.periodic) == (True, None, False)
+        facts = bao.look_up_token(leader)
+        assert (facts.valid, facts.uses_left, facts.periodic) == (True, None, False)
         bao.revoke(leader)
         with pytest.raises(InternalError):
-            bao.login_facts(leader)
+            bao.look_up_token(leader)
 
     def test_a_token_that_the_server_does_not_know(self, cluster: Cluster) -> None:
         """The server reports an unknown token, which differs from a refusal."""
         bao = cluster.open(AuthMethod.TOKEN, Rights.WRONG)
         leader = bao.find_leader()
         bao.login(leader)
-        assert bao.login_facts(leader) == LoginFacts(known=False)
+        assert bao.look_up_token(leader) == TokenInfo(valid=False)
         assert bao.members(leader) is None
 
     def test_a_token_that_may_not_look_at_itself(self, cluster: Cluster) -> None:
@@ -227,7 +227,7 @@ class BaoContract:
         bao = cluster.open(AuthMethod.TOKEN, Rights.BARE)
         leader = bao.find_leader()
         bao.login(leader)
-        assert bao.login_facts(leader) == LoginFacts()
+        assert bao.look_up_token(leader) == TokenInfo()
         assert bao.members(leader) is None
 
     def test_a_marker_is_there_whatever_happens_to_the_login(self, cluster: Cluster) -> None:
@@ -263,7 +263,7 @@ class BaoContract:
         bao.login(leader)
         cluster.stop()
         with pytest.raises(LeaderLostError):
-            bao.login_facts(leader)
+            bao.look_up_token(leader)
         with pytest.raises(LeaderLostError):
             bao.members(leader)
         with pytest.raises(LeaderLostError):
@@ -277,7 +277,7 @@ class BaoContract:
         cluster.open(rights=Rights.WRONG)  # the credentials are others now
         with pytest.raises(LoginError):
             bao.login(leader)
-        assert bao.login_facts(leader).known is True
+        assert bao.look_up_token(leader).valid is True
 
     def test_a_configured_token_stays(self, cluster: Cluster) -> None:
         """A token that was configured is not ours to revoke: it opens the next login as well."""

@@ -66,7 +66,7 @@ def unchanged(bao: Bao, leader: Leader, cluster: Cluster, value: str) -> None:
         nodes = bao.nodes()
         assert [node.address for node in nodes if node.state is NodeState.ACTIVE] == [leader.address]
     assert cluster.read() == value
-    assert bao.login_facts(leader).known is True
+    assert bao.look_up_token(leader).valid is True
 
 
 class RestoreContract:
@@ -79,18 +79,18 @@ class RestoreContract:
         archive = b"".join(bao.snapshot(leader))
         cluster.write("new")
         bao, leader = open_and_log_in(cluster)
-        assert bao.login_facts(leader).known is True
+        assert bao.look_up_token(leader).valid is True
         assert bao.write_marker(leader, 7200) > 0
         assert bao.has_marker(leader) is True
         before = max(node.applied_index for node in bao.nodes())
         restore(bao, leader, archive)
         look(bao, "the old value", lambda nodes: leads(nodes) and cluster.read() == "old")
         leader = bao.find_leader()
-        assert bao.login_facts(leader).known is False
+        assert bao.look_up_token(leader).valid is False
         assert bao.has_marker(leader) is False
         assert max(node.applied_index for node in bao.nodes()) >= before + 2
         bao, leader = open_and_log_in(cluster)
-        assert bao.login_facts(leader).known is True
+        assert bao.look_up_token(leader).valid is True
         assert b"".join(bao.snapshot(leader))
 
     def test_other_keys(self, cluster: Cluster) -> None:
@@ -109,7 +109,7 @@ class RestoreContract:
         look(bao, "all to seal", lambda nodes: {node.state for node in nodes} == {NodeState.SEALED})
         assert bao.seal(leader) == Seal(type="shamir", shares=1, threshold=1)
         with pytest.raises(LeaderLostError):
-            bao.login_facts(leader)
+            bao.look_up_token(leader)
         cluster.unseal_foreign()
         assert cluster.read() == "theirs"
         found = bao.find_leader()
@@ -189,7 +189,7 @@ class RestoreContract:
         """It has no data."""
         bao, leader = open_and_log_in(cluster)
         for login in (True, False):
-            answer = bao.read_own(leader, "sys/policies/acl/default", login=login)
+            answer = bao.read_without_forwarding(leader, "sys/policies/acl/default", login=login)
             assert answer.status in (403, 404)
             assert answer.data == {}
 

@@ -25,7 +25,7 @@ from tests.harness.process import wait_until
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, EVENTS, JOBS, PODS, RESTORES, KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import connect, open_client
-from bao_backup.adapters.kubernetes.runtime.restore_runtime import KubernetesRestores
+from bao_backup.adapters.kubernetes.runtime.restore_runtime import KubernetesRestoreRuntime
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.reconcile.backup.observed import RecordEvent
@@ -89,17 +89,17 @@ class _Stage(ABC):
             clock=clock,
             options=OPTIONS,
             report=lambda *_: None,
-            changed=lambda _: None,
-            gone=lambda _: None,
+            on_change=lambda _: None,
+            on_delete=lambda _: None,
         )
-        self.runtime = KubernetesRestores(
+        self.runtime = KubernetesRestoreRuntime(
             self._api,
             self.clusters,
             clock=clock,
             options=OPTIONS,
             report=lambda *_: None,
-            changed=self.changed.append,
-            gone=self.gone.append,
+            on_change=self.changed.append,
+            on_delete=self.gone.append,
         )
         self._see()
 

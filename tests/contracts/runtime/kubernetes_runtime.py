@@ -19,7 +19,7 @@ from tests.harness.process import wait_until
 
 from bao_backup.adapters.kubernetes.api.client import KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import connect
-from bao_backup.adapters.kubernetes.api.objects import TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.adapters.system import SystemClock
@@ -81,10 +81,10 @@ class OnKubernetes:
             clock=SystemClock(),
             options=OPTIONS,
             report=lambda *_: None,
-            changed=lambda _: None,
-            gone=lambda _: None,
+            on_change=lambda _: None,
+            on_delete=lambda _: None,
         )
-        self.do(runtime.begin([self.namespace]))
+        self.do(runtime.initial_sync([self.namespace]))
         return runtime
 
     def do(self, call: Coroutine[Any, Any, T]) -> T:
@@ -103,7 +103,7 @@ class OnKubernetes:
         self._change({"spec": {"backup": {"schedule": "0 3 * * *"}}})
 
     def ask(self) -> str:
-        self._change({"metadata": {"annotations": {TRIGGER: "please"}}})
+        self._change({"metadata": {"annotations": {TRIGGER_ANNOTATION: "please"}}})
         return "please"
 
     def _change(self, change: Json) -> None:

@@ -22,7 +22,7 @@ from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.adapters.local.runtime import LocalRuntime
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.check.report import CheckReport, result_of
+from bao_backup.core.check.report import CheckReport, report_to_result
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
@@ -148,7 +148,7 @@ class OnThisMachine:
             health=lambda _: HEALTHY,
             report=lambda _, event: self._describe.append(event),
         )
-        runtime.take_documents([self._site.document()], [])
+        runtime.apply_documents([self._site.document()], [])
         return runtime
 
     def _environment(self, document: OpenBaoCluster, run: StartRun) -> dict[str, str]:
@@ -159,7 +159,7 @@ class OnThisMachine:
         return asyncio.run(call)
 
     def change_document(self) -> None:
-        self.runtime.take_documents([self._site.document(schedule="0 3 * * *")], [])
+        self.runtime.apply_documents([self._site.document(schedule="0 3 * * *")], [])
 
     def ask(self) -> str:
         return self._site.ask()
@@ -173,12 +173,12 @@ class OnThisMachine:
         return len(self._site.run_logs())
 
     def end(self, run: StartRun, *, well: bool) -> None:
-        folder = self.runtime.executors.folder_of(UID, run.name)
+        folder = self.runtime.executors.run_folder(UID, run.name)
         wait_until("the stream to begin", lambda: "streaming" in folder.log_file.read_text(), seconds=10)
         if well:
             self._site.server.rate = 0
         else:
-            os.kill(folder.claimed_by() or 0, signal.SIGKILL)
+            os.kill(folder.holder_pid() or 0, signal.SIGKILL)
         wait_until("the run's end", lambda: UID in self.runtime.poll(), seconds=10)
 
     def end_task(self, name: str) -> None:  # noqa: ARG002 - the same for every stage
@@ -226,7 +226,7 @@ def stage(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Stage]:
 
 def proven(now: datetime) -> Result:
     """The result of a check that found no fault."""
-    return result_of(CheckReport(namespace="default", name="bao", lines=()), started=now, finished=now)
+    return report_to_result(CheckReport(namespace="default", name="bao", lines=()), started=now, finished=now)
 
 
 def a_run(name: str = "backup-bao-20261122-020000", digits: str = "0123abcd") -> StartRun:

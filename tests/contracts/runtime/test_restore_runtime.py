@@ -97,8 +97,8 @@ def test_fresh(stage: RestoreStage) -> None:
     assert (observed.namespace, observed.name, observed.uid) == (stage.namespace, NAME, stage.uid)
     assert observed.document is not None
     assert observed.document.spec.cluster == CLUSTER
-    assert (observed.problems, observed.status, observed.leaving) == ((), RestoreStatus(), False)
-    assert (observed.run, observed.namesake) == (None, None)
+    assert (observed.problems, observed.status, observed.is_deleting) == ((), RestoreStatus(), False)
+    assert (observed.run, observed.conflicting_run) == (None, None)
     assert observed.cluster is not None
     assert observed.cluster == cluster(stage)
     assert (observed.cluster.name, observed.cluster.lock, observed.cluster.restore_runs) == (
@@ -225,7 +225,7 @@ def test_start_twice(stage: RestoreStage) -> None:
     stage.do(stage.runtime.start(stage.uid, START))
     assert stage.begun() == 1
     run = own_run(stage)
-    assert (run.name, run.state, run.ours, run.result) == (RUN, RunState.UNFINISHED, True, None)
+    assert (run.name, run.state, run.is_managed, run.result) == (RUN, RunState.UNFINISHED, True, None)
     assert cluster(stage).restore_runs == (run,)
     assert cluster(stage).runs == (), "it is no backup"
 
@@ -273,7 +273,7 @@ def test_forget(stage: RestoreStage) -> None:
     for _ in range(2):
         stage.do(stage.runtime.delete_run(stage.uid, DeleteRun(name=RUN)))
         observed = see(stage)
-        assert (observed.run, observed.namesake) == (None, None)
+        assert (observed.run, observed.conflicting_run) == (None, None)
         assert cluster(stage).restore_runs == ()
     stage.do(stage.runtime.start(stage.uid, START))
     assert stage.begun() == 1
@@ -333,11 +333,11 @@ def test_a_held_run_is_removed(stage: RestoreStage) -> None:
     stage.do(stage.runtime.start(stage.uid, START))
     stage.remove_document(stage.uid)
     uid = stage.ask()
-    namesake = see(stage, uid).namesake
+    namesake = see(stage, uid).conflicting_run
     assert namesake is not None
-    assert (namesake.held, namesake.ours) == (True, True)
+    assert (namesake.held, namesake.is_managed) == (True, True)
     until_gone(stage, lambda: stage.runtime.discard(uid, DiscardRun(name=RUN)))
-    assert see(stage, uid).namesake is None
+    assert see(stage, uid).conflicting_run is None
     begin(stage, uid)
     stage.do(stage.runtime.discard(uid, DiscardRun(name=RUN)))
     stage.do(stage.clusters.delete_run(stage.cluster_uid, DeleteRun(name=RUN)))
@@ -377,8 +377,8 @@ def test_the_same_name_again(stage: RestoreStage, *, forgotten: bool) -> None:
     assert uid != stage.uid
     observed = see(stage, uid)
     assert observed.run is None
-    assert observed.namesake is not None
-    assert (observed.namesake.name, observed.namesake.state) == (RUN, RunState.UNFINISHED)
+    assert observed.conflicting_run is not None
+    assert (observed.conflicting_run.name, observed.conflicting_run.state) == (RUN, RunState.UNFINISHED)
     for action in (DiscardRun(name=RUN), DiscardRun(name="restore-other")):
         stage.do(stage.runtime.discard(uid, action))
     stage.do(stage.runtime.start(uid, START))
@@ -390,10 +390,13 @@ def test_the_same_name_again(stage: RestoreStage, *, forgotten: bool) -> None:
         stage.do(stage.clusters.delete_run(stage.cluster_uid, DeleteRun(name=RUN)))
     stage.again()
     observed = see(stage, uid)
-    assert (observed.run, observed.namesake and observed.namesake.state) == (None, RunState.FINISHED)
+    assert (observed.run, observed.conflicting_run and observed.conflicting_run.state) == (
+        None,
+        RunState.FINISHED,
+    )
     for _ in range(2):
         stage.do(stage.runtime.discard(uid, DiscardRun(name=RUN)))
-        assert see(stage, uid).namesake is None
+        assert see(stage, uid).conflicting_run is None
     begin(stage, uid)
     assert stage.begun() == 2
     for _ in range(2):

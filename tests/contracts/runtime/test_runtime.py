@@ -47,7 +47,7 @@ def test_fresh(stage: Stage) -> None:
     assert observed.document is not None
     assert (observed.problems, observed.runs, observed.trigger) == ((), (), "")
     assert (observed.status, observed.lock) == (BackupStatus(), None)
-    assert observed.room
+    assert observed.has_capacity
 
 
 def test_save(stage: Stage) -> None:
@@ -109,7 +109,7 @@ def test_start_twice(stage: Stage) -> None:
     stage.do(stage.runtime.start(stage.uid, a_run()))
     assert stage.begun() == 1
     run = the_run(stage)
-    assert (run.name, run.state, run.ours) == (a_run().name, RunState.UNFINISHED, True)
+    assert (run.name, run.state, run.is_managed) == (a_run().name, RunState.UNFINISHED, True)
 
 
 def test_ends_well(stage: Stage) -> None:
@@ -184,7 +184,7 @@ def test_a_task(stage: Stage, task: StartTask) -> None:
     stage.do(stage.runtime.start_task(stage.uid, task))
     observed = see(stage)
     assert observed.runs == ()
-    assert [(run.name, run.ours) for run in observed.task_runs] == [(task.name, True)]
+    assert [(run.name, run.is_managed) for run in observed.task_runs] == [(task.name, True)]
     stage.end_task(task.name)
     stage.again()
     (run,) = see(stage).task_runs

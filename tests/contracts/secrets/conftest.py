@@ -70,7 +70,7 @@ def servers(request, tmp_path_factory, authority):
                 site, Server((f"unix://{cluster.nodes[0].place.socket}",), site.token), backup, mounts
             )
         # No socket is a load balancer: `servers/balancers` tests the probes for one.
-        patch.setattr(route, "SAMPLES", 1)
+        patch.setattr(route, "ROUTE_SAMPLES", 1)
         patch.setattr(
             branches, "serve_backup", lambda _source, _keys, binary: nullcontext(throwaways[binary])
         )

@@ -10,7 +10,7 @@ from tests.contracts.secrets.scenarios import SCENARIOS
 from tests.harness.errors import HarnessError
 from tests.harness.openbao.server_program import OPENBAO, PROGRAMS, VAULT
 
-from bao_backup.adapters.openbao.secrets.auth_methods import folders_of
+from bao_backup.adapters.openbao.secrets.auth_methods import auth_method_folders
 from bao_backup.adapters.openbao.secrets.kinds import KINDS
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.secrets.roles import ROLE_FOLDERS
@@ -29,7 +29,7 @@ def test_each_part_of_a_kind_has_a_scenario(servers, kind):
     if kind in KINDS:
         prefixes = [part.prefix for part in KINDS[kind].parts(None, "engine/")]
     else:
-        prefixes = folders_of(None, "auth/method/", kind)
+        prefixes = auth_method_folders(None, "auth/method/", kind)
     paths = [
         part.path for server in servers.values() for mount in server.mounts[kind] for part in mount.parts
     ]

@@ -71,8 +71,8 @@ class InFolder:
         failed = self._store.delete_many([self._key(key) for key in keys])
         return {key.removeprefix(f"{self._folder}/"): error for key, error in failed.items()}
 
-    def sweep(self, prefix, *dead_after):
-        return self._store.sweep(self._prefix(prefix), *dead_after)
+    def sweep(self, prefix, *abandoned_after):
+        return self._store.sweep(self._prefix(prefix), *abandoned_after)
 
     def now(self, prefix):
         return self._store.now(self._prefix(prefix))

@@ -12,10 +12,10 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.core.check.report import LineState
 from bao_backup.core.check.storage_checks import StoreExpectations
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.storage.objects import PROBE, probe_keys
+from bao_backup.core.storage.objects import PROBE_CONTENT, probe_keys
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.check.run import CheckFlow, CheckOrder
-from bao_backup.flows.check.storage_checks import OF_PROBE
+from bao_backup.flows.check.run import CheckFlow, CheckRequest
+from bao_backup.flows.check.storage_checks import PROBE_LINE_NAMES
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
 
@@ -31,7 +31,7 @@ class Silent:
     def progress(self, size: int, total: int | None = None) -> None:
         """Say nothing."""
 
-    def waiting(self, whom: str) -> None:
+    def waiting(self, peer: str) -> None:
         """Say nothing."""
 
 
@@ -39,7 +39,7 @@ def flow(store: Store, prefix: str) -> CheckFlow:
     """A check of the store alone."""
     wanted = StoreExpectations(prefix=prefix, retention=RetentionPolicy(max_age=timedelta(days=7)))
     return CheckFlow(
-        CheckOrder(namespace="default", name="prod", expected=wanted, number=0xFFFFFFFF),
+        CheckRequest(namespace="default", name="prod", expected=wanted, probe_id=0xFFFFFFFF),
         connect=None,
         open_store=lambda: store,
         context=RunContext(SystemClock(), Cancellation(SystemClock()), Silent()),
@@ -52,7 +52,7 @@ def test_nothing_is_wrong(place: Place, prefix: str) -> None:
     report = flow(place.store, prefix).run()
     assert report.failed == ()
     states = {line.name: line.state for line in report.lines}
-    for name in ("write", *OF_PROBE, "list", "delete", "storeClock"):
+    for name in ("write", *PROBE_LINE_NAMES, "list", "delete", "storeClock"):
         assert states[name] is LineState.PASSED
     assert keys(place.store) == []
     assert list(place.hidden()) == []
@@ -61,6 +61,6 @@ def test_nothing_is_wrong(place: Place, prefix: str) -> None:
 def test_other_probes_stay(place: Place) -> None:
     """A probe may belong to another check that is still running."""
     other, _ = probe_keys("default/prod", 1)
-    place.store.create(other, PROBE)
+    place.store.create(other, PROBE_CONTENT)
     assert flow(place.store, "default/prod").run().failed == ()
     assert keys(place.store) == [other]

@@ -31,7 +31,7 @@ from bao_backup.ports import Store
 def test_keys(place: Place, key: str) -> None:
     """A key is kept unchanged, with any characters, or refused if the store would change it."""
     store = place.store
-    if place.traits.refuses and re.search(place.traits.refuses, key):
+    if place.traits.altered_key_pattern and re.search(place.traits.altered_key_pattern, key):
         with pytest.raises(ConfigurationError, match="would alter"):
             store.put(key, iter([b"body"]))
         with pytest.raises(ConfigurationError, match="would alter"):

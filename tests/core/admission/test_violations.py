@@ -12,7 +12,7 @@ from tests.core.admission.cases import ADMITTED, REFUSED, REFUSED_RESTORES
 from tests.core.admission.lists import EVERYTHING
 from tests.core.documents.samples import document, restore_document
 
-from bao_backup.core.admission.allowlist import Allowlist, matches, parse_allowlist
+from bao_backup.core.admission.allowlist import Allowlist, matches_any, parse_allowlist
 from bao_backup.core.admission.violations import cluster_violations, restore_violations
 from bao_backup.core.documents.cluster import ClusterSpec, parse_cluster
 from bao_backup.core.documents.connection import CaSecret
@@ -21,7 +21,9 @@ from bao_backup.core.documents.target import SecretName
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: As a manager is started without further options.
-DEFAULT = Allowlist().including(image="registry.example/bao-backup:1", audience="openbao-internal")
+DEFAULT = Allowlist().with_manager_defaults(
+    image="registry.example/bao-backup:1", audience="openbao-internal"
+)
 
 
 def violations_of(changes: dict[str, Any], allowlist: Allowlist = DEFAULT) -> list[str]:
@@ -77,7 +79,7 @@ def test_the_installer_can_refuse_further_secrets() -> None:
 )
 def test_only_the_star_is_special(text: str, pattern: str, expected: bool) -> None:
     """And a pattern is about the whole text."""
-    assert matches(text, [pattern]) is expected
+    assert matches_any(text, [pattern]) is expected
 
 
 @pytest.mark.parametrize(

@@ -58,6 +58,6 @@ def kv_folder() -> bytes:
     """The folder of the versioned engine `secret/`."""
     collector = MountCollector()
     for path in filter(collector.wants, RECORDS):
-        collector.take(path, keyring().decrypt(path, RECORDS[path]))
+        collector.add(path, keyring().decrypt(path, RECORDS[path]))
     (mount,) = (mount for mount in collector.mounts if mount.path == "secret/")
     return mount.folder

@@ -26,7 +26,7 @@ def sealed(records: dict[bytes, bytes] = RECORDS) -> SealedBarrier:
     """The barrier of these records."""
     collector = BarrierCollector()
     for path, value in records.items():
-        collector.take(path, value)
+        collector.add(path, value)
     return collector.root
 
 
@@ -40,7 +40,7 @@ def keyring() -> Keyring:
 def test_every_record_opens() -> None:
     """All but the few that are stored in clear."""
     opener = RecordOpener(Keyrings([keyring()]))
-    opener.take(list(RECORDS.items()))
+    opener.feed(list(RECORDS.items()))
     records = opener.finish()
     assert (records.opened, records.plain, records.closed, records.unreadable) == (91, 4, 0, 0)
 
@@ -66,7 +66,7 @@ def test_each_changed_or_moved_record_is_found() -> None:
     records[second] = records[third]
     records[b"sys/policy/zz"] = b'{"Raw": "path * { capabilities = [sudo] }"}'
     opener = RecordOpener(Keyrings([keyring()]))
-    opener.take(list(records.items()))
+    opener.feed(list(records.items()))
     found = opener.finish()
     assert (found.unreadable, found.not_checked) == (2, 1)
     assert [(area.name, area.entries) for area in found.unreadable_areas] == [("sys/policy", 2)]
@@ -83,5 +83,5 @@ def test_mounts_of_other_namespaces_in_the_root_table() -> None:
     """Vault Enterprise stores them so. They are counted, and are not taken for the root's."""
     collector = MountCollector()
     entries = [{"path": "kv/", "type": "kv", "uuid": "1", "namespace_id": name} for name in ("root", "aB3dE")]
-    assert collector.take(b"core/mounts", json.dumps({"entries": entries}).encode()) == 1
+    assert collector.add(b"core/mounts", json.dumps({"entries": entries}).encode()) == 1
     assert len(collector.mounts) == 1

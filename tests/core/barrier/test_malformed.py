@@ -10,17 +10,17 @@ from hypothesis import strategies as st
 from tests.core.barrier.test_genuine import AES, KEY, RECORDS, keyring, sealed
 
 from bao_backup.adapters.keys.unseal_keys import read_shares
-from bao_backup.core.barrier.key_encoding import read_static_key
-from bao_backup.core.barrier.keyring import KEYRING_PATH, open_keyring, read_root_key
+from bao_backup.core.barrier.key_encoding import parse_static_key
+from bao_backup.core.barrier.keyring import KEYRING_PATH, open_keyring, parse_root_key
 from bao_backup.core.barrier.mounts import MountCollector
 from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.core.barrier.shamir import find_seal_key
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.secrets.kv import read_data, read_metadata, read_version
+from bao_backup.core.secrets.kv import parse_json_object, read_metadata, read_version
 from bao_backup.core.snapshot.contents import Seal
 
 SEAL = Seal(type="shamir", shares=3, threshold=2)
-ROOT_KEY = read_root_key(LocalSealKey([KEY], AES).decrypt(sealed().blobs) or b"") or b""
+ROOT_KEY = parse_root_key(LocalSealKey([KEY], AES).decrypt(sealed().blobs) or b"") or b""
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.text(max_size=20),
     lambda inner: st.lists(inner, max_size=4) | st.dictionaries(st.text(max_size=10), inner, max_size=4),
@@ -64,10 +64,10 @@ def test_records_of_any_content(text: bytes) -> None:
     collector = MountCollector()
     names = (b"core/mounts", b"core/mounts/x", b"core/namespaces/x", b"core/local-mounts")
     for name in names:
-        collector.take(name, text)
-        collector.take(name, b"G" + text)
+        collector.add(name, text)
+        collector.add(name, b"G" + text)
     assert all(mount.folder for mount in collector.mounts)
-    assert None in (read_metadata(text), read_version(text), read_data(text))
+    assert None in (read_metadata(text), read_version(text), parse_json_object(text))
 
 
 @given(texts=st.lists(st.text(max_size=80) | st.binary(min_size=32, max_size=33).map(bytes.hex), max_size=5))
@@ -76,7 +76,7 @@ def test_keys_that_were_mistyped(texts: list[str]) -> None:
     typed = [text for text in texts if len(text) > 20]
     try:
         find_seal_key(read_shares("\n".join(texts).encode(errors="replace")), SEAL, KEY.__eq__)
-        read_static_key("\n".join(texts).encode(errors="replace"))
+        parse_static_key("\n".join(texts).encode(errors="replace"))
     except BaoBackupError as error:
         shown = f"{error.message}{error.details}{error.__cause__!r}"
         assert not [text for text in typed if text in shown]

@@ -5,8 +5,13 @@ from __future__ import annotations
 import pytest
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.name_matching import describe_candidates, find_backups, key_in, similar_backups
-from bao_backup.core.catalog.names import parse_key, short_name
+from bao_backup.core.catalog.name_matching import (
+    describe_candidates,
+    find_backups,
+    qualify_key,
+    similar_backups,
+)
+from bao_backup.core.catalog.names import display_id, parse_key
 
 PREFIX = "team/default/prod"
 OLD = f"{PREFIX}/2026-11-21T02-00-00Z-5c7ad90e.snap"
@@ -67,8 +72,8 @@ def test_a_backup_is_found_by_what_was_printed(text, expected):
 def test_each_id_names_its_backup_alone():
     """A break-glass copy has the digits of its original."""
     for backup in BACKUPS:
-        assert find_backups(BACKUPS, short_name(backup.key)) == (backup,)
-    assert short_name("nightly/vault.snap") == "nightly/vault.snap"
+        assert find_backups(BACKUPS, display_id(backup.key)) == (backup,)
+    assert display_id("nightly/vault.snap") == "nightly/vault.snap"
 
 
 def test_a_break_glass_copy_without_its_original_has_the_plain_id_too():
@@ -88,7 +93,7 @@ def test_a_break_glass_copy_without_its_original_has_the_plain_id_too():
 )
 def test_a_name_becomes_a_key_without_a_listing(text, key):
     """Objects of other folders keep their keys."""
-    assert key_in(PREFIX, text) == key
+    assert qualify_key(PREFIX, text) == key
 
 
 def test_candidates_can_be_told_apart():

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bao_backup.core.catalog.listing import catalogue, catalogue_of_all
+from bao_backup.core.catalog.listing import build_catalog, build_cluster_catalogs
 from bao_backup.core.catalog.names import (
     BackupName,
     backup_key,
@@ -48,9 +48,9 @@ def stored(key: str) -> Stored:
 def test_an_empty_object_is_no_backup_unless_a_receipt_promises_one() -> None:
     """Stores give "<backup>.snap/", which marks a folder, without its slash and with no bytes."""
     marker = Stored(key=KEY, size=0, modified=SLOT)
-    assert catalogue([marker], PREFIX) == ()
-    assert catalogue_of_all([marker], "team") == ()
-    (truncated,) = catalogue([marker, stored(receipt_key(KEY))], PREFIX)
+    assert build_catalog([marker], PREFIX) == ()
+    assert build_cluster_catalogs([marker], "team") == ()
+    (truncated,) = build_catalog([marker, stored(receipt_key(KEY))], PREFIX)
     assert (truncated.proven, truncated.size, truncated.lost) == (True, 0, False)
 
 
@@ -254,7 +254,7 @@ def test_a_catalogue_knows_its_own_and_what_is_proven() -> None:
     gone = backup_key(PREFIX, SLOT - timedelta(days=2), "00000003")
     receipts = [receipt_key(key) for key in (older, upgrade, gone)]
     keys = [older, KEY, upgrade, *receipts, f"{PREFIX}/README.txt"]
-    found = catalogue([stored(key) for key in keys], PREFIX)
+    found = build_catalog([stored(key) for key in keys], PREFIX)
     assert [(backup.key, backup.proven, backup.kind) for backup in found] == [
         (KEY, False, ""),
         (upgrade, True, "pre-upgrade"),
@@ -269,7 +269,7 @@ def test_a_catalogue_knows_its_own_and_what_is_proven() -> None:
 def test_a_catalogue_does_not_depend_on_the_order_of_the_list(names: list[tuple[datetime, str]]) -> None:
     """Stores list in different orders."""
     objects = [stored(backup_key(PREFIX, slot, id_)) for slot, id_ in names]
-    assert catalogue(objects, PREFIX) == catalogue(reversed(objects), PREFIX)
+    assert build_catalog(objects, PREFIX) == build_catalog(reversed(objects), PREFIX)
 
 
 NAME = KEY.rpartition("/")[2]
@@ -291,7 +291,9 @@ def test_a_catalogue_of_all_clusters(
 ) -> None:
     """By name, including longer path prefixes; names that no cluster can have are skipped."""
     objects = [stored(f"{folder}/{NAME}".lstrip("/")) for folder in folders]
-    found = catalogue_of_all([*objects, stored(f"{path_prefix}/n/c/notes.txt".lstrip("/"))], path_prefix)
+    found = build_cluster_catalogs(
+        [*objects, stored(f"{path_prefix}/n/c/notes.txt".lstrip("/"))], path_prefix
+    )
     assert [(each.path_prefix, each.namespace, each.cluster) for each in found] == expected
 
 
@@ -309,9 +311,9 @@ def test_all_clusters_have_what_each_has_alone(
     keys |= {receipt_key(key) for key in sorted(keys)[::2]}
     objects = [stored(key) for key in sorted(keys)]
     random.shuffle(objects)
-    found = catalogue_of_all(objects, path_prefix)
+    found = build_cluster_catalogs(objects, path_prefix)
     assert {(each.namespace, each.cluster): each.backups for each in found} == {
-        names: backups for names, prefix in prefixes.items() if (backups := catalogue(objects, prefix))
+        names: backups for names, prefix in prefixes.items() if (backups := build_catalog(objects, prefix))
     }
 
 
@@ -326,7 +328,7 @@ def test_a_catalogue_takes_memory_for_backups_alone() -> None:
 
     tracemalloc.start()
     try:
-        found = catalogue_of_all(listed(), "")
+        found = build_cluster_catalogs(listed(), "")
         peak = tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()

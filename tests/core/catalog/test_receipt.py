@@ -13,14 +13,14 @@ from tests.core.snapshot.archives import GENUINE, prove
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.receipt import (
-    MAXIMUM_RECEIPT_SIZE,
+    MAX_RECEIPT_BYTES,
     ClusterIdentity,
     Receipt,
     Verification,
     adopted_receipt,
+    build_cluster_identity,
     decode_receipt,
     encode_receipt,
-    identity_of,
 )
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.server.nodes import Leader
@@ -79,7 +79,7 @@ receipts = st.builds(
 
 def genuine() -> Receipt:
     """A receipt for the genuine snapshot."""
-    cluster = identity_of("default", "prod", Leader(address="https://bao:8200", version="2.4.4"))
+    cluster = build_cluster_identity("default", "prod", Leader(address="https://bao:8200", version="2.4.4"))
     proven = Verification(level=VerifyLevel.FULL, time=NOON)
     return adopted_receipt(KEY, prove(GENUINE.read_bytes()), cluster, proven, "bao-backup 0.1.0")
 
@@ -185,7 +185,7 @@ JUNK: dict[str, bytes] = {
     "no time zone": changed(finished="2026-11-22T12:00:00"),
     "a size that is a text": changed(size="12"),
     "an unknown trigger": changed(trigger="Sometimes"),
-    "too large": changed(note="x" * MAXIMUM_RECEIPT_SIZE),
+    "too large": changed(note="x" * MAX_RECEIPT_BYTES),
 }
 
 

@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.selection import (
     Selection,
-    describe_newer,
+    describe_skipped_newer,
     parse_class,
     parse_moment,
 )
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.text import time_in_words
+from bao_backup.core.text import format_time
 
 NOW = datetime(2026, 11, 22, 12, tzinfo=UTC)
 
@@ -76,7 +76,7 @@ def test_what_is_no_time(text: str) -> None:
 @given(st.datetimes(timezones=st.just(UTC)))
 def test_what_is_shown_can_be_asked_for(moment: datetime) -> None:
     """The times that `list` prints, and those of its JSON."""
-    assert parse_moment(time_in_words(moment), NOW) == moment.replace(microsecond=0)
+    assert parse_moment(format_time(moment), NOW) == moment.replace(microsecond=0)
     assert parse_moment(moment.isoformat(timespec="microseconds").replace("+00:00", "Z"), NOW) == moment
 
 
@@ -142,7 +142,7 @@ BACKUPS = [
 )
 def test_a_selection(selection: Selection, hours: list[int]) -> None:
     """All conditions apply, and the limit counts what remains."""
-    assert [each.taken.hour for each in selection.of(BACKUPS)] == hours
+    assert [each.taken.hour for each in selection.apply(BACKUPS)] == hours
     assert selection.is_all == (selection == Selection())
 
 
@@ -156,8 +156,8 @@ def test_what_latest_passed_over() -> None:
         backup(2),
         backup(1, proven=False),
     ]
-    (line,) = describe_newer(backups[4], backups)
+    (line,) = describe_skipped_newer(backups[4], backups)
     assert line.startswith(backups[0].key)
     assert line.endswith("so were 2 more")
-    (line,) = describe_newer(backups[4], backups, before=backups[3].taken)
+    (line,) = describe_skipped_newer(backups[4], backups, before=backups[3].taken)
     assert line.startswith(f"{backups[3].key} is newer and was passed over: it has no receipt")

@@ -8,7 +8,7 @@ from tests.core.reconcile.backup.world import MIDNIGHT
 from tests.harness.age import person
 
 from bao_backup.core.admission.allowlist import Allowlist
-from bao_backup.core.check.installation import judge_document
+from bao_backup.core.check.installation import evaluate_document
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.status import BackupStatus, Condition
 from bao_backup.core.errors.configuration import Problem
@@ -39,7 +39,7 @@ def lines(cluster, status=UNSEEN, groups=("openbao.org",), problems=()):
         problems=problems,
     )
     return [
-        f"{line.name} {line.state} {line.words}" for line in judge_document(observed, groups, Allowlist())
+        f"{line.name} {line.state} {line.words}" for line in evaluate_document(observed, groups, Allowlist())
     ]
 
 

@@ -15,21 +15,26 @@ from bao_backup.core.check.report import (
     CheckLine,
     CheckReport,
     LineState,
-    failed,
-    in_one_line,
-    judge_server_clock,
-    judge_slots,
-    judge_store_clock,
-    not_permitted,
-    passed,
-    result_of,
-    skipped,
+    evaluate_schedule,
+    evaluate_server_clock,
+    evaluate_store_clock,
+    failed_line,
+    join_check_lines,
+    not_permitted_line,
+    passed_line,
+    report_to_result,
+    skipped_line,
 )
-from bao_backup.core.check.storage_checks import FACTS, StoreExpectations, judge_facts, kept_days
+from bao_backup.core.check.storage_checks import (
+    FACT_LINE_NAMES,
+    StoreExpectations,
+    evaluate_store_facts,
+    max_retention_days,
+)
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.errors.storage import StorageDeniedError
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
-from bao_backup.core.run.result import LARGEST_RESULT, decode_result, encode_result
+from bao_backup.core.run.result import MAX_RESULT_BYTES, decode_result, encode_result
 from bao_backup.core.schedule.clock_skew import clock_offset
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
@@ -75,12 +80,12 @@ def test_offset(theirs: float, offset: float) -> None:
 def test_clocks(offset: float | None, state: LineState, words: str, remedy: bool) -> None:
     """Up to half a minute is fine, up to one is a warning, and more breaks logins."""
     apart = None if offset is None else seconds(offset)
-    line = judge_server_clock(apart)
+    line = evaluate_server_clock(apart)
     assert (line.name, line.state, bool(line.remedy)) == ("serverClock", state, remedy)
     assert words in line.words
     if apart is None:
         return
-    of_store = judge_store_clock(apart)
+    of_store = evaluate_store_clock(apart)
     assert (of_store.state, bool(of_store.remedy)) == (state, remedy)
     if state is F:
         assert (line.reason, line.exit_code) == ("ServerClockSkewed", 2)
@@ -90,14 +95,14 @@ def test_clocks(offset: float | None, state: LineState, words: str, remedy: bool
 def test_slots() -> None:
     """Shows the next five slots, or that none will count; no schedule is not a failure."""
     hourly = Schedule.parse("0 * * * *")
-    line = judge_slots(hourly, NOW)
+    line = evaluate_schedule(hourly, NOW)
     assert line.words == (
         "2026-11-22 03:00:00Z, in 1h; then 2026-11-22 04:00:00Z, 2026-11-22 05:00:00Z,"
         " 2026-11-22 06:00:00Z, 2026-11-22 07:00:00Z"
     )
     assert line.remedy == ""
-    assert judge_slots(None, NOW).state is S
-    suspended = judge_slots(hourly, NOW, suspended=True)
+    assert evaluate_schedule(None, NOW).state is S
+    suspended = evaluate_schedule(hourly, NOW, suspended=True)
     assert suspended.words.startswith("none, because spec.backup.suspend is true")
     assert suspended.remedy
 
@@ -115,7 +120,7 @@ def test_slots() -> None:
 )
 def test_more_than_a_backup_an_hour(expression: str, many: bool) -> None:
     """A star for the minutes is explained to anyone who wrote it."""
-    assert ("more than 24 backups a day" in judge_slots(Schedule.parse(expression), NOW).remedy) == many
+    assert ("more than 24 backups a day" in evaluate_schedule(Schedule.parse(expression), NOW).remedy) == many
 
 
 # --- probes ------------------------------------------------------------------------------------
@@ -155,15 +160,15 @@ def test_what_is_no_probe(name: str) -> None:
 
 def line_of(name: str, facts: StoreFacts, **wanted: Any) -> CheckLine:
     """The line of that name."""
-    lines = judge_facts(facts, StoreExpectations(prefix=PREFIX, **wanted))
-    assert [line.name for line in lines] == list(FACTS)
-    return lines[FACTS.index(name)]
+    lines = evaluate_store_facts(facts, StoreExpectations(prefix=PREFIX, **wanted))
+    assert [line.name for line in lines] == list(FACT_LINE_NAMES)
+    return lines[FACT_LINE_NAMES.index(name)]
 
 
 DROPS = RetentionPolicy(max_count=3)
 
 
-@pytest.mark.parametrize("name", FACTS)
+@pytest.mark.parametrize("name", FACT_LINE_NAMES)
 def test_nothing_is_told(name: str) -> None:
     """A missing or unreported feature is skipped; missing permission is not a failure."""
     assert line_of(name, StoreFacts()).state is S
@@ -248,7 +253,7 @@ KEPT: list[tuple[ClassPolicy | None, float | None]] = [
 @pytest.mark.parametrize(("policy", "days"), KEPT)
 def test_how_long_a_policy_keeps(policy: ClassPolicy | None, days: float | None) -> None:
     """By age, or by the longest keep rule; without either it is unknown."""
-    assert kept_days(policy) == days
+    assert max_retention_days(policy) == days
 
 
 WEEK = RetentionPolicy(max_age=timedelta(days=7))
@@ -314,18 +319,18 @@ def test_space() -> None:
     """Less space than the largest backup is a warning; the folder's owner is reported."""
     facts = StoreFacts(free=2 << 30, access="owner 0")
     assert line_of("space", facts).words == "2.0 GiB free; owner 0"
-    assert not line_of("space", facts, largest=2 << 30).remedy
-    assert line_of("space", facts, largest=3 << 30).remedy
+    assert not line_of("space", facts, largest_size=2 << 30).remedy
+    assert line_of("space", facts, largest_size=3 << 30).remedy
 
 
 # --- the report --------------------------------------------------------------------------------
 
 LINES = (
-    passed("leader", "here"),
-    failed("login", LoginError("log in", "refused", hint="another role")),
-    not_permitted("lifecycle", "not seen"),
-    skipped("snapshot", "needs the login"),
-    failed("write", StorageDeniedError("create x", "denied", hint="allow it")),
+    passed_line("leader", "here"),
+    failed_line("login", LoginError("log in", "refused", hint="another role")),
+    not_permitted_line("lifecycle", "not seen"),
+    skipped_line("snapshot", "needs the login"),
+    failed_line("write", StorageDeniedError("create x", "denied", hint="allow it")),
 )
 
 
@@ -333,7 +338,7 @@ def test_a_report_fails_with_its_first_line_that_did() -> None:
     """Its exit code and reason; every line that failed is in the message, with its remedy."""
     report = CheckReport(namespace="default", name="prod", lines=LINES)
     assert report.exit_code == 2
-    result = result_of(report, started=NOW, finished=NOW)
+    result = report_to_result(report, started=NOW, finished=NOW)
     assert (result.outcome, result.reason, result.exit_code) == ("Failed", "LoginFailed", 2)
     assert (
         result.message
@@ -344,18 +349,20 @@ def test_a_report_fails_with_its_first_line_that_did() -> None:
 def test_a_report_without_a_failure_proves_the_configuration() -> None:
     """Skipped or forbidden checks are not failures."""
     report = CheckReport(namespace="default", name="prod", lines=(LINES[0], LINES[2], LINES[3]))
-    result = result_of(report, started=NOW, finished=NOW)
+    result = report_to_result(report, started=NOW, finished=NOW)
     assert (report.exit_code, result.outcome, result.reason) == (0, "Succeeded", "ConfigurationProven")
     assert result.message == "the configuration passed the check: 1 passed, 1 not permitted"
 
 
 def test_the_result_fits_a_termination_message() -> None:
     """For any number of failed lines, of any length."""
-    long = tuple(failed("write", StorageDeniedError("ü" * 800, "denied", hint="x" * 800)) for _ in range(9))
+    long = tuple(
+        failed_line("write", StorageDeniedError("ü" * 800, "denied", hint="x" * 800)) for _ in range(9)
+    )
     report = CheckReport(namespace="default", name="prod", lines=long)
-    body = encode_result(result_of(report, started=NOW, finished=NOW))
-    assert len(body) <= LARGEST_RESULT
+    body = encode_result(report_to_result(report, started=NOW, finished=NOW))
+    assert len(body) <= MAX_RESULT_BYTES
     decoded = decode_result(body)
     assert decoded is not None
     assert decoded.reason == "StorageDenied"
-    assert in_one_line(long).startswith(decoded.message.removesuffix("…"))
+    assert join_check_lines(long).startswith(decoded.message.removesuffix("…"))

@@ -6,7 +6,12 @@ import pytest
 from msgspec.structs import replace
 
 from bao_backup.core.check.report import LineState
-from bao_backup.core.check.server_checks import LATE_ENTRIES, judge_nodes, judge_rights, judge_seal
+from bao_backup.core.check.server_checks import (
+    MAX_RAFT_LAG,
+    evaluate_capabilities,
+    evaluate_nodes,
+    evaluate_seal,
+)
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader, Node, NodeState
@@ -31,13 +36,13 @@ STATIC = Seal(type="static", shares=3, threshold=2)
 )
 def test_rights(found: Capabilities, more: str) -> None:
     """A snapshot has begun, so the rights suffice; more rights are a warning."""
-    line = judge_rights(found, LeaderCheck(index=1))
+    line = evaluate_capabilities(found, LeaderCheck(index=1))
     assert line.state is LineState.PASSED
     assert more in line.words
     assert bool(line.remedy) == bool(more)
     assert (
         "could not read the leader's Raft index (it is hidden)"
-        in judge_rights(found, LeaderCheck(problem="it is hidden")).remedy
+        in evaluate_capabilities(found, LeaderCheck(problem="it is hidden")).remedy
     )
 
 
@@ -52,7 +57,7 @@ def test_rights(found: Capabilities, more: str) -> None:
 )
 def test_seals(seal: Seal, keys: tuple[str, ...], whole: bool, words: str, remedy: str) -> None:
     """The key is named; recovery shares are not, since they open no backup."""
-    line = judge_seal(seal, keys, whole=whole)
+    line = evaluate_seal(seal, keys, is_complete=whole)
     assert (line.state, words in line.words) == (LineState.PASSED, True)
     assert (remedy in line.remedy) if remedy else not line.remedy
 
@@ -61,8 +66,8 @@ def test_seals(seal: Seal, keys: tuple[str, ...], whole: bool, words: str, remed
     ("other", "remedy"),
     [
         (STANDBY, ""),
-        (replace(STANDBY, applied_index=ACTIVE.applied_index - LATE_ENTRIES), ""),
-        (replace(STANDBY, applied_index=ACTIVE.applied_index - LATE_ENTRIES - 1), "1001 entries behind"),
+        (replace(STANDBY, applied_index=ACTIVE.applied_index - MAX_RAFT_LAG), ""),
+        (replace(STANDBY, applied_index=ACTIVE.applied_index - MAX_RAFT_LAG - 1), "1001 entries behind"),
         (replace(STANDBY, applied_index=0), ""),
         (
             replace(STANDBY, state=NodeState.SEALED, applied_index=0),
@@ -77,7 +82,7 @@ def test_seals(seal: Seal, keys: tuple[str, ...], whole: bool, words: str, remed
 )
 def test_nodes(other: Node, remedy: str) -> None:
     """A faulty node is not a failure of backups; it is reported with what to do."""
-    line = judge_nodes((ACTIVE, other), ("a", "b"), LEADER, Route())
+    line = evaluate_nodes((ACTIVE, other), ("a", "b"), LEADER, Route())
     assert line.state is LineState.PASSED
     assert line.words == "2 nodes queried, the leader is https://bao-0:8200; that address is one node"
     assert (remedy in line.remedy) if remedy else not line.remedy
@@ -86,6 +91,6 @@ def test_nodes(other: Node, remedy: str) -> None:
 @pytest.mark.parametrize(("members", "told"), [(None, False), (("a",), False), (("a", "b", "c"), True)])
 def test_nodes_without_an_address(members: tuple[str, ...] | None, told: bool) -> None:
     """Members that no address leads to: backups stop when the leader changes."""
-    line = judge_nodes((ACTIVE,), members, LEADER, Route())
+    line = evaluate_nodes((ACTIVE,), members, LEADER, Route())
     assert ("the cluster has 3" in line.words) == told
     assert ("list the address of every node" in line.remedy) == told

@@ -138,5 +138,5 @@ def test_the_volume_of_the_agent(local, names):
     conversion = converted(agent({"gcp": {"bucket": "vaults"}, "local": local}))
     (document,) = conversion.documents
     assert [each["name"] for each in document["spec"]["backup"].get("secondaryTargets", ())] == names
-    marked = [each.field for each in conversion.marks if "local.volume" in each.message]
+    marked = [each.field for each in conversion.field_notes if "local.volume" in each.message]
     assert marked == ["spec.backup.secondaryTargets[0].target.path"] * len(names)

@@ -306,7 +306,7 @@ def test_an_unknown_place_is_never_guessed(content: dict[str, Any], field: str, 
     """The conversion goes on, and the document is refused until the marked line is filled in."""
     conversion = convert(content, "vault", (SERVER,))
     path = f"spec.backup.target.{field}"
-    (mark,) = (each for each in conversion.marks if each.field == path)
+    (mark,) = (each for each in conversion.field_notes if each.field == path)
     assert expected in mark.message
     assert (backup_of(conversion)["target"][field], conversion.incomplete) == (FILL_IN, True)
     assert "PRIVATE" not in repr((conversion.documents, conversion.notes))
@@ -348,7 +348,7 @@ def test_which_server_counts(content, given, shell, expected, note) -> None:
     """The file wins over the shell. Any other source has a note."""
     conversion = convert(content, "vault", given, shell)
     assert conversion.documents[0]["spec"]["connection"]["addresses"] == [expected]
-    marks = [each.message for each in conversion.marks if each.field == "spec.connection.addresses"]
+    marks = [each.message for each in conversion.field_notes if each.field == "spec.connection.addresses"]
     assert [note in each for each in marks] == ([True] if note else [])
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from bao_backup.core.documents.backup_url import fits_target, other_store_error
+from bao_backup.core.documents.backup_url import matches_target, other_store_error
 from bao_backup.core.documents.target_url import parse_target_url
 
 PREFIX = "team/default/prod"
@@ -42,7 +42,7 @@ AZURE = "azure://container?account=account"
 )
 def test_a_url_fits_only_its_store(text, target, fits):
     """The other names of a backup mean its copy in any store."""
-    assert fits_target(text, PREFIX, parse_target_url(target)) is fits
+    assert matches_target(text, PREFIX, parse_target_url(target)) is fits
 
 
 def test_the_error_tells_two_servers_apart():

@@ -8,7 +8,7 @@ from tests.cli.world import World
 from tests.harness.age import person
 
 from bao_backup.core.documents.cluster import parse_cluster
-from bao_backup.core.documents.encryption import read_recipients
+from bao_backup.core.documents.encryption import parse_recipients
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 
 
@@ -30,7 +30,7 @@ def bare(keys, *names):
 @pytest.mark.parametrize("names", [("age", "age2"), ("ssh", "age"), ("age", "ssh", "rsa", "age2")])
 def test_every_key_of_a_list_is_used(keys, separator, names):
     """Also behind the comment of an SSH key."""
-    assert read_recipients([separator.join(keys[name] for name in names)], "x") == bare(keys, *names)
+    assert parse_recipients([separator.join(keys[name] for name in names)], "x") == bare(keys, *names)
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_every_key_of_a_list_is_used(keys, separator, names):
 )
 def test_comments_hide_no_key(keys, text, names):
     """As after `cat` of files without a line end. A key in a line of comment is not named."""
-    assert read_recipients([text.format(**keys)], "x") == bare(keys, *names)
+    assert parse_recipients([text.format(**keys)], "x") == bare(keys, *names)
 
 
 @pytest.mark.parametrize(
@@ -59,16 +59,16 @@ def test_comments_hide_no_key(keys, text, names):
 def test_anything_else_is_refused(keys, text):
     """The error repeats none of it."""
     with pytest.raises(ConfigurationError, match="--encrypt-to") as refused:
-        read_recipients([keys["age"], text.format(**keys)], "--encrypt-to")
+        parse_recipients([keys["age"], text.format(**keys)], "--encrypt-to")
     assert keys["private"][20:40] not in refused.value.message
 
 
 def test_a_list_too_long_for_a_header_is_refused():
     """Readers would refuse the backup."""
     many = [str(pyrage.x25519.Identity.generate().to_public()) for _ in range(257)]
-    assert len(read_recipients(many[:256], "x")) == 256
+    assert len(parse_recipients(many[:256], "x")) == 256
     with pytest.raises(ConfigurationError, match="more than 256 keys"):
-        read_recipients(many, "x")
+        parse_recipients(many, "x")
 
 
 # --- documents -----------------------------------------------------------------------------------
@@ -103,7 +103,7 @@ def test_a_key_in_a_comment_is_used_and_inherited(document, keys):
     put(document, "spec.backup.copy.target", folder("tape", keys["ssh"]))
     cluster = parse_cluster(document, strict=True)
     backup = cluster.spec.backup
-    assert backup.target.recipients == backup.at("off").target.recipients == bare(keys, "ssh", "age")
+    assert backup.target.recipients == backup.for_target("off").target.recipients == bare(keys, "ssh", "age")
     assert cluster.warnings == ()
 
 

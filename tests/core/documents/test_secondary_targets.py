@@ -35,10 +35,10 @@ def test_each_target_has_its_own_rules():
         "Asia/Tokyo",
         None,
     )
-    assert offsite.as_pruner().target.credentials_secret == "deletes"
+    assert offsite.with_prune_credentials().target.credentials_secret == "deletes"
     assert (copy.target.bucket, copy.policy) == ("copies", None)
     with pytest.raises(ConfigurationError) as caught:
-        backup.at("ofsite")
+        backup.for_target("ofsite")
     assert "primary, offsite, copy" in caught.value.hint
 
 

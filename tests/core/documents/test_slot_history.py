@@ -2,7 +2,13 @@
 
 from datetime import UTC, datetime, timedelta
 
-from bao_backup.core.documents.slot_history import KEPT_SLOTS, PastSlot, SlotState, read_history, with_slot
+from bao_backup.core.documents.slot_history import (
+    MAX_HISTORY_SLOTS,
+    PastSlot,
+    SlotState,
+    parse_slot_history,
+    with_slot,
+)
 
 SLOT = datetime(2026, 11, 22, 2, tzinfo=UTC)
 DONE = PastSlot(SLOT, SlotState.DONE, size=1 << 30, duration=timedelta(seconds=72.5))
@@ -14,13 +20,13 @@ def test_only_the_last_slots_are_kept() -> None:
     history = ""
     for each in slots:
         history = with_slot(history, each)
-    assert read_history(history) == slots[-KEPT_SLOTS:]
+    assert parse_slot_history(history) == slots[-MAX_HISTORY_SLOTS:]
     assert len(history) < 1024
 
 
 def test_a_retry_replaces_its_slot() -> None:
     """A slot that succeeded at the second attempt is done."""
-    assert read_history(with_slot(with_slot("", PastSlot(SLOT, SlotState.FAILED)), DONE)) == [DONE]
+    assert parse_slot_history(with_slot(with_slot("", PastSlot(SLOT, SlotState.FAILED)), DONE)) == [DONE]
 
 
 def test_unknown_entries_are_kept_and_not_read() -> None:
@@ -28,4 +34,4 @@ def test_unknown_entries_are_kept_and_not_read() -> None:
     foreign = f"1:skipped:1:0:0 {'9' * 30}:done:1:0:0 nonsense"
     history = with_slot(foreign, DONE)
     assert history.startswith(foreign)
-    assert read_history(history) == [DONE]
+    assert parse_slot_history(history) == [DONE]

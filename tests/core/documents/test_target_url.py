@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.names import checked_path_prefix
+from bao_backup.core.catalog.names import validate_path_prefix
 from bao_backup.core.documents.provider_options import AzureOptions, S3Options
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
@@ -108,7 +108,7 @@ def test_what_is_refused(text: str, why: str) -> None:
 
 def _is_prefix(text: str) -> bool:
     try:
-        return text.isprintable() and checked_path_prefix(text) == text
+        return text.isprintable() and validate_path_prefix(text) == text
     except ConfigurationError:
         return False
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bao_backup.core.drill.server_choice import Release, fits, is_peer, release_of
+from bao_backup.core.drill.server_choice import Release, can_drill, detect_release, is_same_series
 from bao_backup.core.snapshot.contents import Inventory
 
 
@@ -35,7 +35,11 @@ def release(text: str) -> Release:
 def test_a_server_for_a_backup(server: str, backup: str, *, found: bool, named: bool, peer: bool) -> None:
     """Whether it is taken from the PATH, whether it may be named, and whether it must accept the backup."""
     pair = release(server), release(backup)
-    assert (fits(*pair, named=False), fits(*pair, named=True), is_peer(*pair)) == (found, named, peer)
+    assert (can_drill(*pair, explicit=False), can_drill(*pair, explicit=True), is_same_series(*pair)) == (
+        found,
+        named,
+        peer,
+    )
 
 
 @pytest.mark.parametrize(
@@ -44,4 +48,6 @@ def test_a_server_for_a_backup(server: str, backup: str, *, found: bool, named: 
 )
 def test_the_release_of_a_backup(in_data: str, in_receipt: str, expected: str) -> None:
     """The receipt may know more than the data."""
-    assert release_of(Inventory(entries=0, size=0, server_version=in_data), in_receipt).version == expected
+    assert (
+        detect_release(Inventory(entries=0, size=0, server_version=in_data), in_receipt).version == expected
+    )

@@ -19,7 +19,7 @@ def survey_of(records: dict[str, object]) -> Survey:
     keyring = Keyring({1: bytes(32)}, load_aes_gcm())
     survey = Survey(Keyrings([keyring]))
     for path, value in records.items():
-        survey.take(path.encode(), keyring.encrypt(path.encode(), bytes(12), json.dumps(value).encode()))
+        survey.add(path.encode(), keyring.encrypt(path.encode(), bytes(12), json.dumps(value).encode()))
     return survey
 
 
@@ -42,7 +42,10 @@ def test_what_is_left_out() -> None:
             "sys/quotas/rate-limit/global": {},
         }
     )
-    assert (survey.left_out, survey.locked) == ([b"core/audit", b"sys/quotas/rate-limit/global"], ["locked/"])
+    assert (survey.omitted_paths, survey.locked_namespaces) == (
+        [b"core/audit", b"sys/quotas/rate-limit/global"],
+        ["locked/"],
+    )
     assert [note.partition(":")[0] for note in survey.not_checked()] == [
         "the sealed namespace tenant/",
         "1 mount record of unknown format",
@@ -60,9 +63,9 @@ def test_mounts_that_do_not_answer() -> None:
         MountsNotServedError,
         match="does not serve 1 of 4 mounts: aws/ \\(aws\\); external plugins, not checked",
     ):
-        survey.judge_mounts(refusals, "OpenBao")
+        survey.classify_mount_errors(refusals, "OpenBao")
     del refusals[survey.mounts[2]]
-    assert survey.judge_mounts(refusals, "OpenBao") == [
+    assert survey.classify_mount_errors(refusals, "OpenBao") == [
         "acme/ (acme), old/ (old): drills do not run external plugins",
         "agent_registry/ (agent_registry): built into Vault 2, but not into OpenBao",
     ]

@@ -159,6 +159,6 @@ def test_one_line_is_one_line(text: str) -> None:
 
 def test_of_what_nobody_foresaw_the_text_stays_out() -> None:
     """An unexpected error's text may contain anything; the system's text about a file or socket is safe."""
-    assert InternalError.unforeseen("run", LookupError("hvs.SECRET")).why == "unexpected LookupError"
+    assert InternalError.from_exception("run", LookupError("hvs.SECRET")).why == "unexpected LookupError"
     full = OSError(28, "No space left on device", "/some/file")
-    assert InternalError.unforeseen("run", full).why == "unexpected OSError: no space left on device"
+    assert InternalError.from_exception("run", full).why == "unexpected OSError: no space left on device"

@@ -10,7 +10,7 @@ from tests.core.reconcile.backup.results import retention
 from tests.core.reconcile.backup.test_maintenance import end
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, MINUTE, SECOND, World, at
 
-from bao_backup.core.documents.status import FinishedUpkeep, TargetStatus, UpkeepStatus
+from bao_backup.core.documents.status import FinishedMaintenance, MaintenanceStatus, TargetStatus
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.reconcile.backup.observed import Health
 from bao_backup.core.schedule.credential_expiry import Expiry
@@ -234,8 +234,8 @@ def test_a_copy_after_every_backup_is_due_by_the_backups():
     backup = {"schedule": "@yearly", "secondaryTargets": [{"name": "second", "target": {"bucket": "second"}}]}
     world = World(**backup)
     world.settle()
-    copied = UpkeepStatus(
-        last=FinishedUpkeep(name="copy", finished_at=MIDNIGHT, outcome="Passed"),
+    copied = MaintenanceStatus(
+        last=FinishedMaintenance(name="copy", finished_at=MIDNIGHT, outcome="Passed"),
         last_success_time=MIDNIGHT,
         last_backup_count=1,
     )

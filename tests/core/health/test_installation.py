@@ -6,9 +6,9 @@ import pytest
 from tests.core.health.test_manager import lease, seen
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, SECOND, World
 
-from bao_backup.core.health.manager import Installation, SeenDeployment, judge_installation
+from bao_backup.core.health.manager import Installation, ObservedDeployment, assess_installation
 
-READY = SeenDeployment(
+READY = ObservedDeployment(
     namespace="system",
     name="m-bao-backup",
     release="m",
@@ -62,7 +62,7 @@ def judge(installation, *, has_status=True, options=()):
     world = World()
     if has_status:
         world.settle()
-    return judge_installation(installation, seen(world), (), MIDNIGHT, {}, options)
+    return assess_installation(installation, seen(world), (), MIDNIGHT, {}, options)
 
 
 @pytest.mark.parametrize("case", CASES)

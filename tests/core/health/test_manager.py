@@ -9,7 +9,7 @@ from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, MINUTE, SECON
 
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.health.fleet import ClusterHealth
-from bao_backup.core.health.manager import SeenLease, lease_findings, unattended
+from bao_backup.core.health.manager import ObservedLease, lease_findings, stale_status_findings
 
 
 def seen(world):
@@ -20,7 +20,7 @@ def seen(world):
 
 def lease(age, *namespaces):
     """A Lease that was renewed so long before midnight."""
-    return SeenLease("system/bao-backup", namespaces, MIDNIGHT - age, timedelta(seconds=15))
+    return ObservedLease("system/bao-backup", namespaces, MIDNIGHT - age, timedelta(seconds=15))
 
 
 @pytest.mark.parametrize(
@@ -50,9 +50,11 @@ def test_a_status_that_nobody_wrote():
     """That of a new document, and that of a slot, which may start late by its jitter."""
     world = World(schedule="@daily", jitterSeconds=20 * 3600)
     created = {"uid": MIDNIGHT}
-    assert unattended(seen(world), MIDNIGHT + MINUTE, created) == ()
-    assert [each.since for each in unattended(seen(world), MIDNIGHT + HOUR, created)] == [MIDNIGHT]
+    assert stale_status_findings(seen(world), MIDNIGHT + MINUTE, created) == ()
+    assert [each.since for each in stale_status_findings(seen(world), MIDNIGHT + HOUR, created)] == [MIDNIGHT]
     world.settle()
     start = world.document.schedule.starts_at(world.status.next_scheduled_backup)
-    assert unattended(seen(world), start + 9 * MINUTE, created) == ()
-    assert [each.since for each in unattended(seen(world), start + 11 * MINUTE, created)] == [start]
+    assert stale_status_findings(seen(world), start + 9 * MINUTE, created) == ()
+    assert [each.since for each in stale_status_findings(seen(world), start + 11 * MINUTE, created)] == [
+        start
+    ]

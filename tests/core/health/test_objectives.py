@@ -8,10 +8,10 @@ from tests.core.health.test_cluster import codes
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, World
 from tests.core.verify.test_scrub import NOW, backup
 
-from bao_backup.core.documents.status import UpkeepStatus
+from bao_backup.core.documents.status import MaintenanceStatus
 from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.core.verify.scrub import NOTHING_READ, ReadingGoal, ScrubPolicy, plan_scrub
+from bao_backup.core.verify.scrub import NOTHING_READ, ScrubPolicy, VerifyObjective, plan_scrub
 
 OBJECTIVES = {"maxAge": "900d", "maxVerifyAge": "8d"}
 
@@ -44,7 +44,7 @@ def test_the_status_of_an_earlier_release_raises_no_alarm():
     """It has only the end of the last scrub."""
     world = World(schedule="@yearly", scrub={"schedule": "@yearly"}, objectives=OBJECTIVES)
     world.status = replace(
-        world.status, first_seen=MIDNIGHT - 99 * DAY, scrub=UpkeepStatus(last_success_time=MIDNIGHT)
+        world.status, first_seen=MIDNIGHT - 99 * DAY, scrub=MaintenanceStatus(last_success_time=MIDNIGHT)
     )
     assert (codes(world, MIDNIGHT + 7 * DAY), codes(world, MIDNIGHT + 8 * DAY)) == ([], ["ScrubOverdue"])
 
@@ -72,7 +72,7 @@ def test_when_a_scrub_must_read(age, after_next, needed):
     """In days: the age of the last reading, and the time until the second scrub from now."""
     last = None if age is None else NOW - age * DAY
     slot = None if after_next is None else NOW + after_next * DAY
-    assert ReadingGoal(max_age=8 * DAY).needs_reading(last, NOW, slot) == needed
+    assert VerifyObjective(max_age=8 * DAY).needs_verification(last, NOW, slot) == needed
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,9 @@ import pytest
 from pyrage import x25519
 from tests.core.reconcile.backup.world import World
 
-from bao_backup.core.health.remedies import remedy_of_damage
-from bao_backup.core.run.outcome import SHRUNK, Outcome, Result
-from bao_backup.core.run.warnings import warnings_to_tell
+from bao_backup.core.health.remedies import damage_remedy
+from bao_backup.core.run.outcome import SHRUNK_PREFIX, Outcome, Result
+from bao_backup.core.run.warnings import warnings_to_notify
 
 NAME = "2026-11-22T02-00-00Z-5c7ad90e.snap"
 ENCRYPTION = {"encryption": {"recipients": [str(x25519.Identity.generate().to_public())]}}
@@ -30,14 +30,14 @@ def test_a_repair_that_decrypts_names_the_identity(name, others, expected):
         {"name": "far", "target": {"bucket": "far", **ENCRYPTION}},
     ]
     spec = World(secondaryTargets=targets).document.spec.backup
-    assert expected in remedy_of_damage(f"{name} is damaged", "", others, spec)
+    assert expected in damage_remedy(f"{name} is damaged", "", others, spec)
 
 
 @pytest.mark.parametrize("reports_holds", [True, False])
 def test_a_loss_is_told_once(reports_holds):
     """As `InventoryDropped`, or else as a warning."""
     now = datetime(2026, 11, 22, tzinfo=UTC)
-    of_loss = (f"{SHRUNK}a mount lost 37 of 40 entries", f"in s3://far, {NAME} has shrunk; run accept")
+    of_loss = (f"{SHRUNK_PREFIX}a mount lost 37 of 40 entries", f"in s3://far, {NAME} has shrunk; run accept")
     result = Result(
         outcome=Outcome.SUCCEEDED,
         reason="BackupSucceeded",
@@ -49,4 +49,4 @@ def test_a_loss_is_told_once(reports_holds):
         warnings=(*of_loss, "other"),
     )
     expected = ("other",) if reports_holds else result.warnings
-    assert warnings_to_tell(result, reports_holds=reports_holds) == expected
+    assert warnings_to_notify(result, reports_holds=reports_holds) == expected

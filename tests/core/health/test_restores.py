@@ -5,15 +5,15 @@ import pytest
 from tests.core.reconcile.restore.test_initialize import completed
 from tests.core.reconcile.restore.test_warnings import ended
 
-from bao_backup.core.health.finding import TOLD_ONCE
-from bao_backup.core.health.run_warnings import SIGNS, findings_of_restore
+from bao_backup.core.health.finding import ONE_TIME_CODES
+from bao_backup.core.health.run_warnings import RESTORE_FINDING_MARKERS, restore_findings
 
 
 def finding_of(world):
     """The only finding of the world's restore. The operator would not skip its status."""
-    (finding,) = findings_of_restore("default", "back", world.status())
-    assert any(sign.encode() in msgspec.json.encode(world.status()) for sign in SIGNS)
-    assert (finding.subject, finding.code in TOLD_ONCE) == ("back", True)
+    (finding,) = restore_findings("default", "back", world.status())
+    assert any(sign.encode() in msgspec.json.encode(world.status()) for sign in RESTORE_FINDING_MARKERS)
+    assert (finding.subject, finding.code in ONE_TIME_CODES) == ("back", True)
     assert finding.remedy.endswith("kubectl -n default describe openbaorestore back")
     return finding
 

@@ -13,20 +13,22 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
-from bao_backup.core.health.finding import Code, failure, found
-from bao_backup.core.health.remedies import remedy_of
-from bao_backup.core.notify.ledger import notice_of
-from bao_backup.core.notify.message import Kind, Message, as_markdown, as_text
+from bao_backup.core.health.finding import Code, build_finding, failure_finding
+from bao_backup.core.health.remedies import remedy_for_reason
+from bao_backup.core.notify.ledger import build_notice
+from bao_backup.core.notify.message import Message, MessageKind, escape_markdown, escape_text
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
 NAME = "2026-11-21T02-00-00Z-5c7ad90e.snap"
-SEALED = failure(Code.BACKUP_FAILING, NOW, "backup", "NoLeader", "https://vault:8200: sealed " + "x" * 900)
+SEALED = failure_finding(
+    Code.BACKUP_FAILING, NOW, "backup", "NoLeader", "https://vault:8200: sealed " + "x" * 900
+)
 
 
 def message(*findings, **more):
     """A message about a cluster for each finding."""
-    notices = tuple(notice_of(f"ns/c{number}", each) for number, each in enumerate(findings))
-    return Message(id="1", kind=Kind.FINDINGS, time=NOW, source="a test", notices=notices, **more)
+    notices = tuple(build_notice(f"ns/c{number}", each) for number, each in enumerate(findings))
+    return Message(id="1", kind=MessageKind.FINDINGS, time=NOW, source="a test", notices=notices, **more)
 
 
 def test_a_sealed_server_is_to_be_unsealed():
@@ -43,11 +45,11 @@ def test_a_sealed_server_is_to_be_unsealed():
 def test_damage_names_the_repair_and_then_the_removal():
     """A corrupt snapshot during a backup was never stored."""
     why = f"ns/c0/{NAME}: prove file:///b/ns/c0/{NAME}: its gzip stream is corrupt"
-    damage = failure(Code.SCRUB_FAILED, NOW, "scrub", "ArchiveCorrupt", why)
+    damage = failure_finding(Code.SCRUB_FAILED, NOW, "scrub", "ArchiveCorrupt", why)
     assert damage.critical
     assert message(damage).text.splitlines()[0] == "A stored backup of ns/c0 is damaged."
     assert re.search("how to repair it.*bao-backup discard 5c7ad90e$", damage.remedy)
-    assert "discard" not in failure(Code.BACKUP_FAILING, NOW, "backup", "ArchiveCorrupt", why).remedy
+    assert "discard" not in failure_finding(Code.BACKUP_FAILING, NOW, "backup", "ArchiveCorrupt", why).remedy
 
 
 def test_every_reason_of_a_failure_has_a_remedy():
@@ -63,8 +65,8 @@ def test_every_reason_of_a_failure_has_a_remedy():
         "ManagerStopping",
         "HealthUnknown",
     }
-    assert {each for each in reasons if not remedy_of(each)} == waits
-    assert found(Code.BACKUP_FAILING, NOW, "", reason="OfANewerRelease").remedy
+    assert {each for each in reasons if not remedy_for_reason(each)} == waits
+    assert build_finding(Code.BACKUP_FAILING, NOW, "", reason="OfANewerRelease").remedy
 
 
 @pytest.mark.parametrize("limit", [10, 160, 400, 1000, 2000])
@@ -81,5 +83,5 @@ def test_a_text_fits_and_keeps_what_matters(limit):
 def test_rendered_markdown_is_the_text(words):
     """So it can be copied, and nothing in it is markup."""
     line = f"a {words}"
-    rendered = MarkdownIt().enable("strikethrough").renderInline(as_markdown(line))
-    assert rendered == escape(as_text(line))
+    rendered = MarkdownIt().enable("strikethrough").renderInline(escape_markdown(line))
+    assert rendered == escape(escape_text(line))

@@ -5,29 +5,29 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec.structs import replace
 
-from bao_backup.core.health.run_warnings import run_warning
+from bao_backup.core.health.run_warnings import run_warning_finding
 from bao_backup.core.notify.ledger import (
-    Key,
+    FindingKey,
     Notes,
-    Open,
+    OpenFinding,
     decode_ledger,
-    delivered,
     encode_ledger,
-    observe,
-    owed,
+    mark_delivered,
+    pending_notices,
+    update_ledger,
 )
 
 START = datetime(2026, 11, 22, tzinfo=UTC)
-KEY = Key("ns/a", "RunWarning", "scrub")
+KEY = FindingKey("ns/a", "RunWarning", "scrub")
 
 
 def step(ledger, hour, warnings):
     """Observe the warnings of the run at this hour. Returns the stored ledger, and whether it notified."""
     now = START + timedelta(hours=hour)
-    current = {KEY: Open(run_warning("scrub", now, warnings))}
-    ledger = observe(ledger, current, ["ops"])
-    notices = owed(ledger, "ops", current, ["ops"], now)
-    return decode_ledger(encode_ledger(delivered(ledger, "ops", notices, now), Notes())), bool(notices)
+    current = {KEY: OpenFinding(run_warning_finding("scrub", now, warnings))}
+    ledger = update_ledger(ledger, current, ["ops"])
+    notices = pending_notices(ledger, "ops", current, ["ops"], now)
+    return decode_ledger(encode_ledger(mark_delivered(ledger, "ops", notices, now), Notes())), bool(notices)
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from tests.core.reconcile.backup.world import at
 
 from bao_backup.core.notify.ledger import JobNotes
 from bao_backup.core.notify.run_findings import RunReport
-from bao_backup.core.notify.run_resolution import backup_disproves, notes_after
+from bao_backup.core.notify.run_resolution import backup_resolves_failure, update_job_notes
 from bao_backup.core.run.outcome import Outcome, Result
 
 BEFORE, FAILED, BY_HAND, STARTED, OWN = map(at, ("00:30", "01:00", "01:30", "02:00", "02:01"))
@@ -38,7 +38,7 @@ def run_of(command, **seen):
 def test_in_the_target_that_took_the_backup(code, recorded, seen, ends):
     """`recorded` is None for a failure that was no damage."""
     notes = JobNotes(damage={} if recorded is None else {"": recorded})
-    assert backup_disproves(run_of("backup", **seen), code, "", FAILED, notes) == ends
+    assert backup_resolves_failure(run_of("backup", **seen), code, "", FAILED, notes) == ends
 
 
 @pytest.mark.parametrize(
@@ -54,6 +54,8 @@ def test_in_the_target_that_took_the_backup(code, recorded, seen, ends):
 )
 def test_a_drill_by_hand_must_come_as_far_as_the_failure(reason, level, ends):
     """Without keys it says nothing of the keys, and without canaries nothing of a canary."""
-    notes = notes_after(JobNotes(), run_of("drill", outcome=Outcome.FAILED, reason=reason, exit_code=1), ())
+    notes = update_job_notes(
+        JobNotes(), run_of("drill", outcome=Outcome.FAILED, reason=reason, exit_code=1), ()
+    )
     backup = run_of("backup", last_drilled=BY_HAND, last_drill_level=level)
-    assert backup_disproves(backup, "DrillFailed", "", FAILED, notes) == ends
+    assert backup_resolves_failure(backup, "DrillFailed", "", FAILED, notes) == ends

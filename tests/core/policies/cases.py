@@ -15,10 +15,10 @@ from msgspec.structs import replace
 
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.policies.bundle import to_script
-from bao_backup.core.policies.from_document import request_of_document
+from bao_backup.core.policies.from_document import policy_request_for_document
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
-from bao_backup.core.policies.s3_policy import IRSA
+from bao_backup.core.policies.s3_policy import IRSA_ANNOTATION
 
 FOLDER = Path(__file__).parents[2] / "data" / "policies"
 ISSUER = "https://oidc.eks.eu-central-1.amazonaws.com/id/ABC"
@@ -43,7 +43,7 @@ def asked(document: dict[str, Any], purpose: Purpose = Purpose.BACKUP, **more: A
     if purpose is Purpose.COPY:
         document = _as_second(document)
     accounts = Accounts("prod-backup-serviceaccount", "prod-restore-serviceaccount")
-    found = request_of_document(parse_cluster(document, strict=True), purpose, accounts)
+    found = policy_request_for_document(parse_cluster(document, strict=True), purpose, accounts)
     return replace(found, **more)
 
 
@@ -126,7 +126,9 @@ CASES: dict[str, PolicyRequest] = {
         Purpose.VERIFY,
     ),
     "aws-irsa": asked(
-        cluster({"bucket": "backups", "workloadIdentity": {"serviceAccountAnnotations": {IRSA: ROLE}}}),
+        cluster(
+            {"bucket": "backups", "workloadIdentity": {"serviceAccountAnnotations": {IRSA_ANNOTATION: ROLE}}}
+        ),
         issuer=ISSUER,
     ),
     "aws-locked-prune": asked(cluster({"bucket": "backups", "s3": {"objectLock": True}}), Purpose.PRUNE),

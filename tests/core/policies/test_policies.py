@@ -28,9 +28,9 @@ from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.core.policies import gcs, lifecycle, openbao, s3, s3_policy
-from bao_backup.core.policies.azure import azure_bundle, role, written_condition
-from bao_backup.core.policies.bundle import BLANKS, command, to_script, to_value
-from bao_backup.core.policies.from_document import request_of_document
+from bao_backup.core.policies.azure import assignment_condition, azure_bundle, role_definition
+from bao_backup.core.policies.bundle import PLACEHOLDERS, shell_command, to_json_value, to_script
+from bao_backup.core.policies.from_document import policy_request_for_document
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
 
@@ -104,7 +104,7 @@ def test_copies_may_write_in_the_second_target_and_delete_nothing() -> None:
     assert backups["Action"] == [*WRITES, *PARTS]
     assert backups["Resource"] == "arn:aws:s3:::elsewhere/raft/openbao/prod/*"
     with pytest.raises(DocumentError, match=r"spec\.backup\.copy: expected this field"):
-        request_of_document(parse_cluster(AWS, strict=True), Purpose.COPY, Accounts("", ""))
+        policy_request_for_document(parse_cluster(AWS, strict=True), Purpose.COPY, Accounts("", ""))
 
 
 @pytest.mark.parametrize(
@@ -154,7 +154,7 @@ def test_who_prunes_writes_no_backup() -> None:
         "arn:aws:s3:::backups/openbao/prod/*.snap.age.json",
         "arn:aws:s3:::backups/openbao/prod/.bao-backup-check-*",
     ]
-    assert request.keys
+    assert request.has_static_keys
     assert "No policy is needed" in openbao.server_bundle(request).notes[0]
 
 
@@ -217,7 +217,7 @@ def test_locks_need_rights_wherever_something_is_written(endpoint: str, purpose:
 def test_a_lock_on_azure_needs_an_action() -> None:
     """That of immutable storage."""
     target = {"provider": "azure", "bucket": "b", "azure": {"storageAccount": "acme"}}
-    assert role(asked(cluster(target | LOCK)))["DataActions"][-1].endswith(
+    assert role_definition(asked(cluster(target | LOCK)))["DataActions"][-1].endswith(
         "/immutableStorage/runAsSuperUser/action"
     )
 
@@ -227,26 +227,26 @@ def test_a_lock_on_google_cloud_needs_a_permission() -> None:
     document = cluster({"provider": "gcs", "bucket": "b", **LOCK})
     for purpose in Purpose:
         request = asked(document, purpose)
-        allowed = gcs.permissions(request)
+        allowed = gcs.object_permissions(request)
         if purpose in {Purpose.PRUNE, Purpose.VERIFY}:
             assert "storage.objects.setRetention" not in allowed
-            allowed = gcs.grants(request)[1].permissions
+            allowed = gcs.build_grants(request)[1].permissions
         assert allowed[-1] == "storage.objects.setRetention"
 
 
 def test_who_prunes_on_google_cloud_writes_no_backup() -> None:
     """A role of its own allows to create receipts and the probe for the store's clock, by their names."""
     request = asked(cluster({"provider": "gcs", "bucket": "b"}, **DROPS), Purpose.PRUNE)
-    _, written = gcs.grants(request)
+    _, written = gcs.build_grants(request)
     assert written.permissions == ["storage.objects.create"]
     folder = 'resource.name.startsWith("projects/_/buckets/b/objects/openbao/prod/'
     assert written.expression == (
         f'({folder}") && resource.name.endsWith(".snap.json")) || '
         f'({folder}") && resource.name.endsWith(".snap.age.json")) || ({folder}.bao-backup-check-"))'
     )
-    files = to_value(gcs.gcs_bundle(request))["files"]
+    files = to_json_value(gcs.gcs_bundle(request))["files"]
     assert files["store-write-condition.json"]["expression"] == written.expression
-    assert len(gcs.grants(asked(cluster({"provider": "gcs", "bucket": "b"})))) == 1
+    assert len(gcs.build_grants(asked(cluster({"provider": "gcs", "bucket": "b"})))) == 1
 
 
 def test_who_prunes_on_azure_writes_no_backup() -> None:
@@ -254,16 +254,16 @@ def test_who_prunes_on_azure_writes_no_backup() -> None:
     target = {"provider": "azure", "bucket": "b", "pathPrefix": "it's", "azure": {"storageAccount": "acme"}}
     request = asked(cluster(target, **DROPS), Purpose.PRUNE)
     blobs = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
-    assert written_condition(request) == (
+    assert assignment_condition(request) == (
         f"((!(ActionMatches{{'{blobs}/write'}}) AND !(ActionMatches{{'{blobs}/add/action'}})) OR "
         f"(@Resource[{blobs}:path] StringLike 'it?s/openbao/prod/*.snap.json' OR "
         f"@Resource[{blobs}:path] StringLike 'it?s/openbao/prod/*.snap.age.json' OR "
         f"@Resource[{blobs}:path] StringLike 'it?s/openbao/prod/.bao-backup-check-*'))"
     )
-    sheet = to_value(azure_bundle(request))
-    assert sheet["files"]["store-condition.txt"] == written_condition(request)
+    sheet = to_json_value(azure_bundle(request))
+    assert sheet["files"]["store-condition.txt"] == assignment_condition(request)
     assert words_of(sheet["commands"][1])[-4:-2] == ["--condition", "@store-condition.txt"]
-    assert "--condition" not in " ".join(to_value(azure_bundle(asked(cluster(target))))["commands"])
+    assert "--condition" not in " ".join(to_json_value(azure_bundle(asked(cluster(target))))["commands"])
 
 
 def test_amazons_own_key_needs_no_right() -> None:
@@ -292,7 +292,7 @@ def test_amazons_own_key_needs_no_right() -> None:
 def test_whose_store_it_is(target: dict[str, str], amazon: bool, partition: str) -> None:
     """Amazon's in each of its partitions, or another that speaks S3."""
     found = asked(cluster({"bucket": "b", **target}))
-    assert (s3_policy.is_amazon(found), s3_policy.partition(found)) == (amazon, partition)
+    assert (s3_policy.is_amazon(found), s3_policy.arn_partition(found)) == (amazon, partition)
 
 
 def test_who_may_take_on_the_role() -> None:
@@ -342,7 +342,7 @@ def test_the_run_of_another_account_is_named() -> None:
 def test_what_is_done_on_google_cloud(purpose: Purpose, verbs: list[str]) -> None:
     """For objects; listing is a separate role, because no condition on a name applies to it."""
     document = cluster({"provider": "gcs", "bucket": "b"}, **DROPS)
-    assert gcs.permissions(asked(document, purpose)) == [f"storage.objects.{verb}" for verb in verbs]
+    assert gcs.object_permissions(asked(document, purpose)) == [f"storage.objects.{verb}" for verb in verbs]
 
 
 @pytest.mark.parametrize(
@@ -358,7 +358,7 @@ def test_what_is_done_on_google_cloud(purpose: Purpose, verbs: list[str]) -> Non
 def test_what_is_done_on_azure(purpose: Purpose, backup: dict[str, Any], verbs: list[str]) -> None:
     """Rights for blobs, and none for the account."""
     target = {"provider": "azure", "bucket": "b", "azure": {"storageAccount": "acme"}}
-    found = role(asked(cluster(target, **backup), purpose))
+    found = role_definition(asked(cluster(target, **backup), purpose))
     assert [each.rpartition("/")[2] for each in found["DataActions"]] == verbs
     assert found["Actions"] == []
 
@@ -400,7 +400,7 @@ def test_what_the_server_has_to_allow(
 ) -> None:
     """A backup reads, and only a restore updates; a configured token is not revoked."""
     found = asked(cluster({"bucket": "b"}, **backup), purpose, force=force)
-    assert openbao.rules(found) == expected
+    assert openbao.acl_rules(found) == expected
 
 
 def test_who_reads_needs_nothing_of_the_server() -> None:
@@ -432,7 +432,7 @@ def test_what_a_rule_can_say_of_the_retention(
 ) -> None:
     """Age, never below the retention, and only for its own class; the rest is explained."""
     backup = {} if retention is None else {"retention": retention}
-    expiries, words = lifecycle.plan(asked(cluster({"bucket": "b"}, **backup)))
+    expiries, words = lifecycle.plan_expiries(asked(cluster({"bucket": "b"}, **backup)))
     assert {each.prefix.removeprefix("openbao/prod/"): each.days for each in expiries} == rules
     assert len(words) == len(unsaid)
     assert all(part in whole for part, whole in zip(unsaid, words, strict=True))
@@ -442,14 +442,14 @@ def test_what_a_rule_can_say_of_the_retention(
 def test_a_rule_comes_with_a_warning(name: str) -> None:
     """If something expires, a note says that a rule may delete the last good backup."""
     sheet = lifecycle.lifecycle_bundle(CASES[name])
-    expires = bool(lifecycle.plan(CASES[name])[0])
+    expires = bool(lifecycle.plan_expiries(CASES[name])[0])
     assert expires == any("can delete the last good backups" in note for note in sheet.notes)
 
 
 @pytest.mark.parametrize(("seconds", "days"), [(60, 1), (86_400, 1), (86_401, 2), (10**6, 7)])
 def test_an_upload_is_abandoned_when_no_run_can_be_at_it(seconds: float, days: int) -> None:
     """After one to seven days, depending on how long a run may take."""
-    assert s3.abandoned_after(replace(CASES["aws-role"], seconds=seconds)) == days
+    assert s3.abandoned_after_days(replace(CASES["aws-role"], deadline_seconds=seconds)) == days
 
 
 def test_a_document_without_backups_is_told() -> None:
@@ -523,7 +523,7 @@ def test_what_is_printed_can_be_read(path_prefix: str, name: str, purpose: Purpo
     case = replace(CASES[name], prefix=prefix, purpose=purpose)
     sheets = tuple(make(case) for make in SUBJECTS.values())
     for sheet in sheets:
-        assert json.loads(json.dumps(to_value(sheet)))["fillIn"].keys() <= BLANKS.keys()
+        assert json.loads(json.dumps(to_json_value(sheet)))["fillIn"].keys() <= PLACEHOLDERS.keys()
         for step in sheet.steps:
             assert all(
                 file.text == json.dumps(json.loads(file.text), indent=2, ensure_ascii=False)
@@ -548,14 +548,14 @@ def words_of(line: str) -> list[str]:
 @given(st.lists(st.text(st.characters(exclude_characters="\0\\", codec="utf-8")), min_size=1))
 def test_a_command_is_the_words_that_it_was_made_of(words: list[str]) -> None:
     """However it is folded and quoted."""
-    assert words_of(command(*words)) == words
+    assert words_of(shell_command(*words)) == words
 
 
 def test_every_blank_is_explained() -> None:
     """Every placeholder in angle brackets has an explanation."""
     for case in CASES.values():
         found = set(re.findall(r"<[A-Z-]+>", script(case)))
-        assert found - {"<ID>"} <= BLANKS.keys()  # an element of XML
+        assert found - {"<ID>"} <= PLACEHOLDERS.keys()  # an element of XML
 
 
 def test_the_parts_of_a_cluster_are_asked_for() -> None:

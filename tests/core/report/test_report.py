@@ -8,7 +8,13 @@ import pytest
 
 from bao_backup.core.attestations.predicates import DrilledBackup
 from bao_backup.core.attestations.statement import AttestationKind
-from bao_backup.core.report.report import Finding, ReportedBackup, recovery_point, recovery_time, totals
+from bao_backup.core.report.report import (
+    ReportedBackup,
+    ReportedCheck,
+    count_totals,
+    measure_recovery_time,
+    recovery_point_from_times,
+)
 
 NOW = datetime(2026, 12, 1, 2, tzinfo=UTC)
 DAY = timedelta(days=1)
@@ -31,7 +37,7 @@ GAPS: dict[str, tuple[list[int], tuple[int, int]]] = {
 def test_the_longest_time_without_a_new_backup(days: list[int], gap: tuple[int, int]) -> None:
     """In any order of the backups; the time since the last one is a gap, too."""
     for order in (days, days[::-1]):
-        point = recovery_point([NOW - day * DAY for day in order], SINCE, NOW)
+        point = recovery_point_from_times([NOW - day * DAY for day in order], SINCE, NOW)
         assert point is not None
         assert ((NOW - point.start) // DAY, (NOW - point.end) // DAY) == gap
         assert point.seconds == (gap[0] - gap[1]) * 86_400
@@ -40,18 +46,18 @@ def test_the_longest_time_without_a_new_backup(days: list[int], gap: tuple[int, 
 
 def test_without_a_good_backup_there_is_no_rpo() -> None:
     """It is not 0."""
-    assert recovery_point([], SINCE, NOW) is None
+    assert recovery_point_from_times([], SINCE, NOW) is None
 
 
-def backup(age: int, *findings: Finding, good: bool = True) -> ReportedBackup:
+def backup(age: int, *findings: ReportedCheck, good: bool = True) -> ReportedBackup:
     """A backup that is this many days old."""
     return ReportedBackup(key=f"{age}", taken=NOW - age * DAY, size=1, good=good, findings=findings)
 
 
-def drill(seconds: float, level: str = "Answered", *, passed: bool = True) -> Finding:
+def drill(seconds: float, level: str = "Answered", *, passed: bool = True) -> ReportedCheck:
     """A drill with this recovery time."""
     done = DrilledBackup(time=NOW, passed=passed, level=level, seconds=seconds, tool="test")
-    return Finding(kind=AttestationKind.DRILLED, time=NOW, passed=passed, drill=done)
+    return ReportedCheck(kind=AttestationKind.DRILLED, time=NOW, passed=passed, drill=done)
 
 
 @pytest.mark.parametrize(
@@ -64,22 +70,22 @@ def drill(seconds: float, level: str = "Answered", *, passed: bool = True) -> Fi
     ],
     ids=["the longest", "that passed", "of a server that served", "or at least loaded"],
 )
-def test_the_recovery_time(drills: list[Finding], seconds: float) -> None:
+def test_the_recovery_time(drills: list[ReportedCheck], seconds: float) -> None:
     """The measured duration of a restore, from the drills that prove most."""
-    measured = recovery_time([backup(1), *(backup(age, each) for age, each in enumerate(drills, 2))])
+    measured = measure_recovery_time([backup(1), *(backup(age, each) for age, each in enumerate(drills, 2))])
     assert measured is not None
     assert measured.seconds == seconds
 
 
 def test_without_a_drill_that_passed_there_is_no_rto() -> None:
     """A failed drill restores nothing."""
-    assert recovery_time([backup(1), backup(2, drill(9, passed=False))]) is None
+    assert measure_recovery_time([backup(1), backup(2, drill(9, passed=False))]) is None
 
 
 def test_an_older_backup_counts_only_for_its_checks() -> None:
     """It was taken before the period of the report, and drilled during it, twice."""
-    read = Finding(kind=AttestationKind.VERIFIED, time=NOW)
-    counted = totals(
+    read = ReportedCheck(kind=AttestationKind.VERIFIED, time=NOW)
+    counted = count_totals(
         [backup(1, read), backup(2, good=False), backup(40, drill(9), drill(8), drill(7, passed=False))],
         SINCE,
     )

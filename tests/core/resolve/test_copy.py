@@ -17,7 +17,7 @@ from bao_backup.core.errors.configuration import ConfigurationError, DocumentErr
 from bao_backup.core.resolve.job import job_problems
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.run.tasks import command_of
+from bao_backup.core.run.tasks import build_task_command
 from bao_backup.core.values import Value
 from bao_backup.core.wire_format import decode_settings, encode_settings
 
@@ -58,9 +58,9 @@ def test_a_run_may_take_as_long_as_a_backup() -> None:
     """Then it ends itself, before it is killed."""
     backup = cluster().spec.backup
     assert backup is not None
-    command = command_of(Task.COPY, backup)
+    command = build_task_command(Task.COPY, backup)
     assert command.arguments == ("copy", "--timeout", "14400s")
-    assert command.seconds > 14400
+    assert command.deadline_seconds > 14400
 
 
 def test_what_the_second_place_deleted_for_its_age_is_not_copied_again() -> None:
@@ -69,7 +69,7 @@ def test_what_the_second_place_deleted_for_its_age_is_not_copied_again() -> None
     changes["spec"]["backup"]["copy"]["maxAge"] = "48h"
     backup = parse_cluster(changes, strict=True).spec.backup
     assert backup is not None
-    assert command_of(Task.COPY, backup).arguments[-2:] == ("--since", "48h")
+    assert build_task_command(Task.COPY, backup).arguments[-2:] == ("--since", "48h")
 
 
 JOB = "copy-prod-20261122-003000"

@@ -12,7 +12,7 @@ from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import RunSettings, from_environment
-from bao_backup.core.run.tasks import document_for
+from bao_backup.core.run.tasks import document_for_run
 
 PRUNE = {"schedule": "@daily", "credentialsSecretRef": {"name": "may-delete"}}
 
@@ -63,7 +63,7 @@ def test_on_kubernetes_each_has_a_job_with_its_own_secret() -> None:
 def test_without_kubernetes_too() -> None:
     """The folders of the Secrets differ."""
     backup = settings_from_document(cluster(), "/secrets")
-    prune = settings_from_document(document_for(Task.PRUNE, cluster()), "/secrets")
+    prune = settings_from_document(document_for_run(Task.PRUNE, cluster()), "/secrets")
     assert (backup.credentials.folder, backup.retention) == ("/secrets/may-write", None)
     assert prune.credentials.folder == "/secrets/may-delete"
     assert prune.retention is not None

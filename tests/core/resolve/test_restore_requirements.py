@@ -12,7 +12,7 @@ from bao_backup.core.documents.restore import OpenBaoRestore, parse_restore
 from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.resolve.restore_job import (
     needs_backup_settings,
-    read_for_restore,
+    parse_cluster_for_restore,
     restore_settings_from_documents,
 )
 
@@ -87,11 +87,11 @@ def test_mistakes(case: str) -> None:
     changes, without, needing = MISTAKES[case]
     wrong = document(changes)
     for restore in without:
-        cluster = read_for_restore(wrong, asked(restore))
+        cluster = parse_cluster_for_restore(wrong, asked(restore))
         assert cluster.metadata.name == "prod"
     for field, restore in needing.items():
         with pytest.raises(DocumentError) as caught:
-            read_for_restore(wrong, asked(restore))
+            parse_cluster_for_restore(wrong, asked(restore))
         assert field in {problem.path for problem in caught.value.problems}
 
 
@@ -100,7 +100,9 @@ def test_what_it_needs_is_there(restore: Json) -> None:
     """The target and the template of the backups are those of the document."""
     changes = {"spec.backup.target": FILE, "spec.backup.jobTemplate": MOUNTED}
     whole = parse_cluster(document(changes), strict=True).spec.backup
-    read = read_for_restore(document(changes | {"spec.backup.schedule": "never"}), asked(restore)).spec.backup
+    read = parse_cluster_for_restore(
+        document(changes | {"spec.backup.schedule": "never"}), asked(restore)
+    ).spec.backup
     assert whole is not None
     assert read is not None
     assert (read.target, read.job_template) == (whole.target, whole.job_template)
@@ -121,12 +123,14 @@ def test_trusted_keys_count_for_every_restore(restore: Json) -> None:
     """Even if it uses nothing else of the cluster's backups; a wrong key is never ignored."""
     trusted = {"spec.backup.signing": {"secretRef": {"name": "signing"}}}
     key = {"publicKey": "MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE="}
-    cluster = read_for_restore(document(trusted | {"spec.backup.trustedKeys": [key]}), asked(restore))
+    cluster = parse_cluster_for_restore(
+        document(trusted | {"spec.backup.trustedKeys": [key]}), asked(restore)
+    )
     settings = restore_settings_from_documents(asked(restore), cluster, audience="a")
     assert [each.public_key for each in settings.trusted_keys] == [key["publicKey"]]
     assert bool(settings.signing_key) is (settings.safety is not None)
     with pytest.raises(DocumentError, match="trustedKeys"):
-        read_for_restore(
+        parse_cluster_for_restore(
             document(trusted | {"spec.backup.trustedKeys": [{"publicKey": "x"}]}), asked(restore)
         )
 
@@ -137,7 +141,7 @@ def test_a_restore_sees_the_other_targets() -> None:
     cluster = document({"spec.backup.secondaryTargets": [offsite]})
     named, latest = asked(LOGIN | {"spec.source": {"latest": True, "targetName": "offsite"}}), asked(OWN)
     one, every = (
-        restore_settings_from_documents(each, read_for_restore(cluster, each), audience="a")
+        restore_settings_from_documents(each, parse_cluster_for_restore(cluster, each), audience="a")
         for each in (named, latest)
     )
     assert one.source.target.bucket == "elsewhere"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from bao_backup.core.restore.settling import HealthSample, Submitted
+from bao_backup.core.restore.settling import HealthSample, SubmittedSnapshot
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 
 A, B, C, D = "https://a:8200", "https://b:8200", "https://c:8200", "https://d:8200"
@@ -42,7 +42,7 @@ def sample(states: str, *, since: str = "1", index: int = 76, led_by: str = "") 
 
 
 BEFORE = sample("ass", led_by=A)
-ACCEPTED = Submitted(before=BEFORE, leader=Leader(address=A, cluster_id="own"), accepted=True)
+ACCEPTED = SubmittedSnapshot(before=BEFORE, leader=Leader(address=A, cluster_id="own"), accepted=True)
 LOST = replace(ACCEPTED, accepted=False)
 SILENT = sample("-ss")
 WELL = sample("ass", index=82)

@@ -18,11 +18,11 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.restore.backup_choice import (
-    candidates,
     check_backup_choice,
     is_in_folder,
-    taken_later_error,
+    require_eligible_backups,
     taken_too_late,
+    taken_too_late_error,
 )
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings
 from bao_backup.core.server.auth_methods import AuthMethod
@@ -61,7 +61,7 @@ def test_the_newest_good_one_is_meant(
     backups: tuple[StoredBackup, ...], wanted: BackupChoice, hours: list[int]
 ) -> None:
     """Of every class except safety backups."""
-    found = candidates(wanted, PREFIX, backups)
+    found = require_eligible_backups(wanted, PREFIX, backups)
     assert [(each.taken - NOON) // timedelta(hours=1) for each in found] == hours
 
 
@@ -92,7 +92,7 @@ def test_where_none_is_meant_what_is_there_is_told(
 ) -> None:
     """So that a person knows what to request instead."""
     with pytest.raises(ObjectNotFoundError) as caught:
-        candidates(wanted, PREFIX, backups)
+        require_eligible_backups(wanted, PREFIX, backups)
     assert caught.value.why == why
     assert caught.value.doing.endswith("below default/prod/")
 
@@ -112,7 +112,7 @@ def test_what_is_meant_is_proven_early_enough_and_ordered(
     """For any backups; and no matching one is left out."""
     wanted = LATEST if hour is None else before(hour)
     try:
-        meant = candidates(wanted, PREFIX, found)
+        meant = require_eligible_backups(wanted, PREFIX, found)
     except ObjectNotFoundError:
         meant = ()
     for each in found:
@@ -137,7 +137,7 @@ def test_a_run_that_caught_up_is_of_when_it_ran(
     assert taken_too_late(wanted, replace(genuine(), started=started)) == late
     early = replace(genuine(), started=NOON, stream_started=started)
     assert taken_too_late(wanted, early) == late, "a run that waited is of when its stream began"
-    assert "until 2026-11-22 12:00:00Z" in taken_later_error(before(0), PREFIX).doing
+    assert "until 2026-11-22 12:00:00Z" in taken_too_late_error(before(0), PREFIX).doing
 
 
 SETTINGS = RestoreSettings(

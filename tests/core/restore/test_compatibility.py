@@ -21,14 +21,14 @@ from bao_backup.core.errors.restore import (
 )
 from bao_backup.core.errors.server import LeaderError, ServerUntrustedError
 from bao_backup.core.restore.compatibility import (
-    check_expected,
+    check_expected_backup,
     compare_clusters,
     compare_keys,
     compare_members,
-    compare_safety_backup,
     compare_seals,
     compare_versions,
-    may_be_of_other_nodes,
+    may_be_from_other_nodes,
+    safety_backup_warnings,
     snapshot_version,
 )
 from bao_backup.core.restore.preconditions import (
@@ -36,15 +36,15 @@ from bao_backup.core.restore.preconditions import (
     SNAPSHOT_PATH,
     Capabilities,
     Safety,
-    absent_nodes,
     check_may_restore,
-    decide_safety,
-    no_leader_error,
+    decide_safety_backup,
+    explain_no_leader,
+    unavailable_node_warnings,
 )
 from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
-from bao_backup.core.snapshot.inventory import version_order
+from bao_backup.core.snapshot.inventory import version_sort_key
 
 CONTENTS = prove(GENUINE.read_bytes())
 RECEIPT = replace(genuine(), cluster=replace(genuine().cluster, id="its-own"))
@@ -72,7 +72,7 @@ def node(state: NodeState, address: str = "https://a:8200") -> Node:
 )
 def test_what_is_as_expected_passes(wanted: BackupChoice) -> None:
     """Without an expectation everything passes."""
-    check_expected("it", wanted, CONTENTS, RECEIPT)
+    check_expected_backup("it", wanted, CONTENTS, RECEIPT)
 
 
 @pytest.mark.parametrize(
@@ -89,7 +89,7 @@ def test_what_is_as_expected_passes(wanted: BackupChoice) -> None:
 def test_another_one_is_refused(wanted: BackupChoice, receipt: Receipt | None, why: str) -> None:
     """The error says what it is instead."""
     with pytest.raises(BackupUnexpectedError, match=why):
-        check_expected("it", wanted, CONTENTS, receipt)
+        check_expected_backup("it", wanted, CONTENTS, receipt)
 
 
 def test_the_newest_version_that_is_named_counts() -> None:
@@ -125,7 +125,7 @@ VERSIONS: dict[str, tuple[str, str, bool, list[str]]] = {
 @pytest.mark.parametrize(("snapshot", "server", "newer", "words"), VERSIONS.values(), ids=VERSIONS)
 def test_versions_are_compared_as_numbers(snapshot: str, server: str, newer: bool, words: list[str]) -> None:
     """A newer one is refused without force; one of a later series with it, too: it would end the server."""
-    later = version_order(snapshot.strip("v"))[:2] > version_order(server.strip("v"))[:2]
+    later = version_sort_key(snapshot.strip("v"))[:2] > version_sort_key(server.strip("v"))[:2]
     if newer:
         with pytest.raises(SnapshotNewerError):
             compare_versions("it", snapshot, server, force=False)
@@ -248,14 +248,14 @@ def test_another_seal_needs_a_word(backup: Inventory, server: Seal, server_keys:
 )
 def test_where_it_is_from_is_told(receipt: Receipt | None, leader: Leader, own: bool, words: str) -> None:
     """If it comes from another cluster."""
-    warnings = compare_clusters(receipt, leader, own=own, force=True)
+    warnings = compare_clusters(receipt, leader, in_own_folder=own, force=True)
     assert (words in warnings[0]) if words else (warnings == ())
 
 
 @pytest.mark.parametrize(("force", "told"), [(False, True), (True, False)])
 def test_other_keys_are_likely_where_the_cluster_is_another(force: bool, told: bool) -> None:
     """The server refuses them without force; a person can stop at the confirmation."""
-    (warning,) = compare_clusters(RECEIPT, replace(LEADER, cluster_id="x"), own=True, force=force)
+    (warning,) = compare_clusters(RECEIPT, replace(LEADER, cluster_id="x"), in_own_folder=True, force=force)
     assert ("likely to refuse it without force: true (--force)" in warning) == told
 
 
@@ -276,7 +276,7 @@ OWN = tuple(server.address for server in CONTENTS.meta.servers)
 )
 def test_whether_a_backup_is_from_other_nodes(receipt, leader, members, keys, other) -> None:
     """By the cluster's id and its members; without a receipt, by its keys."""
-    assert may_be_of_other_nodes(CONTENTS, receipt, leader, members, keys) is other
+    assert may_be_from_other_nodes(CONTENTS, receipt, leader, members, keys) is other
 
 
 @pytest.mark.parametrize(("members", "warned"), [(("a", "b", "c"), True), (None, True), (("a",), False)])
@@ -296,7 +296,7 @@ def test_nodes_of_a_source_that_lives_turn_others_away(members, warned: bool) ->
 )
 def test_a_safety_backup_of_other_servers(trigger, members, warned):
     """That of a restored copy differs from the cluster's own only in its nodes."""
-    warnings = compare_safety_backup(CONTENTS, replace(RECEIPT, trigger=trigger), members)
+    warnings = safety_backup_warnings(CONTENTS, replace(RECEIPT, trigger=trigger), members)
     assert [OWN[0] in warning for warning in warnings] == [True] * warned
 
 
@@ -369,10 +369,10 @@ def test_what_is_there_is_backed_up_first(
     """If the server is healthy and it is requested; a missing permission is a refusal."""
     if safety is None:
         with pytest.raises(SafetyBackupError) as caught:
-            decide_safety(rights, nodes, LEADER, wanted=wanted)
+            decide_safety_backup(rights, nodes, LEADER, wanted=wanted)
         assert '"read"' in caught.value.hint
         return
-    decision = decide_safety(rights, nodes, LEADER, wanted=wanted)
+    decision = decide_safety_backup(rights, nodes, LEADER, wanted=wanted)
     assert decision.safety is safety
     assert (words in decision.warnings[0]) if words else (decision.warnings == ())
 
@@ -383,7 +383,7 @@ def test_what_is_there_is_backed_up_first(
 def test_a_node_that_takes_no_part_is_told() -> None:
     """Whatever keeps it."""
     listed = [node(state, f"https://{state.name}:8200") for state in NodeState]
-    told = absent_nodes(listed)
+    told = unavailable_node_warnings(listed)
     assert [warning.split()[0] for warning in told] == [
         "https://SEALED:8200",
         "https://NOT_INITIALISED:8200",
@@ -404,9 +404,9 @@ def test_a_node_that_takes_no_part_is_told() -> None:
 )
 def test_without_a_leader_the_next_thing_to_do_is_said(states: list[NodeState], words: str) -> None:
     """Depending on what the nodes wait for; the type of the failure stays the same."""
-    error = no_leader_error([node(state) for state in states], LeaderError("find", "none"))
+    error = explain_no_leader([node(state) for state in states], LeaderError("find", "none"))
     assert words in error.hint
-    kind = type(no_leader_error([node(state) for state in states], ServerUntrustedError("find", "none")))
+    kind = type(explain_no_leader([node(state) for state in states], ServerUntrustedError("find", "none")))
     assert kind is ServerUntrustedError
 
 

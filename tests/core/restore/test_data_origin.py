@@ -10,13 +10,13 @@ from bao_backup.core.restore.data_origin import (
     Basis,
     Evidence,
     Verdict,
-    combine,
-    conclude,
-    evidence_of_identity,
-    evidence_of_marker,
-    evidence_of_records,
+    combine_evidence,
+    decide_verdict,
+    evidence_from_cluster_id,
+    evidence_from_marker,
+    evidence_from_records,
 )
-from bao_backup.core.restore.settling import HealthSample, Submitted
+from bao_backup.core.restore.settling import HealthSample, SubmittedSnapshot
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 
@@ -34,7 +34,7 @@ from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordCompari
 )
 def test_what_the_marker_shows(nodes: str, found: bool | None, origin: DataOrigin) -> None:
     """Only other data lacks it; a standby may not have received it yet."""
-    evidence = evidence_of_marker(sample(nodes, led_by=D), found=found)
+    evidence = evidence_from_marker(sample(nodes, led_by=D), found=found)
     assert evidence.origin is origin
     assert (evidence.basis is Basis.MARKER) == (origin is not DataOrigin.UNKNOWN)
     assert bool(evidence.doubt) == (origin is DataOrigin.BACKUP)
@@ -53,7 +53,7 @@ def test_what_the_marker_shows(nodes: str, found: bool | None, origin: DataOrigi
 def test_what_the_cluster_id_says(before: str, now: str, told: bool) -> None:
     """It is part of the data; if it is the same or unknown, it proves nothing."""
     submitted = replace(ACCEPTED, leader=Leader(address=A, cluster_id=before))
-    evidence = evidence_of_identity(submitted, Leader(address=A, cluster_id=now))
+    evidence = evidence_from_cluster_id(submitted, Leader(address=A, cluster_id=now))
     if not told:
         assert evidence is None
         return
@@ -78,7 +78,7 @@ def test_what_the_cluster_id_says(before: str, now: str, told: bool) -> None:
 )
 def test_what_records_say(comparison: RecordComparison, origin: DataOrigin) -> None:
     """In their own words."""
-    assert evidence_of_records(comparison) == Evidence(
+    assert evidence_from_records(comparison) == Evidence(
         origin=origin, basis=Basis.RECORDS, text=f"holds {comparison.describe()}"
     )
 
@@ -103,10 +103,10 @@ VERDICTS = [
 @pytest.mark.parametrize("basis", Basis)
 @pytest.mark.parametrize("submitted", [ACCEPTED, LOST])
 def test_evidence_leads_to_a_verdict(
-    origin: DataOrigin, seen: HealthSample, verdict: Verdict, basis: Basis, submitted: Submitted
+    origin: DataOrigin, seen: HealthSample, verdict: Verdict, basis: Basis, submitted: SubmittedSnapshot
 ) -> None:
     """Old data proves that nothing was restored only under another leadership."""
-    assert conclude(submitted, seen, Evidence(origin=origin, basis=basis, text="holds it")) is verdict
+    assert decide_verdict(submitted, seen, Evidence(origin=origin, basis=basis, text="holds it")) is verdict
 
 
 EQUAL = RecordComparison(backup=9, backup_held=9)
@@ -143,6 +143,8 @@ def test_records_and_marker_together(
     records: RecordComparison, marker: DataOrigin, settled: bool, origin: DataOrigin, final: bool
 ) -> None:
     """A marker that is gone decides what the records leave open, unless they are another backup's."""
-    found = combine(records, Evidence(origin=marker, basis=Basis.MARKER, text="is gone"), settled=settled)
+    found = combine_evidence(
+        records, Evidence(origin=marker, basis=Basis.MARKER, text="is gone"), settled=settled
+    )
     assert (found.origin, found.final) == (origin, final)
-    assert (conclude(ACCEPTED, BEFORE, found) is Verdict.UNKNOWN) == final
+    assert (decide_verdict(ACCEPTED, BEFORE, found) is Verdict.UNKNOWN) == final

@@ -3,7 +3,7 @@
 import pytest
 
 from bao_backup.core.errors.restore import AlreadyInitializedError
-from bao_backup.core.restore.initialization import refuse_initialized
+from bao_backup.core.restore.initialization import check_none_initialized
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.contents import Seal
@@ -22,7 +22,7 @@ def test_a_sealed_server_is_to_be_unsealed_unless_its_cluster_lives(other, advic
         NodeStatus(address="https://b:8200", state=other, initialized=other is NodeState.ACTIVE),
     ]
     with pytest.raises(AlreadyInitializedError) as refused:
-        refuse_initialized(nodes, SHAMIR, "")
+        check_none_initialized(nodes, SHAMIR, "")
     assert advice in refused.value.hint
 
 
@@ -43,5 +43,5 @@ def test_the_cluster_of_the_backup_is_to_be_completed_and_never_emptied(seal, cl
         NodeStatus(address="https://c:8200", state=NodeState.NOT_INITIALISED, initialized=False),
     ]
     with pytest.raises(AlreadyInitializedError) as refused:
-        refuse_initialized(nodes, seal, cluster_id)
+        check_none_initialized(nodes, seal, cluster_id)
     assert (said in refused.value.hint, unsaid in refused.value.hint) == (True, False)

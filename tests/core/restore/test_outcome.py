@@ -10,50 +10,50 @@ from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownErr
 from bao_backup.core.restore.data_origin import (
     Basis,
     Evidence,
-    combine,
-    evidence_of_marker,
-    evidence_of_records,
+    combine_evidence,
+    evidence_from_marker,
+    evidence_from_records,
 )
 from bao_backup.core.restore.outcome import (
-    doubts,
-    foreseen_doubts,
-    next_steps,
+    evidence_warnings,
     not_applied_error,
     sealed_error,
-    unknown_error,
+    steps_after_restore,
+    unknown_outcome_error,
+    unverifiable_outcome_warnings,
 )
-from bao_backup.core.restore.settling import Stability, Submitted, assess
+from bao_backup.core.restore.settling import Stability, SubmittedSnapshot, assess_stability
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 
 
 def test_what_a_person_does_next_is_said() -> None:
     """What was replaced, what must be unsealed, and which keys are valid from now on."""
-    (gone,) = next_steps(WELL, other_keys=False)
+    (gone,) = steps_after_restore(WELL, other_keys=False)
     assert "tokens and leases issued since the backup are gone" in gone
-    unseal, gone = next_steps(sample("axx"), other_keys=False)
+    unseal, gone = steps_after_restore(sample("axx"), other_keys=False)
     assert unseal == f"unseal {B}, {C} with the unseal keys from the time of the backup"
     assert "tokens and leases" in gone
-    unseal, keys, gone = next_steps(sample("asx"), other_keys=True)
+    unseal, keys, gone = steps_after_restore(sample("asx"), other_keys=True)
     assert unseal.startswith(f"unseal {C} with")
     assert keys == (
         "after the next restart, only the unseal keys from the time of the backup unseal the server: keep"
         " them, or rekey now"
     )
-    assert next_steps(WELL, other_keys=True) == (keys, gone)
+    assert steps_after_restore(WELL, other_keys=True) == (keys, gone)
 
 
 def test_a_doubt_is_told_where_the_records_do_not_decide() -> None:
     """And only then."""
-    records = evidence_of_records(RecordComparison(backup=9, backup_held=9))
-    assert doubts(records) == ()
-    marker = evidence_of_marker(BEFORE, found=False)
-    (doubt,) = doubts(marker)
+    records = evidence_from_records(RecordComparison(backup=9, backup_held=9))
+    assert evidence_warnings(records) == ()
+    marker = evidence_from_marker(BEFORE, found=False)
+    (doubt,) = evidence_warnings(marker)
     assert "its records were not compared with the backup's" in doubt
     assert "bao-backup restore --find-out" in doubt
     changed = RecordComparison(
         backup=9, backup_encrypted_held=6, backup_differences=3, backup_missing=3, backup_lost=1
     )
-    (doubt,) = doubts(combine(changed, marker, settled=False))
+    (doubt,) = evidence_warnings(combine_evidence(changed, marker, settled=False))
     assert "2 of the backup's records have changed and 1 have disappeared: clients did that, unless" in doubt
 
 
@@ -61,13 +61,13 @@ def test_a_doubt_is_told_where_the_records_do_not_decide() -> None:
     ("submitted", "kind", "why", "hint"),
     [
         (
-            replace(ACCEPTED, seals=True),
+            replace(ACCEPTED, may_seal=True),
             RestoreSealedError,
             f"{A}: sealed, {B}: sealed, {C}: sealed",
             "restart every server, and unseal it with the unseal keys from the time of the backup",
         ),
         (
-            replace(LOST, seals=True),
+            replace(LOST, may_seal=True),
             RestoreUnknownError,
             "the server's response was lost",
             "or with those from before the restore if it refuses them; then check which data",
@@ -77,7 +77,7 @@ def test_a_doubt_is_told_where_the_records_do_not_decide() -> None:
     ],
 )
 def test_a_seal_is_of_the_restore_only_where_it_leads_to_one(
-    submitted: Submitted, kind: type[Exception], why: str, hint: str
+    submitted: SubmittedSnapshot, kind: type[Exception], why: str, hint: str
 ) -> None:
     """With force and other keys; the next step depends on whose keys it may have."""
     error = sealed_error("restore", submitted, sample("xxx"))
@@ -86,23 +86,28 @@ def test_a_seal_is_of_the_restore_only_where_it_leads_to_one(
     assert f"{A}: sealed" in error.why
     assert hint in error.hint
     assert "do not restore again" in error.hint
-    assert ("the unseal keys from the time of the backup" in error.hint) == submitted.seals
+    assert ("the unseal keys from the time of the backup" in error.hint) == submitted.may_seal
 
 
 @pytest.mark.parametrize(("sent", "kind"), [(ACCEPTED, RestoreSealedError), (LOST, RestoreUnknownError)])
-def test_an_automatic_seal_has_no_unseal_keys(sent: Submitted, kind: type[Exception]) -> None:
+def test_an_automatic_seal_has_no_unseal_keys(sent: SubmittedSnapshot, kind: type[Exception]) -> None:
     """The error names the seal and its key."""
-    error = sealed_error("restore", replace(sent, seals=True, automatic_seal="awskms, key k"), sample("xxx"))
+    error = sealed_error(
+        "restore", replace(sent, may_seal=True, automatic_seal="awskms, key k"), sample("xxx")
+    )
     assert type(error) is kind
     assert "awskms, key k" in error.hint
-    assert "unseal keys" not in error.message + next_steps(sample("ax"), other_keys=False, automatic=True)[0]
+    assert (
+        "unseal keys"
+        not in error.message + steps_after_restore(sample("ax"), other_keys=False, automatic_seal=True)[0]
+    )
 
 
 def test_a_server_that_fails_for_another_kind_of_seal_ends_the_wait() -> None:
     """It answers 500 until it starts with the backup's seal. With the same kind, a 500 ends nothing."""
-    sent, failing = replace(ACCEPTED, seals=True, other_seal=True), [sample("ooo")] * 3
-    assert assess(sent, failing).stability is Stability.SEALED
-    assert assess(replace(sent, other_seal=False), failing).stability is Stability.NOT_YET
+    sent, failing = replace(ACCEPTED, may_seal=True, other_seal=True), [sample("ooo")] * 3
+    assert assess_stability(sent, failing).stability is Stability.SEALED
+    assert assess_stability(replace(sent, other_seal=False), failing).stability is Stability.NOT_YET
     error = sealed_error("restore", sent, failing[0])
     assert type(error) is RestoreUnknownError
     assert "configure the backup's seal" in error.hint
@@ -123,9 +128,11 @@ def test_nothing_was_restored_is_said_with_what_shows_it() -> None:
 @pytest.mark.parametrize(
     ("submitted", "began"), [(ACCEPTED, " accepted the snapshot"), (LOST, "'s response was lost")]
 )
-def test_what_nobody_knows_is_said_with_what_is_missing(submitted: Submitted, began: str) -> None:
+def test_what_nobody_knows_is_said_with_what_is_missing(submitted: SubmittedSnapshot, began: str) -> None:
     """Each missing fact, and that the restore must not be repeated."""
-    error = unknown_error("restore", submitted, "it leads", "after 600 s", missing=("no right", "no login"))
+    error = unknown_outcome_error(
+        "restore", submitted, "it leads", "after 600 s", missing=("no right", "no login")
+    )
     assert error.why == (
         f"the server{began}, and after 600 s the outcome is still unknown;"
         " last seen: it leads; no right; no login"
@@ -133,7 +140,9 @@ def test_what_nobody_knows_is_said_with_what_is_missing(submitted: Submitted, be
     assert "bao-backup restore --find-out" in error.hint
     assert "do not restore again" in error.hint
     assert error.exit_code == 9
-    assert unknown_error("restore", submitted, "it leads", "after 600 s").why.endswith("last seen: it leads")
+    assert unknown_outcome_error("restore", submitted, "it leads", "after 600 s").why.endswith(
+        "last seen: it leads"
+    )
 
 
 ASK = "the token cannot look up its own capabilities"
@@ -153,7 +162,7 @@ def test_an_outcome_that_may_stay_unknown_is_foreseen(
     may_read: bool | None, may_mark: bool | None, why: str
 ) -> None:
     """The right that is missing is named."""
-    found = foreseen_doubts(may_read=may_read, may_mark=may_mark)
+    found = unverifiable_outcome_warnings(may_read=may_read, may_mark=may_mark)
     assert len(found) == bool(why)
     for doubt in found:
         assert why in doubt

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 from tests.core.restore.test_compatibility import CONTENTS, LEADER, RECEIPT
 
-from bao_backup.core.restore.proposal import Proposal, ends_sealed, unseal_with
+from bao_backup.core.restore.proposal import Proposal, describe_unseal_keys, ends_sealed
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.storage.objects import Stored
 
@@ -77,4 +77,4 @@ def test_which_keys_open_it_afterwards(seals, how, says, keys, all_restart):
     assert says in proposal.keys_in_words
     assert proposal.keys_in_words.startswith("unchanged") == ("same keys" in how)
     assert not (proposal.other_keys and "plain" in how)
-    assert (unseal_with(proposal), ends_sealed(proposal)) == (keys, all_restart)
+    assert (describe_unseal_keys(proposal), ends_sealed(proposal)) == (keys, all_restart)

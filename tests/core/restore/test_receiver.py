@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bao_backup.core.restore.preconditions import reaches_leader
+from bao_backup.core.restore.preconditions import always_reaches_leader
 from bao_backup.core.server.nodes import Node, NodeState
 from bao_backup.core.server.routes import Balancing, Route
 
@@ -28,4 +28,4 @@ ROWS = {
 @pytest.mark.parametrize(("route", "nodes", "members", "certain"), ROWS.values(), ids=ROWS)
 def test_addresses(route, nodes, members, certain) -> None:
     """Only to those that cannot give it to a standby."""
-    assert reaches_leader(route, nodes, members) == certain
+    assert always_reaches_leader(route, nodes, members) == certain

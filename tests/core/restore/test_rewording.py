@@ -6,8 +6,8 @@ import pytest
 
 from bao_backup.core.errors import drill, keys, restore, server, storage, verification
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.rewording import for_cluster_document
-from bao_backup.core.restore.rewording import FIELDS, as_fields, as_options
+from bao_backup.core.errors.rewording import reword_for_cluster_document
+from bao_backup.core.restore.rewording import FIELD_BY_OPTION, fields_to_options, options_to_fields
 
 
 def errors_of(*modules):
@@ -24,22 +24,22 @@ def options_outside_commands(message):
 @pytest.mark.parametrize("kind", errors_of(keys, restore, server, storage, verification))
 def test_no_hint_names_an_option_to_the_author_of_a_document(kind):
     """The manager words a Job's message once more, which changes nothing."""
-    hint = as_fields(kind.default_hint)
-    assert (options_outside_commands(hint), as_fields(hint)) == ([], hint)
+    hint = options_to_fields(kind.default_hint)
+    assert (options_outside_commands(hint), options_to_fields(hint)) == ([], hint)
 
 
 @pytest.mark.parametrize("kind", errors_of(drill, keys, server, storage, verification))
 def test_no_hint_of_a_scheduled_run_names_an_option(kind):
     """Under `serve` and on Kubernetes, only the cluster's document configures it."""
-    assert options_outside_commands(for_cluster_document(kind.default_hint)) == []
+    assert options_outside_commands(reword_for_cluster_document(kind.default_hint)) == []
 
 
-@pytest.mark.parametrize("option", FIELDS)
+@pytest.mark.parametrize("option", FIELD_BY_OPTION)
 def test_each_option_comes_back(option):
     """For `restore --kubernetes`."""
     message = f"it failed; try again with {option}, or not"
-    assert option not in as_fields(message)
-    assert as_options(as_fields(message)) == message
+    assert option not in options_to_fields(message)
+    assert fields_to_options(options_to_fields(message)) == message
 
 
 @pytest.mark.parametrize(
@@ -60,10 +60,10 @@ def test_each_option_comes_back(option):
 )
 def test_wording(message, fields, options):
     """A command keeps its options."""
-    assert (as_fields(message), as_options(as_fields(message))) == (fields, options)
+    assert (options_to_fields(message), fields_to_options(options_to_fields(message))) == (fields, options)
 
 
 def test_a_failed_login_names_that_of_restores():
     """A restore's Job never uses the login of backups."""
-    hint = as_fields(server.LoginError.default_hint)
+    hint = options_to_fields(server.LoginError.default_hint)
     assert ("spec.backup.auth" in hint, "spec.restore.jwtAuthRole" in hint) == (False, True)

@@ -9,22 +9,22 @@ from msgspec.structs import replace
 from tests.core.restore.samples import ACCEPTED, BEFORE, LOST, SILENT, WELL, A, B, C, D, sample
 
 from bao_backup.core.restore.settling import (
-    LEAST_MOVE,
-    LONGEST_SAMPLES,
+    MAX_WAIT_SAMPLES,
+    MIN_INDEX_INCREASE,
     SETTLED_SAMPLES,
     HealthSample,
     Stability,
-    Submitted,
-    assess,
-    cannot_be_applied_yet,
+    SubmittedSnapshot,
+    assess_stability,
+    index_rules_out_restore,
     leadership_changed,
 )
 from bao_backup.core.server.nodes import Leader, NodeState
 
 SETTLED, SEALED, NOT_YET = Stability.SETTLED, Stability.SEALED, Stability.NOT_YET
-STABILITY: dict[str, tuple[Submitted, list[HealthSample], Stability, bool]] = {
+STABILITY: dict[str, tuple[SubmittedSnapshot, list[HealthSample], Stability, bool]] = {
     "the first sample": (ACCEPTED, [WELL], NOT_YET, False),
-    "silence": (ACCEPTED, [SILENT] * LONGEST_SAMPLES, NOT_YET, False),
+    "silence": (ACCEPTED, [SILENT] * MAX_WAIT_SAMPLES, NOT_YET, False),
     "as a server does it": (ACCEPTED, [BEFORE, SILENT, *[WELL] * SETTLED_SAMPLES], SETTLED, True),
     "not long enough": (ACCEPTED, [SILENT, *[WELL] * (SETTLED_SAMPLES - 1)], NOT_YET, False),
     "silent in between": (ACCEPTED, [WELL, WELL, SILENT, WELL, WELL], NOT_YET, False),
@@ -36,8 +36,8 @@ STABILITY: dict[str, tuple[Submitted, list[HealthSample], Stability, bool]] = {
         SETTLED,
         False,
     ),
-    "the same for long": (ACCEPTED, [sample("-as")] * LONGEST_SAMPLES, SETTLED, True),
-    "the same for nearly as long": (ACCEPTED, [sample("-as")] * (LONGEST_SAMPLES - 1), SETTLED, False),
+    "the same for long": (ACCEPTED, [sample("-as")] * MAX_WAIT_SAMPLES, SETTLED, True),
+    "the same for nearly as long": (ACCEPTED, [sample("-as")] * (MAX_WAIT_SAMPLES - 1), SETTLED, False),
     "leaders that alternate": (ACCEPTED, [sample("ass"), sample("sas")] * 8, NOT_YET, False),
     "the same one, elected again": (
         ACCEPTED,
@@ -51,7 +51,7 @@ STABILITY: dict[str, tuple[Submitted, list[HealthSample], Stability, bool]] = {
         SETTLED,
         True,
     ),
-    "two that lead": (ACCEPTED, [sample("aas")] * LONGEST_SAMPLES, NOT_YET, False),
+    "two that lead": (ACCEPTED, [sample("aas")] * MAX_WAIT_SAMPLES, NOT_YET, False),
     "a standby that lost sight of it for a moment": (
         ACCEPTED,
         [sample("aso")] * SETTLED_SAMPLES,
@@ -59,7 +59,7 @@ STABILITY: dict[str, tuple[Submitted, list[HealthSample], Stability, bool]] = {
         False,
     ),
     "and has it again": (ACCEPTED, [sample("aso"), *[WELL] * SETTLED_SAMPLES], SETTLED, True),
-    "a standby that never comes back": (ACCEPTED, [sample("as-")] * LONGEST_SAMPLES, SETTLED, True),
+    "a standby that never comes back": (ACCEPTED, [sample("as-")] * MAX_WAIT_SAMPLES, SETTLED, True),
     "a standby that is sealed": (ACCEPTED, [sample("asx")] * SETTLED_SAMPLES, SETTLED, True),
     "one that was not well before": (
         replace(ACCEPTED, before=sample("as-")),
@@ -71,13 +71,13 @@ STABILITY: dict[str, tuple[Submitted, list[HealthSample], Stability, bool]] = {
     "all but the one that is silent are sealed": (ACCEPTED, [sample("-xx")] * SETTLED_SAMPLES, SEALED, False),
     "the one that took it is sealed, nobody leads": (
         ACCEPTED,
-        [sample("xss")] * LONGEST_SAMPLES,
+        [sample("xss")] * MAX_WAIT_SAMPLES,
         SEALED,
         False,
     ),
-    "the same, during an election": (ACCEPTED, [sample("xss")] * (LONGEST_SAMPLES - 1), NOT_YET, False),
+    "the same, during an election": (ACCEPTED, [sample("xss")] * (MAX_WAIT_SAMPLES - 1), NOT_YET, False),
     "the same, by other keys": (
-        replace(ACCEPTED, seals=True),
+        replace(ACCEPTED, may_seal=True),
         [sample("xss")] * SETTLED_SAMPLES,
         SEALED,
         False,
@@ -98,25 +98,25 @@ STABILITY: dict[str, tuple[Submitted, list[HealthSample], Stability, bool]] = {
     "sealed, though the answer was lost": (LOST, [sample("x")] * SETTLED_SAMPLES, SEALED, False),
     "one that was sealed before is no sign": (
         replace(ACCEPTED, before=sample("a-x")),
-        [sample("--x")] * LONGEST_SAMPLES,
+        [sample("--x")] * MAX_WAIT_SAMPLES,
         NOT_YET,
         False,
     ),
-    "not initialised": (ACCEPTED, [sample("nnn")] * LONGEST_SAMPLES, NOT_YET, False),
-    "gone": (ACCEPTED, [sample("---")] * LONGEST_SAMPLES, NOT_YET, False),
-    "nobody could be asked": (ACCEPTED, [HealthSample(nodes=())] * LONGEST_SAMPLES, NOT_YET, False),
-    "led from elsewhere, for long": (ACCEPTED, [sample("sss", led_by=D)] * LONGEST_SAMPLES, SETTLED, True),
+    "not initialised": (ACCEPTED, [sample("nnn")] * MAX_WAIT_SAMPLES, NOT_YET, False),
+    "gone": (ACCEPTED, [sample("---")] * MAX_WAIT_SAMPLES, NOT_YET, False),
+    "nobody could be asked": (ACCEPTED, [HealthSample(nodes=())] * MAX_WAIT_SAMPLES, NOT_YET, False),
+    "led from elsewhere, for long": (ACCEPTED, [sample("sss", led_by=D)] * MAX_WAIT_SAMPLES, SETTLED, True),
     "led from elsewhere, not for long": (
         ACCEPTED,
-        [sample("sss", led_by=D)] * (LONGEST_SAMPLES - 1),
+        [sample("sss", led_by=D)] * (MAX_WAIT_SAMPLES - 1),
         NOT_YET,
         False,
     ),
-    "led from elsewhere, as before": (ACCEPTED, [sample("-ss", led_by=A)] * LONGEST_SAMPLES, NOT_YET, False),
-    "standbys that name nobody": (ACCEPTED, [sample("sss")] * LONGEST_SAMPLES, NOT_YET, False),
+    "led from elsewhere, as before": (ACCEPTED, [sample("-ss", led_by=A)] * MAX_WAIT_SAMPLES, NOT_YET, False),
+    "standbys that name nobody": (ACCEPTED, [sample("sss")] * MAX_WAIT_SAMPLES, NOT_YET, False),
     "led from elsewhere, and one is not well": (
         ACCEPTED,
-        [sample("sso", led_by=D)] * LONGEST_SAMPLES,
+        [sample("sso", led_by=D)] * MAX_WAIT_SAMPLES,
         NOT_YET,
         False,
     ),
@@ -125,10 +125,10 @@ STABILITY: dict[str, tuple[Submitted, list[HealthSample], Stability, bool]] = {
 
 @pytest.mark.parametrize(("submitted", "samples", "stability", "complete"), STABILITY.values(), ids=STABILITY)
 def test_samples_tell_whether_a_leader_has_settled(
-    submitted: Submitted, samples: list[HealthSample], stability: Stability, complete: bool
+    submitted: SubmittedSnapshot, samples: list[HealthSample], stability: Stability, complete: bool
 ) -> None:
     """Or a seal; only when it holds."""
-    found = assess(submitted, samples)
+    found = assess_stability(submitted, samples)
     assert (found.stability, found.complete) == (stability, complete)
     assert found.why
 
@@ -141,13 +141,15 @@ any_sample = st.builds(
 )
 
 
-@given(st.lists(any_sample, min_size=1, max_size=LONGEST_SAMPLES), st.sampled_from([ACCEPTED, LOST]))
+@given(st.lists(any_sample, min_size=1, max_size=MAX_WAIT_SAMPLES), st.sampled_from([ACCEPTED, LOST]))
 @example([sample("ass"), *[sample("xxx")] * SETTLED_SAMPLES], ACCEPTED)
 @example([SILENT, *[WELL] * SETTLED_SAMPLES], ACCEPTED)
 @example([sample("ass"), sample("sas")] * SETTLED_SAMPLES, ACCEPTED)
-def test_nothing_settles_that_does_not_hold(samples: list[HealthSample], submitted: Submitted) -> None:
+def test_nothing_settles_that_does_not_hold(
+    samples: list[HealthSample], submitted: SubmittedSnapshot
+) -> None:
     """One leadership in all last samples; or a sealed node in all of them, and no leader."""
-    found, last = assess(submitted, samples), samples[-SETTLED_SAMPLES:]
+    found, last = assess_stability(submitted, samples), samples[-SETTLED_SAMPLES:]
     if found.stability is not NOT_YET:
         assert len(last) == SETTLED_SAMPLES
     if found.stability is SETTLED and samples[-1].leader is not None:
@@ -170,13 +172,13 @@ def test_a_leader_of_two_addresses_is_one() -> None:
     one = pair("a since 1", "a since 1")
     assert one.leader is not None
     assert one.leader.address == A
-    assert one.led_by(Leader(address=A))
-    assert one.led_by(Leader(address=B))
-    assert not one.led_by(Leader(address=C))
+    assert one.is_led_by(Leader(address=A))
+    assert one.is_led_by(Leader(address=B))
+    assert not one.is_led_by(Leader(address=C))
     for other in (pair("a since 1", "a since 2"), pair("", ""), pair("a since 1", "")):
         assert other.leader is None
         assert (other.leadership, other.index) == ("", 0)
-        assert not other.led_by(Leader(address=A))
+        assert not other.is_led_by(Leader(address=A))
 
 
 @pytest.mark.parametrize(
@@ -199,8 +201,8 @@ def test_a_changed_leadership(before: HealthSample, now: HealthSample, changed: 
     ("before", "now", "impossible"),
     [
         (BEFORE, sample("ass", index=76), True),
-        (BEFORE, sample("ass", index=76 + LEAST_MOVE - 1), True),
-        (BEFORE, sample("ass", index=76 + LEAST_MOVE), False),
+        (BEFORE, sample("ass", index=76 + MIN_INDEX_INCREASE - 1), True),
+        (BEFORE, sample("ass", index=76 + MIN_INDEX_INCREASE), False),
         (BEFORE, sample("ass", index=0), False),
         (sample("ass", index=0), sample("ass", index=76), False),
         (BEFORE, sample("ass", since="2", index=76), False),
@@ -214,4 +216,4 @@ def test_an_index_that_did_not_move_shows_that_nothing_was_applied(
     before: HealthSample, now: HealthSample, impossible: bool
 ) -> None:
     """Under this leadership. An index that moved proves nothing."""
-    assert cannot_be_applied_yet(replace(ACCEPTED, before=before), now) is impossible
+    assert index_rules_out_restore(replace(ACCEPTED, before=before), now) is impossible

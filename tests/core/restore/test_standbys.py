@@ -6,16 +6,21 @@ import pytest
 from msgspec.structs import replace
 from tests.core.restore.samples import A, B, C, sample
 
-from bao_backup.core.restore.standby_check import Undone, find_undone, paths_to_compare, same_answer
+from bao_backup.core.restore.standby_check import (
+    RestoreChanges,
+    find_restore_changes,
+    paths_to_compare,
+    responses_match,
+)
 from bao_backup.core.restore.standbys import (
     find_standbys,
-    forecast,
-    headline,
-    needing_restart,
+    restart_headline,
     restart_steps,
+    restart_warning,
+    standbys_needing_restart,
     standbys_serve_reads,
 )
-from bao_backup.core.server.nodes import Leader, OwnAnswer, StaleStandbys, Standby
+from bao_backup.core.server.nodes import Leader, NodeResponse, StaleStandbys, Standby
 from bao_backup.core.snapshot.contents import Server
 from bao_backup.core.snapshot.records import Record
 
@@ -55,7 +60,7 @@ def test_the_affected_servers(product, version, serves):
 def test_who_needs_a_restart(states, members, forwarding, names):
     """Members without a given address too. Absent ones come first, then non-voters."""
     standbys, spare = find_standbys(members, sample(states).nodes, "https://a:8201", {})
-    found = needing_restart(standbys, spare, {(address, "") for address in forwarding})
+    found = standbys_needing_restart(standbys, spare, {(address, "") for address in forwarding})
     assert "".join(each.name for each in found) == names
 
 
@@ -66,7 +71,7 @@ def test_nodes_that_match_no_member(states, forwarding, count):
     """A member is left out only if every candidate for it forwards."""
     members = [Server(id=str(port), address=f"host:{port}") for port in (1, 2, 3)]
     standbys, spare = find_standbys(members, sample(states).nodes, "https://host:1", {})
-    assert len(needing_restart(standbys, spare, {(address, "") for address in forwarding})) == count
+    assert len(standbys_needing_restart(standbys, spare, {(address, "") for address in forwarding})) == count
 
 
 @pytest.mark.parametrize(
@@ -87,8 +92,10 @@ def test_the_commands(name, host, namespace, restart, keys):
     order, commands = restart_steps(stale)
     assert "one standby at a time" in order
     assert commands.splitlines()[1] == f"    {restart}"
-    assert ("operator unseal" in commands) == ("must then be unsealed" in forecast(stale)) == bool(keys)
-    assert f"{name} ({host}:8201, non-voter)" in headline(stale)
+    assert (
+        ("operator unseal" in commands) == ("must then be unsealed" in restart_warning(stale)) == bool(keys)
+    )
+    assert f"{name} ({host}:8201, non-voter)" in restart_headline(stale)
 
 
 @pytest.mark.parametrize(
@@ -102,14 +109,14 @@ def test_the_leader_restarts_last(more, between):
     assert (first[:2], others, last[:2]) == ("b:", between, "a:")
     assert "leave the leader" not in order
     assert last.splitlines()[1::2] == ["    systemctl restart vault", f"    vault status -address={A}"]
-    assert headline(stale).startswith("restart every node")
-    assert "policies" not in headline(stale) + forecast(stale)
+    assert restart_headline(stale).startswith("restart every node")
+    assert "policies" not in restart_headline(stale) + restart_warning(stale)
 
 
 def test_a_member_that_the_leader_does_not_hear_from_comes_first():
     """Its address need not be given: a restart of the other standby would end the quorum."""
     standbys, spare = find_standbys(THREE, sample("a").nodes, "https://a:8201", {"a:8201": A, "b:8201": B})
-    found = needing_restart(standbys, spare, ())
+    found = standbys_needing_restart(standbys, spare, ())
     assert [(each.name, each.available) for each in found] == [("c", False), ("b", True)]
 
 
@@ -119,7 +126,9 @@ def test_an_absent_node_catches_up_first():
     _, commands = restart_steps(StaleStandbys(nodes=(node,)))
     assert commands.index("catch up") < commands.index("restart")
     assert "-address='https://b;reboot'" in commands
-    assert "and any other" in headline(StaleStandbys(nodes=(replace(node, available=True),), more=None))
+    assert "and any other" in restart_headline(
+        StaleStandbys(nodes=(replace(node, available=True),), more=None)
+    )
 
 
 def test_what_a_restore_undid():
@@ -131,8 +140,10 @@ def test_what_a_restore_undid():
     same = {"sys/policy/same": b"1", f"logical/{'1' * 36}/x": b"1"}
     before = same | {"sys/policy/changed": b"1", "namespaces/n/sys/policy/added": b"1"}
     backup = same | {"sys/policy/changed": b"2", f"namespaces/n/auth/{UUID}/config": b"1"}
-    assert find_undone(records(before), records(backup)) == ({"changed", "added"}, {UUID}, False)
-    assert find_undone(*(records({"core/cluster/local/info": info}) for info in (b"1", b"2"))).identity
+    assert find_restore_changes(records(before), records(backup)) == ({"changed", "added"}, {UUID}, False)
+    assert find_restore_changes(
+        *(records({"core/cluster/local/info": info}) for info in (b"1", b"2"))
+    ).identity_changed
 
 
 @pytest.mark.parametrize(
@@ -142,17 +153,17 @@ def test_an_engine_whose_cache_cannot_be_read(kind, changed, gap):
     """It keeps a standby from being called fresh, if the restore changed it."""
 
     def ask(path):
-        return OwnAnswer(200, {"e/": {"type": kind, "uuid": UUID}} if path == "sys/mounts" else {})
+        return NodeResponse(200, {"e/": {"type": kind, "uuid": UUID}} if path == "sys/mounts" else {})
 
     uncompared = []
-    paths = list(paths_to_compare(ask, Undone(frozenset({"a b"}), frozenset({changed})), uncompared))
+    paths = list(paths_to_compare(ask, RestoreChanges(frozenset({"a b"}), frozenset({changed})), uncompared))
     assert uncompared == ["e/"] * gap
     assert "sys/policies/acl/a%20b" in paths
 
 
 def test_the_order_of_lists_is_no_difference():
     """But a status is, and so is a value."""
-    one = OwnAnswer(200, {"members": ["a", "b"], "running_sha256": "1"})
-    assert same_answer(one, OwnAnswer(200, {"members": ["b", "a"]}))
-    assert not same_answer(one, OwnAnswer(200, {"members": ["a"]}))
-    assert not same_answer(OwnAnswer(403, {}), OwnAnswer(404, {}))
+    one = NodeResponse(200, {"members": ["a", "b"], "running_sha256": "1"})
+    assert responses_match(one, NodeResponse(200, {"members": ["b", "a"]}))
+    assert not responses_match(one, NodeResponse(200, {"members": ["a"]}))
+    assert not responses_match(NodeResponse(403, {}), NodeResponse(404, {}))

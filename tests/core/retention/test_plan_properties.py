@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.retention.plan import Plan, plan_retention
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
@@ -169,7 +169,7 @@ def test_foreign_names_are_in_no_plan(names: list[str]) -> None:
     """Retention plans only backups in the catalogue, and the catalogue accepts exact names only."""
     key = backup_key("ns/c", NOW, "00000001")
     from_store = [StoredBackup(key=key, taken=NOW, size=1, modified=NOW, proven=True)]
-    found = catalogue(
+    found = build_catalog(
         [
             Stored(key=name, size=1, modified=NOW)
             for name in (key, f"{key}.json", *(f"ns/c/{name}" for name in names))

@@ -8,7 +8,7 @@ import pytest
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import backup_key
-from bao_backup.core.retention.plan import count_waiting
+from bao_backup.core.retention.plan import count_deferred_deletions
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 
 NOW = datetime(2026, 11, 22, 12, 0, 30, tzinfo=UTC)
@@ -51,7 +51,7 @@ def series(count, hours, kind=""):
 )
 def test_what_waits(count, hours, rules, waiting):
     """Only where many receipts are to be read, and runs are frequent."""
-    assert count_waiting(series(count, hours), RetentionPolicy(**rules), NOW) == waiting
+    assert count_deferred_deletions(series(count, hours), RetentionPolicy(**rules), NOW) == waiting
 
 
 def test_the_age_of_another_class_is_exact_too():
@@ -59,4 +59,4 @@ def test_the_age_of_another_class_is_exact_too():
     backups = [*series(721, 1), *series(2, 48, "pre-upgrade")]
     for days, waiting in ((1, 0), (3, 1)):
         policy = RetentionPolicy(max_count=720, pre_upgrade=ClassPolicy(max_age=timedelta(days=days)))
-        assert count_waiting(backups, policy, NOW) == waiting
+        assert count_deferred_deletions(backups, policy, NOW) == waiting

@@ -19,12 +19,12 @@ from bao_backup.core.errors.storage import StorageDeniedError
 from bao_backup.core.restore.proposal import CompletedRestore
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
 from bao_backup.core.run.result import (
-    LARGEST_RESULT,
+    MAX_RESULT_BYTES,
+    build_backup_result,
+    build_failure_result,
+    build_restore_result,
     decode_result,
     encode_result,
-    failed,
-    restored,
-    succeeded,
 )
 from bao_backup.core.server.nodes import Leader
 
@@ -68,7 +68,7 @@ results = st.builds(
 def test_a_result_fits_and_tells_what_decides(result: Result) -> None:
     """At most 3,500 bytes of valid JSON; outcome, sizes, times and counts are never cut."""
     body = encode_result(result)
-    assert len(body) <= LARGEST_RESULT
+    assert len(body) <= MAX_RESULT_BYTES
     json.loads(body)
     read = decode_result(body)
     assert read is not None
@@ -86,7 +86,9 @@ def test_a_result_fits_and_tells_what_decides(result: Result) -> None:
 
 def small(**changes: object) -> Result:
     """A result as most are."""
-    result = succeeded(genuine(), started=NOON, finished=NOON + MINUTE, tries=1, warnings=(), retention=None)
+    result = build_backup_result(
+        genuine(), started=NOON, finished=NOON + MINUTE, tries=1, warnings=(), retention=None
+    )
     return Result(**{**{f: getattr(result, f) for f in result.__struct_fields__}, **changes})
 
 
@@ -134,7 +136,9 @@ def test_a_success_tells_what_the_receipt_says() -> None:
 )
 def test_a_failure_tells_what_the_error_is(error: BaoBackupError) -> None:
     """Reason and exit code are the type's, the message is the whole error on one line."""
-    result = failed(error, started=NOON, finished=NOON, key=KEY, tries=2, warnings=("left over",))
+    result = build_failure_result(
+        error, started=NOON, finished=NOON, key=KEY, tries=2, warnings=("left over",)
+    )
     assert (result.reason, result.exit_code) == (error.reason, error.exit_code)
     assert result.message == one_line(error.message)
     assert (result.outcome, result.succeeded, result.tries) == (Outcome.FAILED, False, 2)
@@ -164,7 +168,7 @@ def done(**changes: object) -> CompletedRestore:
 
 def test_a_restore_tells_what_is_there_now_and_the_way_back() -> None:
     """Sizes and Raft position come from the snapshot; the message says what to do next."""
-    result = restored(done())
+    result = build_restore_result(done())
     assert (result.outcome, result.reason, result.exit_code) == (Outcome.SUCCEEDED, "RestoreSucceeded", 0)
     assert (result.key, result.size, result.sha256) == (KEY, 12_713, "ab" * 32)
     assert (result.raft_index, result.raft_term, result.server_version) == (70, 3, "2.4.4")
@@ -178,7 +182,7 @@ def test_a_restore_tells_what_is_there_now_and_the_way_back() -> None:
 def test_a_restore_that_fails_still_tells_the_way_back() -> None:
     """Above all then."""
     error = RestoreUnknownError("restore", "the server's answer was lost")
-    result = failed(error, started=NOON, finished=NOON, key=KEY, safety_key=SAFETY_KEY)
+    result = build_failure_result(error, started=NOON, finished=NOON, key=KEY, safety_key=SAFETY_KEY)
     assert (result.exit_code, result.reason, result.safety_key) == (9, "RestoreUnknown", SAFETY_KEY)
     assert b'"safetyKey":"default/prod/pre-restore-' in encode_result(result)
 
@@ -186,7 +190,9 @@ def test_a_restore_that_fails_still_tells_the_way_back() -> None:
 def test_of_two_keys_that_do_not_both_fit_the_way_back_stays() -> None:
     """The other one is in the document, or was typed."""
     long = '"' * 1024
-    read = decode_result(encode_result(restored(done(key=long, safety_key=long, next_steps=("x" * 9000,)))))
+    read = decode_result(
+        encode_result(build_restore_result(done(key=long, safety_key=long, next_steps=("x" * 9000,))))
+    )
     assert read is not None
     assert (read.key, read.safety_key) == ("", long)
 

@@ -10,20 +10,20 @@ import pytest
 from cryptography import x509
 from tests.harness.certificates import Authority
 
-from bao_backup.adapters.storage import expiries_of_credentials
+from bao_backup.adapters.storage import find_credential_expiries
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import Target
 from bao_backup.core.schedule.credential_expiry import (
     Credential,
     Expiry,
-    after_run,
-    expiry_of,
-    is_due,
-    warn_from,
+    build_expiry,
+    is_warning_due,
+    merge_expiries,
+    warning_start,
 )
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.storage.providers import Provider
-from bao_backup.net.tls import validities
+from bao_backup.net.tls import parse_validity_periods
 
 END = datetime(2027, 3, 10, 12, tzinfo=UTC)
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
@@ -42,15 +42,15 @@ HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 )
 def test_the_notice_is_14_days_or_two_slots(schedule, start):
     """Whichever is earlier. A slot at the very end does not count."""
-    assert warn_from(Expiry(subject="CA", time=END), schedule and Schedule.parse(schedule)) == start
+    assert warning_start(Expiry(subject="CA", time=END), schedule and Schedule.parse(schedule)) == start
 
 
 @pytest.mark.parametrize(("period", "due"), [(25 * HOUR, False), (23 * HOUR, True)])
 def test_a_periodic_token_must_only_last_until_the_next_slot(period, due):
     """Each run renews it."""
     token = Expiry(subject="Token", time=END + period, renewed=END)
-    assert is_due(token, Schedule.parse("0 12 * * *"), END) is due
-    assert is_due(token, Schedule.parse("0 12 * * *"), END + period)
+    assert is_warning_due(token, Schedule.parse("0 12 * * *"), END) is due
+    assert is_warning_due(token, Schedule.parse("0 12 * * *"), END + period)
 
 
 @pytest.mark.parametrize(
@@ -69,14 +69,14 @@ def test_what_hourly_runs_make_of_a_short_credential(ends, issued, expected):
     known, due = (), []
     for run, hours in enumerate(ends):
         now = END + run * HOUR
-        known = after_run(known, expiry_of(Credential.TOKEN, END + hours * HOUR, issued), now)
-        due.append(is_due(known[0], Schedule.parse("@hourly"), now))
+        known = merge_expiries(known, build_expiry(Credential.TOKEN, END + hours * HOUR, issued), now)
+        due.append(is_warning_due(known[0], Schedule.parse("@hourly"), now))
     assert due == expected
 
 
 def test_the_year_9999_is_no_end():
     """A result with such a time could not be decoded."""
-    assert expiry_of(Credential.CA, datetime(9999, 12, 31, tzinfo=UTC)) == ()
+    assert build_expiry(Credential.CA, datetime(9999, 12, 31, tzinfo=UTC)) == ()
 
 
 @pytest.mark.parametrize("days", [2, 365 * 60], ids=["UTCTime", "GeneralizedTime"])
@@ -85,17 +85,21 @@ def test_the_period_of_a_certificate(tmp_path, days):
     pem = Authority(tmp_path, days=days).ca_file.read_text()
     real = x509.load_pem_x509_certificate(pem.encode())
     assert (
-        validities(f"a comment\n{pem}{pem}") == ((real.not_valid_before_utc, real.not_valid_after_utc),) * 2
+        parse_validity_periods(f"a comment\n{pem}{pem}")
+        == ((real.not_valid_before_utc, real.not_valid_after_utc),) * 2
     )
     trusted = pem.replace("CERTIFICATE", "TRUSTED CERTIFICATE")
-    assert validities(trusted) == validities(pem)
+    assert parse_validity_periods(trusted) == parse_validity_periods(pem)
     first, *body, last = pem.splitlines()
     dice = random.Random(days)
     for _ in range(300):
         der = bytearray(b64decode("".join(body)))
         der[dice.randrange(120)] = dice.randrange(256)
-        assert len(validities(f"{first}\n{b64encode(der[: dice.randrange(500)]).decode()}\n{last}")) <= 1
-        assert len(validities(f"{first}\n{b64encode(der).decode()}\n{last}\n{pem}")) >= 1
+        assert (
+            len(parse_validity_periods(f"{first}\n{b64encode(der[: dice.randrange(500)]).decode()}\n{last}"))
+            <= 1
+        )
+        assert len(parse_validity_periods(f"{first}\n{b64encode(der).decode()}\n{last}\n{pem}")) >= 1
 
 
 @pytest.mark.parametrize(
@@ -112,4 +116,4 @@ def test_the_period_of_a_certificate(tmp_path, days):
 def test_the_end_of_a_shared_access_signature(credentials, end):
     """In each form that Azure allows."""
     target = Target(provider=Provider.AZURE, bucket="backups", azure=AzureOptions(storage_account="a"))
-    assert expiries_of_credentials(target, credentials) == expiry_of(Credential.SAS, end)
+    assert find_credential_expiries(target, credentials) == build_expiry(Credential.SAS, end)

@@ -212,7 +212,7 @@ def test_a_slot_is_open_until_its_deadline_or_the_next_start(
     """By default one slot is always open; a longer deadline never keeps two open."""
     slot = schedule.next_after(moment)
     next_start = schedule.starts_at(schedule.next_after(slot))
-    given_up = schedule.deadline_of(slot, None if seconds is None else timedelta(seconds=seconds))
+    given_up = schedule.slot_deadline(slot, None if seconds is None else timedelta(seconds=seconds))
     assert schedule.starts_at(slot) < given_up <= next_start
     if seconds is None:
         assert given_up == next_start

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from bao_backup.core.secrets.policies import parse_rules, restricting
+from bao_backup.core.secrets.policies import parse_rules, restricting_rules
 
 ROLE = """
 path "kv/*" { capabilities = ["read", "list"] }
@@ -47,4 +47,4 @@ def block(path, *capabilities, more=""):
 )
 def test_restricting(policy, restricts):
     """Beside the policy of a role."""
-    assert any(restricting(parse_rules(policy), parse_rules(ROLE))) is restricts
+    assert any(restricting_rules(parse_rules(policy), parse_rules(ROLE))) is restricts

@@ -3,7 +3,7 @@
 import pytest
 
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.secrets.areas import Member, area_in_mount, area_in_namespace, members_of
+from bao_backup.core.secrets.areas import Member, area_in_mount, area_in_namespace, parse_members
 from bao_backup.core.secrets.snappy import decompress_snappy
 
 START = b"S\xff\x06\x00\x00sNaPpY"
@@ -36,7 +36,7 @@ def test_so_has_one_in_a_mount(kind):
 def test_a_bucket_of_another_form_counts_as_a_whole():
     """It is still seen to change."""
     area = area_in_mount(Mount(path="identity/", type="identity", folder=b"logical/m/"), "packer/buckets/1")
-    assert members_of(area, b"\xff\xff") == [Member(b"\xff\xff")]
+    assert parse_members(area, b"\xff\xff") == [Member(b"\xff\xff")]
 
 
 def test_snappy_copies_may_overlap_and_chunks_follow_each_other():

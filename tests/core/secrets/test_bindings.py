@@ -2,17 +2,23 @@
 
 import pytest
 
-from bao_backup.core.secrets.bindings import Method, Survey, deleted_limits, describe, plan_bindings
+from bao_backup.core.secrets.bindings import (
+    LiveIdentities,
+    RestoredAuthMethod,
+    binding_warnings,
+    deleted_restricting_policies,
+    plan_bindings,
+)
 from bao_backup.core.secrets.identities import Alias, Identity, MfaRule, StoredIdentities
 
-METHOD = Method("auth/sso/", "jwt", "old", "new", policies=("staff",))
+METHOD = RestoredAuthMethod("auth/sso/", "jwt", "old", "new", policies=("staff",))
 POLICIES = {
     "staff": 'path "kv/*" { capabilities = ["read"] }',
     "more": 'path "ssh/*" { capabilities = ["read"] }',
     "less": 'path "kv/prod" { capabilities = ["deny"] }',
     "by-team": 'path "kv/{{identity.entity.metadata.team}}" { capabilities = ["deny"] }',
 }
-EVE, TEMPS = Alias("a1", "eve", "old", "e1"), Alias("a2", "temps", "old", "g1", of_group=True)
+EVE, TEMPS = Alias("a1", "eve", "old", "e1"), Alias("a2", "temps", "old", "g1", is_group_alias=True)
 
 
 def stored(aliases=(EVE, TEMPS), rules=(), **entity):
@@ -38,14 +44,16 @@ class Live:
 
     def __init__(self, stored, deleted=(), hidden=""):
         self.entity, self.group, self.policy = stored.entity, stored.group, stored.policy
-        self.lacks_group = self.lacks_policy = deleted.__contains__
-        self.why_hidden = lambda _: hidden
+        self.is_group_missing = self.is_policy_missing = deleted.__contains__
+        self.unreadable_reason = lambda _: hidden
 
 
 def plan(backup, aliases=(), rules=(), method=METHOD, denied="", live=None):
     """The bindings at a server that has the backup's entities and groups, unless `live` says otherwise."""
     reasons = ("no list" if aliases is None else "", "no read" if rules is None else "")
-    survey = Survey(live or Live(backup), aliases, rules, lambda _: denied, *reasons, {"new", "auth_jwt_on"})
+    survey = LiveIdentities(
+        live or Live(backup), aliases, rules, lambda _: denied, *reasons, {"new", "auth_jwt_on"}
+    )
     return plan_bindings(method, backup, survey)
 
 
@@ -56,7 +64,7 @@ def plan(backup, aliases=(), rules=(), method=METHOD, denied="", live=None):
         (EVE, [EVE], METHOD._replace(accessor=""), ""),
         (EVE, [EVE._replace(method="auth/original/")], METHOD, ""),
         (TEMPS, [TEMPS._replace(accessor="disabled, too")], METHOD, ""),
-        (EVE, [EVE, Alias("a3", "eve", "new", "g9", of_group=True)], METHOD, ""),
+        (EVE, [EVE, Alias("a3", "eve", "new", "g9", is_group_alias=True)], METHOD, ""),
         (EVE, None, METHOD, "no list"),
         (EVE, [], METHOD, "no longer has the entity"),
         (EVE, [EVE, Alias("a3", "EVE", "new", "e2")], METHOD, "another entity"),
@@ -127,7 +135,7 @@ def test_mfa_rules(backup, server, outcome):
 )
 def test_a_disabled_method_that_is_newer_than_the_backup(accessor, lost):
     """It may have been this one, or have trusted other people. So it is named, and never bound."""
-    method, rule = METHOD._replace(backed_up={"auth_jwt_other"}), MfaRule("all", (accessor,))
+    method, rule = METHOD._replace(backup_accessors={"auth_jwt_other"}), MfaRule("all", (accessor,))
     found = plan(stored([]), [EVE._replace(accessor=accessor)], [rule], method)
     assert (found.aliases, found.mfa_rules) == ([], [])
     assert [accessor in loss for loss in found.losses] == [True, True] * lost
@@ -191,7 +199,7 @@ def test_a_bound_alias_loses_what_was_deleted(before, now, deleted, rules, lost,
 )
 def test_a_deleted_policy_counts_if_it_limited_a_remaining_one(policies, deleted, lost):
     """So roles can still be restored before their policies."""
-    assert deleted_limits(policies, Live(stored(), deleted)) == lost
+    assert deleted_restricting_policies(policies, Live(stored(), deleted)) == lost
 
 
 def test_an_entity_that_is_neither_bound_nor_readable_is_unchecked():
@@ -213,6 +221,6 @@ def test_approle_has_only_the_restored_logins_and_shows_no_role_id():
     method = METHOD._replace(role_ids={alias.name for alias in aliases[:25]})
     backup = stored(aliases)
     backup.entities = {alias.owner: Identity(alias.owner, alias.owner, disabled=True) for alias in aliases}
-    warnings = [*describe(method, plan(backup, method=method))]
+    warnings = [*binding_warnings(method, plan(backup, method=method))]
     assert warnings[-1] == "auth/sso/: 5 more could log in without their restrictions"
     assert "role-id" not in "".join(warnings)

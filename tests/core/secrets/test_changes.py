@@ -6,7 +6,12 @@ from datetime import UTC, datetime
 
 import pytest
 
-from bao_backup.core.secrets.changes import SecretState, find_change, find_source, state_of
+from bao_backup.core.secrets.changes import (
+    SecretState,
+    build_secret_state,
+    choose_restore_source,
+    find_change,
+)
 from bao_backup.core.secrets.kv import SecretMetadata, VersionState
 
 VALUE = {"a": 1, "b": 2}
@@ -19,7 +24,7 @@ def state(
     times = [f"2026-01-{each:02}T00:00:00Z" if each else "" for each in (written, ends)]
     current = VersionState(version=version, created_time=times[0], deletion_time=times[1])
     metadata = SecretMetadata(name="db", current=version, versions=(current,), custom={})
-    return state_of(("", "kv/db"), metadata, fields, datetime(2026, 1, day, 12, tzinfo=UTC))
+    return build_secret_state(("", "kv/db"), metadata, fields, datetime(2026, 1, day, 12, tzinfo=UTC))
 
 
 @pytest.mark.parametrize(
@@ -51,5 +56,5 @@ def test_changes(old: SecretState, new: SecretState, kind: str | None, note: str
 
 def test_the_source_of_what_was_never_seen_alive() -> None:
     """A deleted version still has its value."""
-    assert find_source(state(3, ends=2), "last", None) == "last"
-    assert find_source(state(3, fields=None), "last", None) is None
+    assert choose_restore_source(state(3, ends=2), "last", None) == "last"
+    assert choose_restore_source(state(3, fields=None), "last", None) is None

@@ -8,9 +8,15 @@ import msgspec
 import pytest
 
 from bao_backup.core.secrets.item import Item, same_value
-from bao_backup.core.secrets.kv import SecretMetadata, VersionState, read_data
-from bao_backup.core.secrets.kv_plan import EngineConfig, Held, ServerMetadata, compare, writes_of
-from bao_backup.core.secrets.plan import decide
+from bao_backup.core.secrets.kv import SecretMetadata, VersionState, parse_json_object
+from bao_backup.core.secrets.kv_plan import (
+    EngineConfig,
+    ServerMetadata,
+    ValueMatch,
+    compare_secret,
+    plan_writes,
+)
+from bao_backup.core.secrets.plan import decide_action
 from bao_backup.core.secrets.stored_items import secret_item
 
 THEN, LATER, LAST = (f"2026-11-2{day}T02:00:00Z" for day in (2, 3, 4))
@@ -26,18 +32,28 @@ def server(version: int, written: str = LATER, updated: str = "", **settings) ->
 
 #: Metadata and value at the server -> the action and its writes by default, and with --overwrite.
 CASES = {
-    "gone": (None, Held.NOTHING, "create data metadata", "create data metadata"),
-    "only the same metadata": (server(0, max_versions=3), Held.NOTHING, "create data", "create data"),
-    "only other metadata": (server(0, max_versions=9), Held.NOTHING, "create data", "create data metadata"),
-    "deleted, other metadata": (server(1, THEN), Held.NOTHING, "create data", "create data metadata"),
-    "a newer one is deleted": (server(2, max_versions=3), Held.NOTHING, "changed", "overwrite data"),
-    "made anew, and deleted": (server(1), Held.NOTHING, "changed", "overwrite data metadata"),
-    "same": (server(1, THEN, max_versions=3), Held.SAME, "unchanged", "unchanged"),
-    "other value": (server(2, max_versions=3), Held.OTHER, "changed", "overwrite data"),
-    "made anew by another": (server(1), Held.OTHER, "changed", "overwrite data metadata"),
-    "killed after the value": (server(1), Held.SAME, "create metadata", "create metadata"),
-    "setting removed": (server(1, THEN), Held.SAME, "changed", "overwrite metadata"),
-    "setting removed after a restore": (server(1, LATER, LAST), Held.SAME, "changed", "overwrite metadata"),
+    "gone": (None, ValueMatch.ABSENT, "create data metadata", "create data metadata"),
+    "only the same metadata": (server(0, max_versions=3), ValueMatch.ABSENT, "create data", "create data"),
+    "only other metadata": (
+        server(0, max_versions=9),
+        ValueMatch.ABSENT,
+        "create data",
+        "create data metadata",
+    ),
+    "deleted, other metadata": (server(1, THEN), ValueMatch.ABSENT, "create data", "create data metadata"),
+    "a newer one is deleted": (server(2, max_versions=3), ValueMatch.ABSENT, "changed", "overwrite data"),
+    "made anew, and deleted": (server(1), ValueMatch.ABSENT, "changed", "overwrite data metadata"),
+    "same": (server(1, THEN, max_versions=3), ValueMatch.SAME, "unchanged", "unchanged"),
+    "other value": (server(2, max_versions=3), ValueMatch.DIFFERENT, "changed", "overwrite data"),
+    "made anew by another": (server(1), ValueMatch.DIFFERENT, "changed", "overwrite data metadata"),
+    "killed after the value": (server(1), ValueMatch.SAME, "create metadata", "create metadata"),
+    "setting removed": (server(1, THEN), ValueMatch.SAME, "changed", "overwrite metadata"),
+    "setting removed after a restore": (
+        server(1, LATER, LAST),
+        ValueMatch.SAME,
+        "changed",
+        "overwrite metadata",
+    ),
 }
 
 
@@ -46,9 +62,9 @@ def test_action_and_writes(case: str) -> None:
     """By default only what is lost is written."""
     metadata, held, *expected = CASES[case]
     for overwrite, wanted in zip((False, True), expected, strict=True):
-        found = compare(ITEM, metadata, held, EngineConfig(0), overwrite=overwrite)
-        action = decide(ITEM, found, overwrite=overwrite)
-        parts = [write.part for write in writes_of(ITEM, found)] if action.writes else []
+        found = compare_secret(ITEM, metadata, held, EngineConfig(0), overwrite=overwrite)
+        action = decide_action(ITEM, found, overwrite=overwrite)
+        parts = [write.part for write in plan_writes(ITEM, found)] if action.writes else []
         assert " ".join([action, *parts]) == wanted
         assert "hunter2" not in repr((ITEM, found))
 
@@ -69,7 +85,9 @@ def test_what_a_write_destroys(own: int, engine: int | None, loss: str) -> None:
     """The higher limit counts. If the engine's is not known, the plan names the worst case."""
     answer = {"current_version": 12, "versions": {number: {} for number in range(1, 13)}, "max_versions": own}
     config = None if engine is None else EngineConfig(engine)
-    found = compare(ITEM, msgspec.convert(answer, ServerMetadata), Held.OTHER, config, overwrite=False)
+    found = compare_secret(
+        ITEM, msgspec.convert(answer, ServerMetadata), ValueMatch.DIFFERENT, config, overwrite=False
+    )
     assert (loss in found.loss, bool(found.loss)) == (True, bool(loss))
 
 
@@ -84,8 +102,8 @@ def test_what_a_write_destroys(own: int, engine: int | None, loss: str) -> None:
 )
 def test_another_lifetime_is_named(own: int, engine: str, ends: str, said: str) -> None:
     """A new version's lifetime begins with the write."""
-    item = Item("db", {}, {"delete_version_after": own} if own else {}, ends=ends)
-    found = compare(item, None, Held.NOTHING, EngineConfig(0, engine), overwrite=False)
+    item = Item("db", {}, {"delete_version_after": own} if own else {}, deletion_time=ends)
+    found = compare_secret(item, None, ValueMatch.ABSENT, EngineConfig(0, engine), overwrite=False)
     assert (said in found.warning, bool(found.warning)) == (True, bool(said))
 
 
@@ -105,7 +123,7 @@ def test_another_lifetime_is_named(own: int, engine: str, ends: str, said: str) 
 )
 def test_values_are_compared_as_json(ours: str, theirs: str, *, exactly: bool, rounded: bool) -> None:
     """Not as Python or as text would compare them."""
-    values = [read_data(f'{{"v":{text}}}'.encode()) for text in (ours, theirs)]
+    values = [parse_json_object(f'{{"v":{text}}}'.encode()) for text in (ours, theirs)]
     assert (same_value(*values), same_value(*values, rounded=True)) == (exactly, rounded)
 
 
@@ -123,4 +141,9 @@ def test_what_was_alive(state: dict, fields: dict | None, action: str) -> None:
     versions = (VersionState(version=1, created_time=THEN, **state),)
     metadata = SecretMetadata(name="db", current=1, versions=versions, custom={})
     item = secret_item("db", fields, metadata, datetime(2026, 11, 23, tzinfo=UTC))
-    assert decide(item, compare(item, None, Held.NOTHING, None, overwrite=False), overwrite=False) == action
+    assert (
+        decide_action(
+            item, compare_secret(item, None, ValueMatch.ABSENT, None, overwrite=False), overwrite=False
+        )
+        == action
+    )

@@ -6,12 +6,12 @@ from datetime import UTC, datetime
 import pytest
 
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.secrets.fields import UnknownFieldsError, split_hidden
+from bao_backup.core.secrets.fields import UnknownFieldsError, split_hidden_fields
 from bao_backup.core.secrets.kv import read_metadata
-from bao_backup.core.secrets.mount_requests import lockout_item, other_tuning
-from bao_backup.core.secrets.plan import Found, Presence, decide
+from bao_backup.core.secrets.mount_requests import differing_tuning, lockout_item
+from bao_backup.core.secrets.plan import Comparison, Presence, decide_action
 from bao_backup.core.secrets.policies import read_policy
-from bao_backup.core.secrets.stored_items import check_engine_config, living_item, policy_item
+from bao_backup.core.secrets.stored_items import check_engine_config, policy_item, version_item
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ from bao_backup.core.secrets.stored_items import check_engine_config, living_ite
 )
 def test_a_hidden_field_is_compared_as_far_as_it_is_returned(backup, server, visible, unseen):
     """The rest is named if it is set."""
-    assert split_hidden(backup, server, {"secret"}) == (visible, unseen)
+    assert split_hidden_fields(backup, server, {"secret"}) == (visible, unseen)
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def test_a_hidden_field_is_compared_as_far_as_it_is_returned(backup, server, vis
 )
 def test_tuning(request_, entry, names):
     """Only what the request sets counts."""
-    assert other_tuning(request_, entry) == names
+    assert differing_tuning(request_, entry) == names
 
 
 def test_a_new_limit_of_a_kv_engine_is_named():
@@ -68,7 +68,7 @@ def test_a_policy_with_a_new_option_is_not_written(fields, named):
     record = json.dumps({"Raw": "# rules", **fields}).encode()
     item = policy_item("app", read_policy(record), datetime(2026, 11, 23, tzinfo=UTC))
     assert item.unreadable == bool(named)
-    assert item.absent == (
+    assert item.absent_reason == (
         named and f"this version does not support its value of {named}; upgrade bao-backup"
     )
 
@@ -76,9 +76,9 @@ def test_a_policy_with_a_new_option_is_not_written(fields, named):
 @pytest.mark.parametrize(("field", "action"), [(b"\x5a\x00", "unchanged"), (b"\x60\x01", "not compared")])
 def test_new_metadata_of_a_secret_is_named(field, action):
     """Field 11 is Vault's last author, and 12 is unknown. The value is restored in both cases."""
-    item = living_item("db", {"v": 1}, read_metadata(b"\x0a\x02db" + field), None)
-    assert decide(item, Found(Presence.MISSING), overwrite=False) == "create"
-    assert decide(item, Found(Presence.SAME), overwrite=False) == action
+    item = version_item("db", {"v": 1}, read_metadata(b"\x0a\x02db" + field), None)
+    assert decide_action(item, Comparison(Presence.MISSING), overwrite=False) == "create"
+    assert decide_action(item, Comparison(Presence.SAME), overwrite=False) == action
     assert ("metadata field 12; upgrade bao-backup" in item.unknown) == (action == "not compared")
 
 
@@ -87,5 +87,5 @@ def test_a_new_setting_of_the_lockout_is_named(value):
     """If it is set, it holds back the method's roles."""
     mount = Mount(namespace="", path="auth/apps/", type="approle", folder=b"auth/1/")
     item = lockout_item(mount, {"config": {"user_lockout_config": {"lockout_threshold": 2, "tries": value}}})
-    assert (item.unreadable, "tries; upgrade bao-backup" in item.absent) == (bool(value), bool(value))
+    assert (item.unreadable, "tries; upgrade bao-backup" in item.absent_reason) == (bool(value), bool(value))
     assert (item.name, item.guards) == ("sys/auth/apps/tune", "auth/apps/")

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 import msgspec
 import pytest
 
-from bao_backup.cli.commands.secrets.formatting import value_text
-from bao_backup.core.secrets.kv import VersionState, read_data
+from bao_backup.cli.commands.secrets.formatting import format_value
+from bao_backup.core.secrets.kv import VersionState, parse_json_object
 
 NOW = datetime(2026, 12, 24, 20, tzinfo=UTC)
 
@@ -28,8 +28,8 @@ def test_numbers_keep_all_their_digits() -> None:
     text = (
         b'{"price":0.12345678901234567890123,"rate":1.10,"list":[2.50],"big":123456789012345678901234567890}'
     )
-    data = read_data(text)
+    data = parse_json_object(text)
     assert data is not None
     assert msgspec.json.encode(data) == text
-    assert value_text(data["price"]) == "0.12345678901234567890123"
-    assert value_text(data["list"]) == "[2.50]"
+    assert format_value(data["price"]) == "0.12345678901234567890123"
+    assert format_value(data["list"]) == "[2.50]"

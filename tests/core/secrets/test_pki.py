@@ -5,7 +5,7 @@ import json
 import pytest
 
 from bao_backup.core.secrets.fields import UnknownFieldsError
-from bao_backup.core.secrets.pki import CONFIGS, issuer_fields, role_fields
+from bao_backup.core.secrets.pki import CONFIG_SCHEMAS, decode_issuer, decode_role
 
 ROLE = {"ttl": "", "ttl_duration": 3 * 10**9, "generate_lease": False, "require_cn": True}
 ISSUER = {"certificate": "PEM\n", "key_id": "k", "usage": 6, "not_after_behavior": 0, "version": 1}
@@ -19,10 +19,10 @@ def decoded(decode, fields):
 @pytest.mark.parametrize(
     ("decode", "record", "change"),
     [
-        (role_fields, ROLE, {"ttl_duration": "3s"}),
-        (role_fields, ROLE, {"generate_lease": None}),
-        (role_fields, ROLE, {"allowed_ip_sans_cidr": ["10.0.0.0/8"]}),
-        (issuer_fields, ISSUER, {"certificate": None}),
+        (decode_role, ROLE, {"ttl_duration": "3s"}),
+        (decode_role, ROLE, {"generate_lease": None}),
+        (decode_role, ROLE, {"allowed_ip_sans_cidr": ["10.0.0.0/8"]}),
+        (decode_issuer, ISSUER, {"certificate": None}),
     ],
 )
 def test_an_unknown_form_is_not_guessed(decode, record, change):
@@ -35,13 +35,13 @@ def test_an_unknown_form_is_not_guessed(decode, record, change):
 @pytest.mark.parametrize(
     ("decode", "record", "field"),
     [
-        (role_fields, ROLE | {"denied_domains": ["a.test"]}, "denied_domains"),
-        (role_fields, ROLE | {"ttl": "72h"}, "ttl"),
-        (issuer_fields, ISSUER | {"usage": 16}, "usage"),
-        (issuer_fields, ISSUER | {"not_after_behavior": 9}, "leaf_not_after_behavior"),
-        (issuer_fields, ISSUER | {"revocation_signature_algorithm": 99}, "revocation_signature_algorithm"),
-        (issuer_fields, ISSUER | {"aia_uris": {"other": ["http://a.test"]}}, "other"),
-        (CONFIGS["config/acme"].decode, {"enabled": True, "only_from": "10.0.0.0/8"}, "only_from"),
+        (decode_role, ROLE | {"denied_domains": ["a.test"]}, "denied_domains"),
+        (decode_role, ROLE | {"ttl": "72h"}, "ttl"),
+        (decode_issuer, ISSUER | {"usage": 16}, "usage"),
+        (decode_issuer, ISSUER | {"not_after_behavior": 9}, "leaf_not_after_behavior"),
+        (decode_issuer, ISSUER | {"revocation_signature_algorithm": 99}, "revocation_signature_algorithm"),
+        (decode_issuer, ISSUER | {"aia_uris": {"other": ["http://a.test"]}}, "other"),
+        (CONFIG_SCHEMAS["config/acme"].decode, {"enabled": True, "only_from": "10.0.0.0/8"}, "only_from"),
     ],
 )
 def test_an_unknown_value_is_named(decode, record, field):
@@ -52,5 +52,5 @@ def test_an_unknown_value_is_named(decode, record, field):
 
 def test_an_issuer_from_before_ocsp_usages_may_sign_for_it():
     """As servers upgrade it."""
-    assert decoded(issuer_fields, ISSUER)["usage"] == "crl-signing,issuing-certificates,read-only"
-    assert "ocsp-signing" in decoded(issuer_fields, ISSUER | {"version": 0})["usage"]
+    assert decoded(decode_issuer, ISSUER)["usage"] == "crl-signing,issuing-certificates,read-only"
+    assert "ocsp-signing" in decoded(decode_issuer, ISSUER | {"version": 0})["usage"]

@@ -4,7 +4,12 @@ import pytest
 
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.secrets.roles import differing_fields, place_of_roles, select_role, write_warning
+from bao_backup.core.secrets.roles import (
+    differing_role_fields,
+    resolve_role_location,
+    role_write_warning,
+    select_role,
+)
 
 
 def method(kind, namespace=""):
@@ -59,7 +64,7 @@ def test_what_is_not_restorable_is_named(kind, name, recursive, why):
 )
 def test_the_place(role, into, expected):
     """Its namespace is that of the auth method."""
-    assert place_of_roles(method("jwt", "team/"), role, into, "team/")[:3] == expected
+    assert resolve_role_location(method("jwt", "team/"), role, into, "team/")[:3] == expected
 
 
 @pytest.mark.parametrize(
@@ -75,12 +80,12 @@ def test_the_place(role, into, expected):
 )
 def test_differences(backup, server, fields):
     """Only those that change what the role does."""
-    assert differing_fields(backup, server) == fields
+    assert differing_role_fields(backup, server) == fields
 
 
 def test_what_a_write_leaves_out():
     """A role that is overwritten keeps its secret ids."""
     role = {"bind_secret_id": True, "local_secret_ids": True}
-    assert "secret ids cannot be restored" in write_warning(role, None)
-    assert write_warning(role, role) == write_warning({"bind_secret_id": False}, None) == ""
-    assert "local_secret_ids cannot be restored" in write_warning(role, {"local_secret_ids": False})
+    assert "secret ids cannot be restored" in role_write_warning(role, None)
+    assert role_write_warning(role, role) == role_write_warning({"bind_secret_id": False}, None) == ""
+    assert "local_secret_ids cannot be restored" in role_write_warning(role, {"local_secret_ids": False})

@@ -32,7 +32,7 @@ def test_a_unix_socket() -> None:
     """Its path is the unchanged text after unix://. The server there uses plain HTTP."""
     endpoint = parse_address("unix:///run/open bao?.sock")
     assert (endpoint.socket, endpoint.tls) == ("/run/open bao?.sock", False)
-    assert parse_address("http://localhost").place != endpoint.place
+    assert parse_address("http://localhost").canonical != endpoint.canonical
 
 
 @pytest.mark.parametrize("address", ["unix://", "unix:///", "unix://run/bao", "unix:///a\nb", "unix:///run/"])

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from bao_backup.core.server.connection import LONGEST_WAIT, pause_after_refusal
-from bao_backup.core.server.freshness import LeaderPosition, why_not_leaders
+from bao_backup.core.server.connection import MAX_RATE_LIMIT_WAIT, rate_limit_delay
+from bao_backup.core.server.freshness import LeaderPosition, snapshot_index_problem
 
 BEFORE, AFTER = LeaderPosition(applied=100, last=102), LeaderPosition(applied=108, last=110)
 
@@ -24,14 +24,14 @@ BEFORE, AFTER = LeaderPosition(applied=100, last=102), LeaderPosition(applied=10
 def test_the_index(index: int, why: str, asks_again: bool) -> None:
     """It lies between the leader's positions before and after the request."""
     answers = [AFTER]
-    assert why_not_leaders(index, BEFORE, answers.pop) == why
+    assert snapshot_index_problem(index, BEFORE, answers.pop) == why
     assert (not answers) == asks_again
 
 
 @pytest.mark.parametrize(
     ("waited", "retry_after", "pause"),
-    [(0, 0, 0.5), (2, 0, 2), (60, 0, 15), (0, 40, 40), (LONGEST_WAIT, 0, None), (0, 3600, None)],
+    [(0, 0, 0.5), (2, 0, 2), (60, 0, 15), (0, 40, 40), (MAX_RATE_LIMIT_WAIT, 0, None), (0, 3600, None)],
 )
 def test_pauses(waited: float, retry_after: float, pause: float | None) -> None:
     """They double, obey the server, and end."""
-    assert pause_after_refusal(waited, retry_after) == pause
+    assert rate_limit_delay(waited, retry_after) == pause

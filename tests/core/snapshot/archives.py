@@ -12,10 +12,17 @@ from pathlib import Path
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
-from bao_backup.core.snapshot.writer import BLOCK, Record, build_meta, build_sums, encode, tar_member
+from bao_backup.core.snapshot.writer import (
+    BLOCK_SIZE,
+    Record,
+    build_meta,
+    build_sums,
+    encode_records,
+    tar_member,
+)
 
 GENUINE = Path(__file__).parents[2] / "data/openbao-2.4.4/snapshot.snap"
-END = bytes(2 * BLOCK)
+END = bytes(2 * BLOCK_SIZE)
 MOUNT = b"logical/c0f7965e-fdd8-6df8-c8fa-9a5380de59ba/"
 RECORDS: tuple[Record, ...] = ((b"core/lock", b"somebody"), (MOUNT + b"a", b"\0\0\0\1\2" + bytes(40)))
 
@@ -48,7 +55,7 @@ def cut(data: bytes, sizes: Iterable[int]) -> list[bytes]:
 
 def state_of(records: Iterable[Record] = RECORDS) -> bytes:
     """`state.bin` of some records."""
-    return b"".join(head + value for head, value in encode(list(records)))
+    return b"".join(head + value for head, value in encode_records(list(records)))
 
 
 def records_of(archive: bytes) -> dict[bytes, bytes]:

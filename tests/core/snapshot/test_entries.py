@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from tests.core.snapshot.archives import GENUINE, cut, records_of, state_of
 
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.snapshot.entries import ENTRY_LIMIT, Entry, EntryReader, SpanReader
+from bao_backup.core.snapshot.entries import MAX_ENTRY_BYTES, Entry, EntryReader, SpanReader
 from bao_backup.core.snapshot.writer import varint
 
 
@@ -66,4 +66,4 @@ def test_anything_else_is_refused_in_words(state: bytes) -> None:
 def test_a_record_without_bounds_is_refused_before_it_is_held() -> None:
     """The length field alone is not trusted."""
     with pytest.raises(ArchiveError, match="more than 64 MiB"):
-        EntryReader().feed(varint(ENTRY_LIMIT + 1) + b"\x0a\x01a")
+        EntryReader().feed(varint(MAX_ENTRY_BYTES + 1) + b"\x0a\x01a")

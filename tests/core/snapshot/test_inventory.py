@@ -12,15 +12,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 from tests.core.snapshot.archives import GENUINE, MOUNT, cut, prove, records_of, state_of
 
-from bao_backup.core.snapshot.areas import AREA_LIMIT
+from bao_backup.core.snapshot.areas import MAX_AREAS
 from bao_backup.core.snapshot.contents import Area, Inventory, Seal
 from bao_backup.core.snapshot.inventory import (
-    LAYOUT_LIMIT,
+    MAX_CACHED_LAYOUTS,
+    MAX_SEAL_BLOB_BYTES,
     SEAL_BLOB_KEY,
-    SEAL_BLOB_LIMIT,
-    SEAL_KEY,
+    SEAL_CONFIG_KEY,
     InventoryReader,
-    version_order,
+    version_sort_key,
 )
 from bao_backup.core.snapshot.writer import Record, varint
 
@@ -100,8 +100,8 @@ def test_which_keys_open_it() -> None:
         seen.append(reader.key_generation)
     assert seen.index(digest) == len(state_of([(b"core/a", b"v"), (SEAL_BLOB_KEY, blob)])) - 1
     assert of((b"core/a", b"v")).key_generation == ""
-    assert of((SEAL_BLOB_KEY, bytes(SEAL_BLOB_LIMIT + 1))).key_generation == ""
-    assert of((SEAL_BLOB_KEY, bytes(SEAL_BLOB_LIMIT))).key_generation != ""
+    assert of((SEAL_BLOB_KEY, bytes(MAX_SEAL_BLOB_BYTES + 1))).key_generation == ""
+    assert of((SEAL_BLOB_KEY, bytes(MAX_SEAL_BLOB_BYTES))).key_generation != ""
 
 
 def seal_blob(key_id: str) -> bytes:
@@ -114,7 +114,7 @@ def seal_blob(key_id: str) -> bytes:
 def test_which_key_of_an_automatic_seal() -> None:
     """Its name is unencrypted in the same blob, for any pieces."""
     config = b'{"type":"awskms","secret_shares":1,"secret_threshold":1}'
-    state = state_of([(SEAL_BLOB_KEY, seal_blob("arn:aws:kms:x:1:key/k")), (SEAL_KEY, config)])
+    state = state_of([(SEAL_BLOB_KEY, seal_blob("arn:aws:kms:x:1:key/k")), (SEAL_CONFIG_KEY, config)])
     for at in range(len(state)):
         inventory = read(state, at)
         assert inventory.seal_keys == ("arn:aws:kms:x:1:key/k",)
@@ -191,10 +191,10 @@ def test_bytes_behind_a_key() -> None:
 
 def test_many_mounts() -> None:
     """Above the limit of areas, mounts are counted as "other", and nothing is lost."""
-    count = AREA_LIMIT + 500
+    count = MAX_AREAS + 500
     mounts = [(b"logical/%08x-0000-0000-0000-000000000000/k" % i, b"") for i in range(count)]
     inventory = of(*mounts, *mounts[:10], (b"sys/policy/x", b""))
-    assert len(inventory.areas) == AREA_LIMIT + 1
+    assert len(inventory.areas) == MAX_AREAS + 1
     assert inventory.areas[-1] == Area(
         name="other", entries=501, size=501 * 49 - 49 + len(state_of([(b"sys/policy/x", b"")]))
     )
@@ -281,7 +281,7 @@ def test_version_order() -> None:
         "1.0.0-beta.11",
     ]
     listed += ["1.0.0-rc.1", "1.0.0", "1.0.1", "1.1.0", "2.0.0"]
-    assert all(version_order(older) < version_order(newer) for older, newer in pairwise(listed))
+    assert all(version_sort_key(older) < version_sort_key(newer) for older, newer in pairwise(listed))
 
 
 GOOD = state_of([(MOUNT + b"a", b"v")])
@@ -381,6 +381,6 @@ def test_records_that_are_alike(seed: int) -> None:
 
 def test_more_layouts_than_are_cached() -> None:
     """All records are counted."""
-    records = [(MOUNT + b"k" * (1 + n % 70), bytes(5 + n // 70)) for n in range(LAYOUT_LIMIT + 100)]
+    records = [(MOUNT + b"k" * (1 + n % 70), bytes(5 + n // 70)) for n in range(MAX_CACHED_LAYOUTS + 100)]
     inventory = of(*records, *records)
     assert (inventory.entries, inventory.complete) == (2 * len(records), True)

@@ -10,7 +10,7 @@ import pytest
 from tests.core.snapshot.archives import END, MOUNT, parts, prove, state_of, tar_of
 
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.snapshot.reader import GZIP, STEP, UNCOMPRESSED
+from bao_backup.core.snapshot.reader import GZIP_WBITS, STEP_BYTES, UNCOMPRESSED_GZIP_PATTERN
 
 TAR = tar_of(parts().items()) + END
 HEADER = b"\x1f\x8b\x08\0\0\0\0\0\0\xff"
@@ -33,7 +33,7 @@ STREAMS = {
 
 def zlib_accepts(data):
     """Whether `data` is one whole gzip member with the right content, and nothing else."""
-    unpacker = zlib.decompressobj(GZIP)
+    unpacker = zlib.decompressobj(GZIP_WBITS)
     try:
         return unpacker.decompress(data) == TAR and unpacker.eof and not unpacker.unused_data
     except zlib.error:
@@ -57,7 +57,7 @@ def compare(streams):
 
 def test_both_libraries_are_tested():
     """ISA-L gets the stored streams, and zlib the other."""
-    assert [bool(UNCOMPRESSED.match(data)) for data in STREAMS.values()] == [True, True, False]
+    assert [bool(UNCOMPRESSED_GZIP_PATTERN.match(data)) for data in STREAMS.values()] == [True, True, False]
 
 
 @pytest.mark.parametrize("name", STREAMS)
@@ -93,11 +93,11 @@ def test_header_fields():
 
 
 @pytest.mark.parametrize("first", [0, 6])
-@pytest.mark.parametrize("size", [STEP, 2 * STEP, 6 * STEP])
+@pytest.mark.parametrize("size", [STEP_BYTES, 2 * STEP_BYTES, 6 * STEP_BYTES])
 def test_more_output_than_fits(first, size):
     """Nothing is lost where one input unpacks to several outputs, also after a stored beginning."""
     tar = tar_of(parts(state_of([(MOUNT + b"a", bytes(size))])).items()) + END
-    tar += bytes(-len(tar) % (2 * STEP))
+    tar += bytes(-len(tar) % (2 * STEP_BYTES))
     begun, rest = zlib.compressobj(first, zlib.DEFLATED, -15), zlib.compressobj(6, zlib.DEFLATED, -15)
     blocks = begun.compress(tar[:9]) + begun.flush(zlib.Z_SYNC_FLUSH) + rest.compress(tar[9:]) + rest.flush()
     assert prove(HEADER + blocks + packed(tar)[-8:]).inventory.entries == 1

@@ -16,7 +16,7 @@ from tests.core.snapshot.archives import MOUNT, archive_of, parts, state_of
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.writer import (
-    BLOCK,
+    BLOCK_SIZE,
     Record,
     build_archive,
     build_meta,
@@ -68,7 +68,7 @@ def endless(head: bytes, piece: bytes, count: int) -> Iterator[bytes]:
 HOSTILE: dict[str, tuple[Callable[[], Iterator[bytes]], str]] = {
     "64 MiB of zeros and nothing else": (lambda: squeezed(zeros(64 * MIB)), "the archive has no meta.json"),
     "64 MiB of zeros after a member": (
-        lambda: squeezed(itertools.chain(state(0, [bytes(BLOCK)]), zeros(64 * MIB))),
+        lambda: squeezed(itertools.chain(state(0, [bytes(BLOCK_SIZE)]), zeros(64 * MIB))),
         "the archive has no SHA256SUMS",
     ),
     "128 MiB of zeros in state.bin": (

@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.record_comparison import (
-    OWN_RECORDS,
+    SERVER_MANAGED_PREFIXES,
     DataOrigin,
     RecordComparison,
     compare_records,
-    is_own_record,
+    is_server_managed,
 )
 from bao_backup.core.snapshot.records import Record
 
@@ -182,7 +182,11 @@ OWN_IN_MOUNT = [
 
 @pytest.mark.parametrize("namespace", ["", f"namespaces/{U}/"])
 @pytest.mark.parametrize(
-    "key", [*(f"{each.decode()}x" for each in OWN_RECORDS), *(f"logical/{U}/{each}" for each in OWN_IN_MOUNT)]
+    "key",
+    [
+        *(f"{each.decode()}x" for each in SERVER_MANAGED_PREFIXES),
+        *(f"logical/{U}/{each}" for each in OWN_IN_MOUNT),
+    ],
 )
 def test_what_a_server_itself_writes_is_no_difference(namespace: str, key: str) -> None:
     """New, removed or changed; a key that merely has the same end is a difference."""
@@ -280,7 +284,7 @@ def test_the_merge_counts_as_dictionaries_do(server: Side, backup: Side, before:
     """The figures equal those from all records in memory."""
 
     def own(key: str) -> bool:
-        return is_own_record(key.encode())
+        return is_server_managed(key.encode())
 
     def differences(one: Side, other: Side) -> int:
         return len(

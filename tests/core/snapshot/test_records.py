@@ -15,8 +15,8 @@ from tests.core.snapshot.archives import GENUINE, MOUNT, archive_of, cut, parts,
 
 from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
 from bao_backup.core.snapshot.reader import ArchiveReader
-from bao_backup.core.snapshot.record_format import KEY_LIMIT, RECORD_LIMIT
-from bao_backup.core.snapshot.records import SMALL, Record, RecordParser, read_records
+from bao_backup.core.snapshot.record_format import MAX_KEY_BYTES, MAX_RECORD_BYTES
+from bao_backup.core.snapshot.records import MAX_UNHASHED_BYTES, Record, RecordParser, read_records
 from bao_backup.core.snapshot.writer import build_archive, varint
 
 MIB = 1 << 20
@@ -26,7 +26,7 @@ ENCRYPTED = b"\0\0\0\1\2" + bytes(28)
 def record(key: bytes, value: bytes) -> Record:
     """The expected record, computed independently."""
     encrypted = len(value) >= 33 and value[0] == 0 and value[4] in (1, 2)
-    digest = value if len(value) <= SMALL else hashlib.blake2b(value, digest_size=16).digest()
+    digest = value if len(value) <= MAX_UNHASHED_BYTES else hashlib.blake2b(value, digest_size=16).digest()
     return Record(key, len(value), digest, encrypted)
 
 
@@ -35,9 +35,9 @@ def parse(state: bytes, sizes: Iterable[int] = ()) -> list[Record]:
     parser, found = RecordParser(), []
     for piece in cut(state, sizes):
         parser.feed(piece)
-        found += parser.take()
+        found += parser.drain()
     parser.finish()
-    assert parser.take() == []
+    assert parser.drain() == []
     return found
 
 
@@ -168,9 +168,10 @@ def test_state_that_ends_inside_a_record() -> None:
         pytest.param(b"\x06\x0a\x01k\x12\x00x", id="a value shorter than its record"),
         pytest.param(b"\x05\x0a\x01k\x12\x07value", id="a value beyond its record"),
         pytest.param(
-            varint(KEY_LIMIT + 9) + b"\x0a" + varint(KEY_LIMIT + 1) + bytes(KEY_LIMIT + 9), id="a long key"
+            varint(MAX_KEY_BYTES + 9) + b"\x0a" + varint(MAX_KEY_BYTES + 1) + bytes(MAX_KEY_BYTES + 9),
+            id="a long key",
         ),
-        pytest.param(varint(RECORD_LIMIT + 1) + b"\x0a\x01k", id="a record that no server reads"),
+        pytest.param(varint(MAX_RECORD_BYTES + 1) + b"\x0a\x01k", id="a record that no server reads"),
         pytest.param(b"\xff" * 40, id="a number without end"),
         pytest.param(b"{}" * 30, id="something else"),
     ],
@@ -253,7 +254,7 @@ def test_memory_does_not_grow_with_records_that_are_all_the_same() -> None:
     assert peak < 16 * MIB, f"{peak:,}"
 
 
-@pytest.mark.parametrize("size", [SMALL - 1, SMALL, SMALL + 1])
+@pytest.mark.parametrize("size", [MAX_UNHASHED_BYTES - 1, MAX_UNHASHED_BYTES, MAX_UNHASHED_BYTES + 1])
 def test_values_around_the_size_that_is_hashed(size):
     """The last byte counts, and the pieces do not."""
     value = random.Random(size).randbytes(size - 1)

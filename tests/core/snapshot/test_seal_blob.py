@@ -10,7 +10,7 @@ from tests.core.snapshot.archives import GENUINE, records_of
 
 from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY
 from bao_backup.core.snapshot.protobuf import NotProtobufError, read_message
-from bao_backup.core.snapshot.seal_blob import MULTIPLE_HEADER, SealBlob, read_seal_blobs
+from bao_backup.core.snapshot.seal_blob import MULTI_SEAL_HEADER, SealBlob, read_seal_blobs
 from bao_backup.core.snapshot.writer import varint
 
 
@@ -38,7 +38,7 @@ def test_a_key_service_names_its_key() -> None:
 def test_several_seals_in_one_value() -> None:
     """Vault stores a blob for each seal."""
     slots = b"".join(field(2, field(1, text)) for text in (b"one", b"two"))
-    value = MULTIPLE_HEADER + len(slots).to_bytes(4, "big") + b"\x08\x01" + slots
+    value = MULTI_SEAL_HEADER + len(slots).to_bytes(4, "big") + b"\x08\x01" + slots
     assert [blob.ciphertext for blob in read_seal_blobs(value)] == [b"one", b"two"]
 
 
@@ -50,7 +50,7 @@ def test_a_name_that_nobody_could_read_is_left_out() -> None:
 
 
 @given(st.binary(max_size=200))
-@example(MULTIPLE_HEADER)
+@example(MULTI_SEAL_HEADER)
 @example(field(1, b"text"))
 @example(field(1, b"") + field(2, b""))
 @example(b"\x0a\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01")

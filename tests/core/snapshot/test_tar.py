@@ -13,7 +13,7 @@ from bao_backup.core.snapshot.inventory import InventoryReader
 from bao_backup.core.snapshot.members import SnapshotMembers
 from bao_backup.core.snapshot.tar import TarReader
 from bao_backup.core.snapshot.writer import (
-    BLOCK,
+    BLOCK_SIZE,
     build_meta,
     pax_record,
     tar_header,
@@ -34,8 +34,8 @@ def with_tar(tar: bytes) -> bytes:
 
 def patched(offset: int, new: bytes, *, checksum: bool = True) -> bytes:
     """The valid archive with `new` at `offset` of its first tar header, with a right or wrong checksum."""
-    block = TAR[:offset] + new + TAR[offset + len(new) : BLOCK]
-    return with_tar((with_checksum(block) if checksum else block) + TAR[BLOCK:] + END)
+    block = TAR[:offset] + new + TAR[offset + len(new) : BLOCK_SIZE]
+    return with_tar((with_checksum(block) if checksum else block) + TAR[BLOCK_SIZE:] + END)
 
 
 def pax(*records: bytes, size: int = 0) -> bytes:
@@ -43,8 +43,8 @@ def pax(*records: bytes, size: int = 0) -> bytes:
     body = b"".join(records)
     header = ustar_block("PaxHeaders.0/meta.json", len(body), 0, mode=0, kind=b"x")
     meta = RIGHT["meta.json"]
-    member = ustar_block("meta.json", size, 0, mode=0, kind=b"0") + meta + bytes(-len(meta) % BLOCK)
-    return header + body + bytes(-len(body) % BLOCK) + member
+    member = ustar_block("meta.json", size, 0, mode=0, kind=b"0") + meta + bytes(-len(meta) % BLOCK_SIZE)
+    return header + body + bytes(-len(body) % BLOCK_SIZE) + member
 
 
 def rest_after(member: str) -> bytes:
@@ -82,16 +82,16 @@ WRONG: dict[str, tuple[bytes, str]] = {
     "a global PAX header": (patched(156, b"g"), r"'meta.json' is not a regular file \(type b'g'\)"),
     "a GNU long name": (patched(156, b"L"), r"'meta.json' is not a regular file \(type b'L'\)"),
     "padding that is not zeros": (
-        with_tar(TAR[: BLOCK + META_SIZE] + b"x" + TAR[BLOCK + META_SIZE + 1 :] + END),
+        with_tar(TAR[: BLOCK_SIZE + META_SIZE] + b"x" + TAR[BLOCK_SIZE + META_SIZE + 1 :] + END),
         "the padding after meta.json is not zeros",
     ),
     "no end": (with_tar(TAR), "the gzip stream is complete, but the tar ends after SHA256SUMS.sealed"),
     "half an end": (
-        with_tar(TAR + END[:BLOCK]),
+        with_tar(TAR + END[:BLOCK_SIZE]),
         "the gzip stream is complete, but the tar ends inside its end blocks",
     ),
     "an end block and a byte": (
-        with_tar(TAR + END[: BLOCK + 1]),
+        with_tar(TAR + END[: BLOCK_SIZE + 1]),
         "the gzip stream is complete, but the tar ends inside its end blocks",
     ),
     "a member cut off": (
@@ -102,15 +102,18 @@ WRONG: dict[str, tuple[bytes, str]] = {
         with_tar(TAR + END + bytes(1)),
         "the tar does not end at a block boundary",
     ),
-    "one end block and more": (with_tar(TAR + END[:BLOCK] + TAR), "the tar has data after its end block"),
+    "one end block and more": (
+        with_tar(TAR + END[:BLOCK_SIZE] + TAR),
+        "the tar has data after its end block",
+    ),
     "more after the end": (with_tar(TAR + END + TAR), "the tar has data after its end block"),
     "a byte after the end": (with_tar(TAR + END + bytes(511) + b"x"), "the tar has data after its end block"),
     "endless zeros": (
-        with_tar(TAR + bytes((1 << 20) + BLOCK)),
+        with_tar(TAR + bytes((1 << 20) + BLOCK_SIZE)),
         "more than 1,048,576 zeros follow the last member",
     ),
     "a PAX size that lies": (
-        with_tar(pax(pax_record("size", str(META_SIZE + BLOCK))) + rest_after("meta.json")),
+        with_tar(pax(pax_record("size", str(META_SIZE + BLOCK_SIZE))) + rest_after("meta.json")),
         "meta.json is invalid: .*",
     ),
     "a PAX size that is no number": (
@@ -146,11 +149,11 @@ WRONG: dict[str, tuple[bytes, str]] = {
     "an empty PAX header": (with_tar(pax()), "a PAX header is 0 bytes, not 1 to 16,384"),
     "an endless PAX header": (with_tar(pax(bytes(16_385))), "a PAX header is 16,385 bytes, not 1 to 16,384"),
     "two PAX headers": (
-        with_tar(pax(pax_record("size", "1"))[: 2 * BLOCK] * 2),
+        with_tar(pax(pax_record("size", "1"))[: 2 * BLOCK_SIZE] * 2),
         "two PAX headers follow each other",
     ),
     "a PAX header and no member": (
-        with_tar(TAR + pax(pax_record("size", "1"))[: 2 * BLOCK] + END),
+        with_tar(TAR + pax(pax_record("size", "1"))[: 2 * BLOCK_SIZE] + END),
         "a PAX header has no member after it",
     ),
 }
@@ -189,7 +192,7 @@ class Heard:
     def begin(self, name: str, size: int) -> None:
         self.begun.append((name, size))
 
-    def take(self, piece: bytes) -> None:
+    def feed(self, piece: bytes) -> None:
         raise AssertionError(f"no body was fed: {piece!r}")
 
     def end(self) -> None: ...
@@ -208,12 +211,12 @@ def test_large(size: int) -> None:
 def test_the_header_of_9_gib_is_what_go_writes() -> None:
     """Compared with Go 1.26's archive/tar: a PAX header of one record, then a header of size 0."""
     header = tar_header("state.bin", 9 << 30, 1795374105)
-    assert len(header) == 3 * BLOCK
+    assert len(header) == 3 * BLOCK_SIZE
     assert header[:22] == b"PaxHeaders.0/state.bin"
     assert header[
         100:163
     ] == b"0000000\x000000000\x000000000\x0000000000023\x0000000000000\x00012026\x00 x" + bytes(6)
-    assert header[BLOCK : BLOCK + 19] == b"19 size=9663676416\n"
+    assert header[BLOCK_SIZE : BLOCK_SIZE + 19] == b"19 size=9663676416\n"
     assert header[1024 + 124 : 1024 + 156] == b"00000000000\x0015300636031\x00011031\x00 "
 
 

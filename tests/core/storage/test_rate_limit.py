@@ -20,7 +20,7 @@ def test_never_more_than_the_rate_and_one_burst(
     pace, now, gone = RateLimit(rate, burst), 0.0, [(0.0, 0)]
     for passed, size in asked:
         now += passed
-        now += pace.wait_for(size, now)
+        now += pace.reserve(size, now)
         gone.append((now, size))
     for first in range(1, len(gone)):
         begun = gone[first][0]
@@ -36,19 +36,19 @@ def test_a_stream_that_is_always_ready_goes_at_the_rate(sizes: list[int], rate: 
     """Its duration is its size divided by the rate, apart from the first burst."""
     pace, now = RateLimit(rate, rate), 0.0
     for size in sizes:
-        now += pace.wait_for(size, now)
+        now += pace.reserve(size, now)
     assert now == pytest.approx(max(0.0, (sum(sizes) - rate) / rate))
 
 
 def test_what_was_not_used_is_no_more_than_a_burst() -> None:
     """After an hour of rest, only the amount for one second is sent at once."""
     pace = RateLimit(100, 100)
-    assert pace.wait_for(100, 0.0) == 0
-    assert pace.wait_for(100, 3600.0) == 0
-    assert pace.wait_for(100, 3600.0) == 1
+    assert pace.reserve(100, 0.0) == 0
+    assert pace.reserve(100, 3600.0) == 0
+    assert pace.reserve(100, 3600.0) == 1
 
 
 def test_what_is_larger_than_a_burst_goes_at_last() -> None:
     """A chunk larger than one second's amount waits for its share, but not for ever."""
     pace = RateLimit(10, 10)
-    assert pace.wait_for(1000, 0.0) == 99
+    assert pace.reserve(1000, 0.0) == 99

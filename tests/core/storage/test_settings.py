@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import (
     CREDENTIAL_NAMES,
-    check_kept,
     check_key,
+    check_key_unaltered,
     check_prefix,
     find_credentials,
 )
@@ -95,10 +95,10 @@ def test_long_names(key: str, good: bool) -> None:
 def test_keys_that_a_store_changes(key: str, refuses: str, good: bool) -> None:
     """Keys that this store would change are refused, besides those that no store accepts."""
     if good:
-        assert check_kept(key, refuses) == key
+        assert check_key_unaltered(key, refuses) == key
     else:
         with pytest.raises(ConfigurationError):
-            check_kept(key, refuses)
+            check_key_unaltered(key, refuses)
 
 
 @pytest.mark.parametrize(("prefix", "folder"), [("", ""), ("/", ""), ("a", "a"), ("/a/b/", "a/b")])

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from bao_backup.core.targets.emptied import Holdings, KnownHoldings, follow_holdings
+from bao_backup.core.targets.emptied import Holdings, KnownHoldings, update_known_holdings
 
 
 def day(number):
@@ -40,4 +40,4 @@ CASES = {
 @pytest.mark.parametrize(("before", "found", "after_failure", "after"), CASES.values(), ids=CASES)
 def test_what_is_remembered(before, found, after_failure, after):
     """On the tenth day."""
-    assert follow_holdings(before, "", found, day(10), after_failure=after_failure) == after
+    assert update_known_holdings(before, "", found, day(10), after_failure=after_failure) == after

@@ -10,7 +10,7 @@ from tests.project.tree import PACKAGE, source_files
 
 from bao_backup.api import OpenBackup
 from bao_backup.cli.commands.secrets.restore import restore_command
-from bao_backup.executor.secrets.restore import ItemRequest
+from bao_backup.executor.secrets.restore import SecretsRestoreRequest
 
 #: The modules that choose, plan and write items: all of `secrets`, except those that only read a backup.
 WORK = re.compile(
@@ -45,7 +45,7 @@ def test_only_the_executor_plans_a_restore_of_items() -> None:
 
 def test_command_and_api_offer_the_whole_request() -> None:
     """In the API, a path begins with its namespace."""
-    fields = set(ItemRequest._fields)
+    fields = set(SecretsRestoreRequest._fields)
     assert fields <= {parameter.name for parameter in restore_command.params}
     for method in (OpenBackup.plan_restore, OpenBackup.restore):
         assert fields - set(inspect.signature(method).parameters) == {"namespace"}

@@ -16,7 +16,7 @@ from bao_backup.core.documents.restore import (
     OpenBaoRestore,
     RestoreStatus,
     cluster_under_restore,
-    never_begins,
+    is_deleted_before_run,
     parse_restore,
 )
 from bao_backup.core.documents.status import OperationLock
@@ -147,11 +147,11 @@ class MemoryRestores:
             problems=restore.problems,
             status=restore.status,
             created=restore.created,
-            leaving=restore.leaving,
+            is_deleting=restore.leaving,
             cluster=cluster,
             cluster_document=cluster.document if cluster is not None else None,
             run=known if own and run is not None and not run.forgotten else None,
-            namesake=None if own else known,
+            conflicting_run=None if own else known,
         )
         return observed, RestoreVersions(str(restore.version), cluster_version)
 
@@ -207,7 +207,7 @@ class MemoryRestores:
             for restore in self._restores.values()
             if (restore.namespace, restore.cluster) == (namespace, cluster)
             and restore.status.phase not in FINAL_PHASES
-            and not never_begins(restore.status.phase, leaving=restore.leaving)
+            and not is_deleted_before_run(restore.status.phase, deleting=restore.leaving)
         )
 
     def _run_name(self, uid: str) -> str:

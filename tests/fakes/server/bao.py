@@ -14,14 +14,14 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.restore import RestoreDeniedError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginError, SnapshotDeniedError
 from bao_backup.core.schedule.credential_expiry import Lifetimes
-from bao_backup.core.server.auth_methods import LoginFacts
+from bao_backup.core.server.auth_methods import TokenInfo
 from bao_backup.core.server.nodes import (
     Leader,
     Node,
+    NodeResponse,
     NodeState,
-    OwnAnswer,
     are_uninitialized,
-    required_action,
+    user_action_hint,
 )
 from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
@@ -55,7 +55,7 @@ class MemoryBao:
         #: The restores so far, the newest last.
         self.restores: list[MemoryRestore] = []
 
-    def set_pause(self, pause: Callable[[float, str], None]) -> None:
+    def set_rate_limit_handler(self, handler: Callable[[float, str], None]) -> None:
         """This cluster has no rate limit, so no call waits."""
 
     def route(self, leader: Leader) -> Route:
@@ -67,7 +67,7 @@ class MemoryBao:
         """This cluster has no certificates, and its tokens do not expire."""
         return Lifetimes()
 
-    def prefer(self, address: str) -> None:
+    def prefer_address(self, address: str) -> None:
         """Each node has one address, so their order does not matter."""
 
     def find_leader(self) -> Leader:
@@ -80,7 +80,7 @@ class MemoryBao:
                 return self._leader(address)
         said = ", ".join(f"{address}: {_SAID.get(state, state)}" for address, state in states.items())
         error = LeaderError(
-            "find the active node of the cluster", said, hint=required_action([*states.values()])
+            "find the active node of the cluster", said, hint=user_action_hint([*states.values()])
         )
         error.uninitialized = are_uninitialized(states.values())
         raise error
@@ -167,18 +167,18 @@ class MemoryBao:
         self._end(fault)
         return found
 
-    def login_facts(self, leader: Leader) -> LoginFacts:
+    def look_up_token(self, leader: Leader) -> TokenInfo:
         """Facts about the login's token."""
-        fault = self._begin("login_facts", leader.address)
+        fault = self._begin("look_up_token", leader.address)
         doing = f"look up the login token at {leader.address}"
         self._require_login(doing)
         self._require_leader(doing, leader)
         self._end(fault)
         if self._token not in self.cluster.tokens:
-            return LoginFacts(known=False)
+            return TokenInfo(valid=False)
         if not self.cluster.allows_lookup:
-            return LoginFacts()
-        return LoginFacts(known=True, uses_left=self.cluster.token_uses or None)
+            return TokenInfo()
+        return TokenInfo(valid=True, uses_left=self.cluster.token_uses or None)
 
     def write_marker(self, leader: Leader, seconds: float) -> float:
         """Write a marker with this lifetime."""
@@ -214,14 +214,14 @@ class MemoryBao:
         may_ask = self.cluster.allows_lookup and self._token in self.cluster.tokens
         return tuple(self.cluster.states) if may_ask else None
 
-    def read_own(self, node: Leader, path: str, *, login: bool = True) -> OwnAnswer:
+    def read_without_forwarding(self, node: Leader, path: str, *, login: bool = True) -> NodeResponse:
         """Standbys serve no reads, and the leader has no paths but those of the other methods."""
         doing, state = f"read {path} at {node.address}", self.cluster.reported_state(node.address)
         if login:
             self._require_login(doing)
         if state is NodeState.UNREACHABLE:
             raise LeaderLostError(doing, _SAID[state])
-        return OwnAnswer({NodeState.ACTIVE: 404, NodeState.STANDBY: 307}.get(state, 503), {})
+        return NodeResponse({NodeState.ACTIVE: 404, NodeState.STANDBY: 307}.get(state, 503), {})
 
     def restore(self, leader: Leader, chunks: Iterator[bytes], size: int, *, force: bool) -> None:
         """Send a snapshot. It is applied after some further calls."""

@@ -16,7 +16,7 @@ Method = Literal[
     "seal",
     "server_time",
     "nodes",
-    "login_facts",
+    "look_up_token",
     "write_marker",
     "has_marker",
     "members",

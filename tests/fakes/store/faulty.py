@@ -13,7 +13,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.storage.settings import DEAD_AFTER
+from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS
 from bao_backup.ports import Store
 
 Method = Literal["put", "create", "replace", "get", "head", "list", "delete", "sweep", "describe", "exempt"]
@@ -121,9 +121,9 @@ class FaultyStore:
                 failed[key] = error
         return failed
 
-    def sweep(self, prefix: str, dead_after: float = DEAD_AFTER) -> int:
+    def sweep(self, prefix: str, abandoned_after: float = ABANDONED_AFTER_SECONDS) -> int:
         """As the inner store."""
-        return self._run(self._due("sweep", prefix), lambda: self._store.sweep(prefix, dead_after))
+        return self._run(self._due("sweep", prefix), lambda: self._store.sweep(prefix, abandoned_after))
 
     def now(self, prefix: str) -> datetime | None:
         """As the inner store. Faults of `describe` apply."""

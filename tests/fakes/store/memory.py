@@ -19,7 +19,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.storage.settings import DEAD_AFTER, MIB, check_key, check_prefix
+from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS, MIB, check_key, check_prefix
 
 CHUNK = MIB
 
@@ -132,7 +132,7 @@ class MemoryStore:
                 kept[key] = error
         return kept
 
-    def sweep(self, prefix: str, _dead_after: float = DEAD_AFTER) -> int:
+    def sweep(self, prefix: str, _dead_after: float = ABANDONED_AFTER_SECONDS) -> int:
         """Do nothing: unfinished uploads end with the process."""
         check_prefix(prefix)
         return 0

@@ -17,17 +17,17 @@ from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.core.attestations.history import decode_record
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.attestations.statement import AttestationKind
-from bao_backup.core.catalog.listing import catalogue_of_all
+from bao_backup.core.catalog.listing import build_cluster_catalogs
 from bao_backup.core.catalog.names import backup_key, parse_history_key
-from bao_backup.core.catalog.unmanaged import other_snapshots
+from bao_backup.core.catalog.unmanaged import foreign_snapshots
 from bao_backup.core.errors.storage import StorageDeniedError, StorageFullError, StorageUnavailableError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.report.formatting import summary
+from bao_backup.core.report.formatting import summary_rows
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.flows.attestations.history import read_entry, write_entries
+from bao_backup.flows.attestations.history import collect_history_entry, write_history_entries
 from bao_backup.flows.attestations.statements import attest
 from bao_backup.flows.report.report import ReportFlow
-from bao_backup.flows.retention.prune import carry_out
+from bao_backup.flows.retention.prune import execute_plan
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.flows.verify.verify import VerifyFlow
 
@@ -63,12 +63,12 @@ class Daily(Site):
 
     def prune(self, store=None, count=1, **more):
         plan = plan_of(self.store, RetentionPolicy(max_count=count), self.clock.now())
-        return carry_out(store or self.store, plan, warn=self.warnings.append, **more)
+        return execute_plan(store or self.store, plan, warn=self.warnings.append, **more)
 
     def report(self, days=30, *, trusted=True):
         now = self.clock.now()
         flow = ReportFlow(self.store, self.trusted if trusted else (), now - days * DAY, now)
-        return flow.make(PREFIX, self.catalogue())
+        return flow.build(PREFIX, self.catalogue())
 
     def stored(self, day):
         return next(each for each in self.catalogue() if each.key == self.keys[day])
@@ -109,7 +109,7 @@ def facts(report):
 def test_a_prune_changes_no_fact(site, trusted, days, batch):
     """For any `--since`, and without the signing key. `backups` still lists what is stored."""
     before = site.report(days, trusted=trusted)
-    assert len(site.prune(batch=batch).dropped) == 4
+    assert len(site.prune(batch_size=batch).dropped) == 4
     after = site.report(days, trusted=trusted)
     assert facts(after) == facts(before)
     assert (after.totals.drilled, after.totals.failed, after.recovery_point.unknown) == (1, 1, ())
@@ -124,9 +124,9 @@ def test_the_history_is_no_backup(site):
     (record,) = site.history()
     assert fnmatchcase(record, f"{PREFIX}/*.snap.json")
     assert not record.startswith(f"{PREFIX}/20")  # the prefix of `policy lifecycle`
-    (cluster,) = catalogue_of_all(site.store.list(""), "")
+    (cluster,) = build_cluster_catalogs(site.store.list(""), "")
     assert [(each.key, each.unknown) for each in cluster.backups] == [(site.keys[7], ())]
-    assert list(other_snapshots(site.store.list(""))) == []
+    assert list(foreign_snapshots(site.store.list(""))) == []
     site.lose(site.keys[7])
     assert site.report().recovery_point is None
 
@@ -140,7 +140,7 @@ def test_a_deletion_without_a_record_is_no_outage(tmp_path):
     assert (point.seconds, point.measured) == (3 * 86_400, True)
     (unknown,) = point.unknown
     assert (unknown.start, unknown.end) == (site.start, site.start + 6 * DAY)
-    assert "at most 6d" in dict(summary(site.report()))["not known"]
+    assert "at most 6d" in dict(summary_rows(site.report()))["not known"]
 
 
 def test_receipts_that_name_no_previous_backup_give_an_upper_limit():
@@ -149,9 +149,9 @@ def test_receipts_that_name_no_previous_backup_give_an_upper_limit():
     site.clock.pass_(3600)
     site.run()
     now = site.clock.now()
-    report = ReportFlow(site.store, (), now - DAY, now).make(PREFIX, site.catalogue())
+    report = ReportFlow(site.store, (), now - DAY, now).build(PREFIX, site.catalogue())
     assert (report.recovery_point.seconds, report.recovery_point.measured) == (3600, False)
-    assert dict(summary(report))["RPO"].startswith("at most 1h")
+    assert dict(summary_rows(report))["RPO"].startswith("at most 1h")
 
 
 def test_damage_stays_on_record_after_its_repair(site):
@@ -173,7 +173,7 @@ def test_a_discarded_backup_is_shown_with_who_and_why(site):
     said = DiscardedBackup(time=site.clock.now(), by="al", reason="rot", damage="D", message="m", tool="t")
     site.say(6, AttestationKind.DISCARDED, said, None)
     backup = site.stored(6)
-    write_entries(site.store, [read_entry(site.store, backup)[0]], site.clock.now(), 400)
+    write_history_entries(site.store, [collect_history_entry(site.store, backup)[0]], site.clock.now(), 400)
     site.lose(backup.key)
     site.store.delete_many(backup.attestations)
     report = site.report()
@@ -190,7 +190,7 @@ def test_what_max_age_clears_away_is_no_forgery(site):
     site.store.create(backup_key(PREFIX, site.start + 3 * DAY, "0000000b"), b"unproven")
     site.back_up(20)
     plan = plan_of(site.store, RetentionPolicy(max_age=DAY), site.clock.now())
-    assert len(carry_out(site.store, plan).dropped) == 6
+    assert len(execute_plan(site.store, plan).dropped) == 6
     report = site.report()
     assert (report.totals.taken, report.totals.good, report.totals.drilled, report.rejected) == (6, 5, 1, ())
 
@@ -200,13 +200,13 @@ def test_with_trusted_keys_only_signed_history_counts(site, tmp_path):
     forger = Daily(tmp_path).back_up(2, 4)
     forger.drill(4)
     forger.damage(2)
-    entries = [read_entry(forger.store, forger.stored(day))[0] for day in (2, 4)]
-    genuine = read_entry(site.store, site.stored(2))[0]
+    entries = [collect_history_entry(forger.store, forger.stored(day))[0] for day in (2, 4)]
+    genuine = collect_history_entry(site.store, site.stored(2))[0]
     damage = {name: text for name, text in entries[0].objects.items() if "damaged" in name}
     entries += [replace(genuine, size=1), replace(genuine, objects=genuine.objects | damage)]
     site.prune()
     before = site.report()
-    write_entries(site.store, entries, site.clock.now(), 400)
+    write_history_entries(site.store, entries, site.clock.now(), 400)
     after = site.report()
     assert facts(after)[:4] == facts(before)[:4]
     assert any(forger.keys[4].rpartition("/")[2] in each.why for each in after.rejected)
@@ -262,7 +262,7 @@ def test_a_fast_clock_deletes_no_record(site):
     site.prune(count=2)
     (record,) = site.history()
     plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now() + 1000 * DAY)
-    assert carry_out(site.store, plan).dropped
+    assert execute_plan(site.store, plan).dropped
     assert record in site.history()
 
 
@@ -288,7 +288,7 @@ def test_a_full_disk_gets_the_record_after_the_deletion(site):
 def test_a_store_that_takes_no_record_is_pruned_with_a_warning(site, error):
     """One warning, however many batches."""
     refusal = Fault("create", error("write", "refused"), times=99)
-    outcome = site.prune(FaultyStore(site.store, [refusal]), batch=1)
+    outcome = site.prune(FaultyStore(site.store, [refusal]), batch_size=1)
     assert (len(outcome.dropped), outcome.failed, site.history()) == (4, (), [])
     assert ["refused" in each for each in site.warnings] == [True]
 

@@ -13,7 +13,7 @@ from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.core.attestations.opened import OpenedBackup, OpenedRecords
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import attestation_key
-from bao_backup.flows.attestations.key_proof import find_last_opening
+from bao_backup.flows.attestations.key_proof import find_last_prove_result
 from bao_backup.flows.attestations.statements import attest
 
 
@@ -35,7 +35,7 @@ def test_a_record_of_an_earlier_version_counts() -> None:
     site = Site()
     key = attestation_key(EARLIER, AttestationKind.OPENED, SLOT)
     site.store.create(key, msgspec.json.encode(opened()))
-    assert find_last_opening(site.store, site.catalogue()) == opened()
+    assert find_last_prove_result(site.store, site.catalogue()) == opened()
 
 
 def test_with_trusted_keys_only_signed_records_count(tmp_path: Path) -> None:
@@ -49,5 +49,5 @@ def test_with_trusted_keys_only_signed_records_count(tmp_path: Path) -> None:
     site.store.create(
         attestation_key(EARLIER, AttestationKind.OPENED, plain.time), msgspec.json.encode(plain)
     )
-    assert find_last_opening(site.store, site.catalogue(), trusted) == signed
-    assert find_last_opening(site.store, site.catalogue()) == plain
+    assert find_last_prove_result(site.store, site.catalogue(), trusted) == signed
+    assert find_last_prove_result(site.store, site.catalogue()) == plain

@@ -14,12 +14,17 @@ from tests.flows.backup.test_signatures import make_key
 from tests.flows.site import EARLIER, KEY, SLOT, Site
 
 from bao_backup.adapters.keys.ed25519 import read_public_key
-from bao_backup.core.attestations.predicates import DamagedBackup, DrilledBackup, ReadBackup, ResealedBackup
+from bao_backup.core.attestations.predicates import (
+    DamagedBackup,
+    DrilledBackup,
+    ResealedBackup,
+    VerifiedPredicate,
+)
 from bao_backup.core.attestations.statement import AttestationKind, Predicate
 from bao_backup.core.catalog.names import AttestationName, attestation_key
 from bao_backup.core.errors.storage import ObjectExistsError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
-from bao_backup.flows.attestations.statements import attest, read_statement
+from bao_backup.flows.attestations.statements import attest, read_attestation
 
 DIGEST = "ab" * 32
 NAME = AttestationName(KEY, AttestationKind.DRILLED, SLOT)
@@ -37,7 +42,7 @@ class Attested(Site):
         super().__init__()
         self.signing_key, self.pem = make_key(folder)
         self.trusted = [read_public_key(self.pem, "of the test")]
-        self.name = attest(self.store, NAME.what, KEY, DIGEST, drilled(), self.signing_key)  # type: ignore[arg-type] # an AttestationKind
+        self.name = attest(self.store, NAME.kind, KEY, DIGEST, drilled(), self.signing_key)  # type: ignore[arg-type] # an AttestationKind
 
     def change(self, change: Callable[[bytes], bytes]) -> None:
         """A person with all rights to the bucket changes the statement."""
@@ -55,7 +60,7 @@ def site(tmp_path: Path) -> Attested:
 @pytest.mark.parametrize(
     ("kind", "predicate"),
     [
-        (AttestationKind.VERIFIED, ReadBackup(time=SLOT, size=3, tool="test")),
+        (AttestationKind.VERIFIED, VerifiedPredicate(time=SLOT, size=3, tool="test")),
         (
             AttestationKind.DAMAGED,
             DamagedBackup(time=SLOT, found=SLOT, reason="StoredDiffers", message="m", tool="test"),
@@ -73,7 +78,7 @@ def test_each_kind_comes_back_as_it_was_written(kind: AttestationKind, predicate
     key = attest(store, kind, KEY, DIGEST, predicate)
     name = AttestationName(KEY, kind, SLOT)
     assert key == attestation_key(*name)
-    assert read_statement(store, name, type(predicate)) == (DIGEST, predicate, (), False)
+    assert read_attestation(store, name, type(predicate)) == (DIGEST, predicate, (), False)
     assert attest(store, kind, KEY, DIGEST, predicate) == key, "a repeated call finds its own statement"
 
 
@@ -81,7 +86,7 @@ def test_no_statement_replaces_another(site: Attested) -> None:
     """Not even one of the same second."""
     with pytest.raises(ObjectExistsError):
         attest(site.store, AttestationKind.DRILLED, KEY, DIGEST, drilled(passed=False), site.signing_key)
-    assert read_statement(site.store, NAME, DrilledBackup, site.trusted).predicate.passed
+    assert read_attestation(site.store, NAME, DrilledBackup, site.trusted).predicate.passed
 
 
 def test_openssl_verifies_the_signature(site: Attested, tmp_path: Path) -> None:
@@ -137,7 +142,7 @@ def test_a_forged_or_truncated_statement_does_not_count(
     """Whatever was changed in it."""
     site.change(change)
     with pytest.raises(VerificationError):
-        read_statement(site.store, NAME, DrilledBackup, site.trusted)
+        read_attestation(site.store, NAME, DrilledBackup, site.trusted)
 
 
 def test_a_statement_of_a_key_that_is_not_trusted_does_not_count(site: Attested, tmp_path: Path) -> None:
@@ -146,7 +151,7 @@ def test_a_statement_of_a_key_that_is_not_trusted_does_not_count(site: Attested,
     later = SLOT + timedelta(hours=1)
     attest(site.store, AttestationKind.DRILLED, KEY, DIGEST, drilled(later), foreign)
     with pytest.raises(UntrustedBackupError, match="no trusted key signed it"):
-        read_statement(site.store, NAME._replace(moment=later), DrilledBackup, site.trusted)
+        read_attestation(site.store, NAME._replace(moment=later), DrilledBackup, site.trusted)
 
 
 @pytest.mark.parametrize(
@@ -154,7 +159,7 @@ def test_a_statement_of_a_key_that_is_not_trusted_does_not_count(site: Attested,
     [
         (NAME._replace(moment=SLOT + timedelta(days=30)), "the attestation's time does not match its name"),
         (NAME._replace(backup=EARLIER), "the attestation belongs to another backup"),
-        (NAME._replace(what=AttestationKind.VERIFIED), "unexpected statement type"),
+        (NAME._replace(kind=AttestationKind.VERIFIED), "unexpected statement type"),
     ],
     ids=["replayed", "swapped", "of another kind"],
 )
@@ -164,4 +169,4 @@ def test_a_genuine_statement_in_another_place_does_not_count(
     """An old drill as one of today, or the drill of another backup."""
     site.store.create(attestation_key(*name), site.body(site.name))
     with pytest.raises(VerificationError, match=why):
-        read_statement(site.store, name, DrilledBackup, site.trusted)
+        read_attestation(site.store, name, DrilledBackup, site.trusted)

@@ -8,7 +8,7 @@ from tests.flows.site import EARLIER, KEY, PREFIX, Site
 from bao_backup.core.check.report import LineState
 from bao_backup.core.check.storage_checks import StoreExpectations
 from bao_backup.core.errors.storage import BackupsMissingError
-from bao_backup.flows.check.run import CheckFlow, CheckOrder
+from bao_backup.flows.check.run import CheckFlow, CheckRequest
 
 
 def test_a_run_writes_nothing_where_all_backups_are_missing() -> None:
@@ -29,11 +29,11 @@ def test_a_run_goes_on_where_backups_are() -> None:
 def test_a_check_fails_where_all_backups_are_missing(earlier: bool) -> None:
     """Its line `list` reports it; with the backups it passes."""
     site = Site(earlier=earlier)
-    order = CheckOrder(
+    order = CheckRequest(
         namespace="default",
         name="prod",
-        expected=StoreExpectations(prefix=PREFIX, earlier=EARLIER),
-        number=7,
+        expected=StoreExpectations(prefix=PREFIX, known_backup=EARLIER),
+        probe_id=7,
     )
     flow = CheckFlow(order, connect=None, open_store=lambda: site.store, context=site.context)
     (line,) = (line for line in flow.run().lines if line.name == "list")

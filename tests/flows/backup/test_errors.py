@@ -31,10 +31,10 @@ from bao_backup.core.errors.verification import ArchiveTruncatedError
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.core.storage.settings import DEAD_AFTER
+from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS
 from bao_backup.flows.backup.run import BackupFlow, RetryPolicy
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.retention.prune import carry_out
+from bao_backup.flows.retention.prune import execute_plan
 
 
 class Waits(Cancellation):
@@ -120,8 +120,8 @@ def test_a_sweep_is_reported_where_it_removed_something(count: int) -> None:
     site = Site()
 
     class Swept(FaultyStore):
-        def sweep(self, prefix: str, dead_after: float = DEAD_AFTER) -> int:
-            return super().sweep(prefix, dead_after) + count
+        def sweep(self, prefix: str, abandoned_after: float = ABANDONED_AFTER_SECONDS) -> int:
+            return super().sweep(prefix, abandoned_after) + count
 
     site.run(store=Swept(site.store))
     reported = [words for words in site.reporter.words if "unfinished" in words]
@@ -136,7 +136,7 @@ def test_a_receipt_that_others_change_all_the_time(times: int, succeeds: bool) -
     changed = ObjectChangedError("replace", "it was replaced meanwhile")
     flow = site.flow([Fault("replace", changed, key=receipt_key(KEY), times=times)])
     if succeeds:
-        assert not flow.take().found
+        assert not flow.take().already_existed
         assert site.proven() == {EARLIER, KEY}
         return
     with pytest.raises(ObjectChangedError, match="changed 5 times"):
@@ -206,7 +206,7 @@ def test_backups_are_counted_once() -> None:
     unread = StorageUnavailableError("read", "503")
     plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
     failures: list[BaoBackupError] = []
-    outcome = carry_out(site.store, plan, on_failure=failures.append, unread={KEY: unread})
+    outcome = execute_plan(site.store, plan, on_failure=failures.append, read_errors={KEY: unread})
     assert (outcome.kept, outcome.dropped, outcome.failed) == (1, (EARLIER,), (f"{KEY}: 503",))
     assert failures == [unread]
 

@@ -22,7 +22,7 @@ from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.backup.run import CompletedBackup
 from bao_backup.flows.retention.pins import pin_backup
-from bao_backup.flows.retention.prune import carry_out
+from bao_backup.flows.retention.prune import execute_plan
 from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.ports import Store
 
@@ -155,7 +155,7 @@ def test_a_pin_beside_a_prune(tmp_path: Path, calls: int, between: int, held: bo
         site,
         turns,
         {
-            "prune": lambda store: carry_out(store, plan, receipts=receipts),
+            "prune": lambda store: execute_plan(store, plan, receipts=receipts),
             "pin": lambda store: pin_backup(store, backup, FOREVER, b"{}"),
         },
     )
@@ -189,9 +189,9 @@ def test_two_pins_beside_a_prune(first: int, second: int) -> None:
             site,
             turns,
             {
-                "prune": partial(carry_out, plan=plan),
-                "one": partial(pin_backup, backup=backup, end=FOREVER, about=b"{1}"),
-                "other": partial(pin_backup, backup=backup, end=FOREVER, about=b"{2}"),
+                "prune": partial(execute_plan, plan=plan),
+                "one": partial(pin_backup, backup=backup, until=FOREVER, body=b"{1}"),
+                "other": partial(pin_backup, backup=backup, until=FOREVER, body=b"{2}"),
             },
         )
         if None in (ends["one"], ends["other"]):

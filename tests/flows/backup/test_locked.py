@@ -32,7 +32,7 @@ class LockingSite(Site):
     def pruned(self, policy: RetentionPolicy) -> tuple[tuple[str, ...], tuple[str, ...]]:
         """The dropped and the refused backups."""
         plan = plan_of(self.store, policy, self.clock.now())
-        outcome = prune.carry_out(
+        outcome = prune.execute_plan(
             self.store, plan, self.stop, on_locked=lambda error: self.locked.append(error.message)
         )
         assert outcome.kept == 2 - len(outcome.dropped)

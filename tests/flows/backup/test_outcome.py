@@ -106,7 +106,7 @@ def test_a_receipt_whose_answer_was_lost_is_no_failure() -> None:
     ]
     with pytest.raises(StorageUnavailableError):
         site.flow(faults).take()
-    assert site.flow(faults[1:]).take().found
+    assert site.flow(faults[1:]).take().already_existed
     site.check()
 
 

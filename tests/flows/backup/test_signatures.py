@@ -21,9 +21,9 @@ from bao_backup.core.catalog.names import backup_key, receipt_key
 from bao_backup.core.catalog.receipt import Receipt, decode_receipt
 from bao_backup.core.errors.verification import UntrustedBackupError
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.flows.attestations.signatures import describe_previous, signer_of
+from bao_backup.flows.attestations.signatures import describe_previous, verify_receipt_signature
 from bao_backup.flows.retention import prune
-from bao_backup.flows.retention.plan import justified_plan
+from bao_backup.flows.retention.plan import build_justified_plan
 
 LATER = f"{PREFIX}/2026-11-22T03-00-00Z-00000003.snap"
 ONE = RetentionPolicy(max_count=1)
@@ -56,7 +56,9 @@ class SignedSite(Site):
 
     def dropped(self) -> set[str]:
         """What retention drops if one backup is to stay."""
-        plan = justified_plan(self.store, self.catalogue(), ONE, self.clock.now(), trusted=self.trusted())
+        plan = build_justified_plan(
+            self.store, self.catalogue(), ONE, self.clock.now(), trusted=self.trusted()
+        )
         return {each.backup.key for each in plan.plan.dropped}
 
 
@@ -95,9 +97,9 @@ def site(tmp_path: Path) -> SignedSite:
 def test_a_signed_backup_is_trusted(site: SignedSite) -> None:
     """The key's id tells who signed it; without a signature it is refused."""
     (key,) = site.trusted()
-    assert signer_of(site.store, site.receipt(KEY), [key]) == key.key_id
+    assert verify_receipt_signature(site.store, site.receipt(KEY), [key]) == key.key_id
     with pytest.raises(UntrustedBackupError, match="the backup is not signed"):
-        signer_of(site.store, site.receipt(EARLIER), [key])
+        verify_receipt_signature(site.store, site.receipt(EARLIER), [key])
 
 
 def test_the_signature_is_verified_by_a_library_that_is_not_ours(site: SignedSite) -> None:
@@ -130,7 +132,7 @@ def test_another_key_is_not_trusted(site: SignedSite, tmp_path: Path) -> None:
     """Also one of the same kind."""
     _, other = make_key(tmp_path, "other")
     with pytest.raises(UntrustedBackupError, match="no trusted key signed it"):
-        signer_of(site.store, site.receipt(KEY), [read_public_key(other, "other")])
+        verify_receipt_signature(site.store, site.receipt(KEY), [read_public_key(other, "other")])
 
 
 @pytest.mark.parametrize(("days", "trusted"), [(-1, False), (1, True)])
@@ -138,17 +140,17 @@ def test_a_key_counts_within_its_validity(site: SignedSite, days: int, trusted: 
     """At the time of the receipt: a replaced key still counts for its own period."""
     key = read_public_key(site.pem, "old", not_after=SLOT + timedelta(days=days))
     if trusted:
-        assert signer_of(site.store, site.receipt(KEY), [key]) == key.key_id
+        assert verify_receipt_signature(site.store, site.receipt(KEY), [key]) == key.key_id
     else:
         with pytest.raises(UntrustedBackupError, match="validity"):
-            signer_of(site.store, site.receipt(KEY), [key])
+            verify_receipt_signature(site.store, site.receipt(KEY), [key])
 
 
 def test_a_receipt_that_was_changed_is_not_trusted(site: SignedSite) -> None:
     """Not one field of it."""
     rewrite(site, KEY, tool="another")
     with pytest.raises(UntrustedBackupError, match="not the one that was signed"):
-        signer_of(site.store, site.receipt(KEY), site.trusted())
+        verify_receipt_signature(site.store, site.receipt(KEY), site.trusted())
 
 
 def test_a_signed_backup_under_another_key_is_not_trusted(site: SignedSite) -> None:
@@ -157,7 +159,7 @@ def test_a_signed_backup_under_another_key_is_not_trusted(site: SignedSite) -> N
     for name in [name for name in site.visible() if name.startswith(KEY)]:
         site.store.create(name.replace(KEY, newer), site.body(name).replace(KEY.encode(), newer.encode()))
     with pytest.raises(UntrustedBackupError, match="another backup"):
-        signer_of(site.store, site.receipt(newer), site.trusted())
+        verify_receipt_signature(site.store, site.receipt(newer), site.trusted())
     assert site.dropped() == {KEY}
 
 
@@ -168,7 +170,7 @@ def test_a_broken_signature_is_none(site: SignedSite, body: bytes) -> None:
     site.store.delete(name)
     site.store.create(name, body)
     with pytest.raises(UntrustedBackupError):
-        signer_of(site.store, site.receipt(KEY), site.trusted())
+        verify_receipt_signature(site.store, site.receipt(KEY), site.trusted())
 
 
 def test_unsigned_backups_neither_count_nor_push_out_signed_ones(site: SignedSite) -> None:
@@ -183,8 +185,8 @@ def test_unsigned_backups_neither_count_nor_push_out_signed_ones(site: SignedSit
 def test_signatures_go_with_their_backup(site: SignedSite) -> None:
     """Retention leaves nothing behind."""
     now = site.clock.now()
-    plan = justified_plan(site.store, site.catalogue(), ONE, now, trusted=site.trusted()).plan
-    prune.carry_out(site.store, plan)
+    plan = build_justified_plan(site.store, site.catalogue(), ONE, now, trusted=site.trusted()).plan
+    prune.execute_plan(site.store, plan)
     assert not [name for name in site.visible() if name.startswith(KEY)]
     assert len([name for name in site.visible() if name.startswith(LATER)]) == 3
 

@@ -52,7 +52,7 @@ def test_all_goes_well() -> None:
     receipt, contents = taken.receipt, prove(site.archive)
     assert (receipt.size, receipt.sha256, receipt.snapshot) == (SIZE, contents.sha256, contents.meta)
     assert (receipt.cluster.id, receipt.cluster.server_version) == ("memory", "2.4.4")
-    assert (receipt.verification.level, taken.attempts, taken.found) == (VerifyLevel.HEAD, 1, False)
+    assert (receipt.verification.level, taken.attempts, taken.already_existed) == (VerifyLevel.HEAD, 1, False)
     assert (receipt.started, receipt.finished) == (site.clock.now(), site.clock.now())
     assert site.cluster.tokens == {}
     site.check()

@@ -59,7 +59,7 @@ def test_a_run_that_finds_its_own_backup_does_nothing_more() -> None:
     first = site.run()
     site.archive = snapshot(3)
     second = site.run()
-    assert (second.receipt, second.found, second.attempts) == (first.receipt, True, 0)
+    assert (second.receipt, second.already_existed, second.attempts) == (first.receipt, True, 0)
     assert isinstance(site.bao, MemoryBao)
     assert site.bao.calls == []
     assert [method for method, _ in site.faulty.calls] == ["get", "head", "get", "list"]
@@ -71,7 +71,7 @@ def test_a_body_without_a_receipt_is_taken_anew() -> None:
     site.run()
     site.store.delete(receipt_key(KEY))
     site.archive = snapshot(3)
-    assert not site.run().found
+    assert not site.run().already_existed
     assert site.body(KEY) == snapshot(3)
     site.check()
 
@@ -91,7 +91,7 @@ def test_a_receipt_that_is_not_true_is_replaced(spoil: str) -> None:
         site.store.delete(where)
         site.store.create(where, body)
     taken = site.run()
-    assert (taken.found, taken.attempts) == (False, 1)
+    assert (taken.already_existed, taken.attempts) == (False, 1)
     site.check()
     assert site.proven() == {EARLIER, KEY}
 
@@ -101,7 +101,7 @@ def test_a_backup_of_another_size_than_its_receipt_is_not_read() -> None:
     site = Site()
     site.run()
     site.store.put(KEY, iter([b"x"]))
-    assert not site.run().found
+    assert not site.run().already_existed
     calls = site.faulty.calls
     replaced = len(calls) - calls[::-1].index(("put", KEY))
     assert ("get", KEY) not in calls[:replaced]
@@ -123,7 +123,7 @@ def test_a_receipt_of_any_size_is_not_read_whole() -> None:
                 assert read < 100 * MIB
                 yield bytes(MIB)
 
-    assert not site.run(store=Endless(site.store)).found
+    assert not site.run(store=Endless(site.store)).already_existed
     assert read
     site.check()
 
@@ -142,7 +142,7 @@ def test_another_start_that_is_faster_is_left_alone() -> None:
 
     site.reporter.at_bytes = (1000, be_faster)
     taken = site.run()
-    assert (taken.found, taken.receipt) == (True, other[0].receipt)
+    assert (taken.already_existed, taken.receipt) == (True, other[0].receipt)
     assert site.body(KEY) == snapshot(3)
     site.check()
 
@@ -159,7 +159,7 @@ def test_warnings_are_told_also_when_another_start_was_faster() -> None:
     site.reporter.at_words = ("streaming into", lambda: None)
     site.reporter.at_bytes = (len(site.archive), be_faster)
     taken = flow.take()
-    assert taken.found
+    assert taken.already_existed
     assert taken.warnings == ("the login token was not revoked: the server is no longer the leader",)
 
 
@@ -276,7 +276,7 @@ def test_another_start_wrote_its_receipt_first(number: int, moment: tuple[str, s
             ended.append(others.run())
 
     taken = site.run(store=Gated(site, be_faster))
-    assert (taken.found, taken.receipt) == (True, ended[0].receipt)
+    assert (taken.already_existed, taken.receipt) == (True, ended[0].receipt)
     assert "replace" not in {method for method, _ in site.faulty.calls}
     site.check()
 
@@ -286,7 +286,7 @@ def test_a_receipt_that_is_withdrawn_while_it_is_read() -> None:
     site, where = Site(), receipt_key(KEY)
     site.store.create(where, b"junk")
     gone = Fault("head", ObjectNotFoundError("look at", "there is no such object"), key=where)
-    assert not site.flow([gone]).take().found
+    assert not site.flow([gone]).take().already_existed
     assert site.proven() == {EARLIER, KEY}
 
 
@@ -353,7 +353,7 @@ def test_a_receipt_that_was_laid_there_beforehand_is_not_ours() -> None:
     site.store.delete(receipt_key(KEY))
     site.store.create(receipt_key(KEY), planted)
     taken = site.run(key=KEY)
-    assert not taken.found
+    assert not taken.already_existed
     site.check()
 
 
@@ -362,5 +362,5 @@ def test_a_backup_that_was_replaced_since_is_not_ours() -> None:
     site = Site()
     site.run(key=KEY)
     site.store.put(KEY, iter([bytes(len(site.body(KEY)))]))
-    assert not site.run(key=KEY).found
+    assert not site.run(key=KEY).already_existed
     site.check()

@@ -17,7 +17,7 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.receipt import ClusterIdentity
 from bao_backup.core.check.report import CheckReport, LineState
-from bao_backup.core.check.storage_checks import FACTS, StoreExpectations
+from bao_backup.core.check.storage_checks import FACT_LINE_NAMES, StoreExpectations
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderLostError, LoginError, ServerUntrustedError, UnknownTokenError
@@ -35,11 +35,11 @@ from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.core.storage.objects import PROBE, Stored, probe_keys
-from bao_backup.flows.check.run import CheckFlow, CheckOrder
-from bao_backup.flows.check.server_checks import NAMES as OF_SERVER
-from bao_backup.flows.check.storage_checks import NAMES as OF_STORE
-from bao_backup.flows.check.storage_checks import OF_PROBE
+from bao_backup.core.storage.objects import PROBE_CONTENT, Stored, probe_keys
+from bao_backup.flows.check.run import CheckFlow, CheckRequest
+from bao_backup.flows.check.server_checks import LINE_NAMES as OF_SERVER
+from bao_backup.flows.check.storage_checks import LINE_NAMES as OF_STORE
+from bao_backup.flows.check.storage_checks import PROBE_LINE_NAMES
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
 
@@ -73,11 +73,11 @@ class Checked(Site):
         """A check that has not begun."""
         self.faulty = FaultyStore(store or self.store, store_faults)
         bao = MemoryBao(self.cluster, bao_faults)
-        order = CheckOrder(
+        order = CheckRequest(
             namespace="default",
             name="prod",
             expected=StoreExpectations(prefix=PREFIX, retention=retention),
-            number=NUMBER,
+            probe_id=NUMBER,
             method=method,
             schedule=Schedule.parse("0 3 * * *"),
         )
@@ -101,7 +101,7 @@ class Checked(Site):
 
 def states(report: CheckReport) -> dict[str, LineState]:
     """The state of each line, except for facts that a store in memory does not report."""
-    return {line.name: line.state for line in report.lines if line.name not in FACTS}
+    return {line.name: line.state for line in report.lines if line.name not in FACT_LINE_NAMES}
 
 
 def not_passed(report: CheckReport) -> dict[str, LineState]:
@@ -300,7 +300,7 @@ def test_a_store_that_does_not_open() -> None:
     def open_store() -> Store:
         raise ConfigurationError("open s3://", "spec.backup.target.bucket is empty")
 
-    flow._store._open = open_store
+    flow._store._open_store = open_store
     report = flow.run()
     assert (report.failed[0].name, report.exit_code) == ("write", 1)
     assert len(report.failed) == 1
@@ -318,7 +318,7 @@ def test_a_store_that_takes_nothing(error: Exception) -> None:
     """Listing and facts are still tested; lines that need the probe are skipped."""
     site = Checked()
     report = site.report([Fault("create", error)])
-    skipped = dict.fromkeys((*OF_PROBE, "delete", "storeClock"), S)
+    skipped = dict.fromkeys((*PROBE_LINE_NAMES, "delete", "storeClock"), S)
     assert not_passed(report) == {"write": F} | skipped
     assert next(line for line in report.lines if line.name == "versioning").state is P
     assert site.visible() == site.before
@@ -422,8 +422,8 @@ def test_the_stores_clock(minutes: float, state: LineState) -> None:
 def test_a_store_that_does_not_describe_itself() -> None:
     """If the question fails, the first of these lines reports it, and the others are skipped."""
     report = Checked().report([Fault("describe", StorageUnreachableError("look", "gone"))])
-    told = {line.name: line.state for line in report.lines if line.name in FACTS}
-    assert told == {FACTS[0]: F} | dict.fromkeys(FACTS[1:], S)
+    told = {line.name: line.state for line in report.lines if line.name in FACT_LINE_NAMES}
+    assert told == {FACT_LINE_NAMES[0]: F} | dict.fromkeys(FACT_LINE_NAMES[1:], S)
 
 
 # --- what is left ------------------------------------------------------------------------------
@@ -434,10 +434,10 @@ def test_probes_of_killed_checks_are_removed() -> None:
     site = Checked()
     foreign = f"{PREFIX}/.bao-backup-check-notes"
     for key in (*probe_keys(PREFIX, 1), foreign):
-        site.store.create(key, PROBE)
+        site.store.create(key, PROBE_CONTENT)
     site.clock.pass_(16 * 60)
     young, _ = probe_keys(PREFIX, 2)
-    site.store.create(young, PROBE)
+    site.store.create(young, PROBE_CONTENT)
     site.clock.pass_(60)
     report = site.report()
     assert not_passed(report) == {}
@@ -498,7 +498,7 @@ def test_a_signal_at_any_call(call: tuple[str, int]) -> None:
 
     flow = site.check_flow()
     ended = Ended(site.store)
-    flow._store._open = lambda: ended
+    flow._store._open_store = lambda: ended
     with pytest.raises(InterruptedRunError):
         flow.run()
     assert site.visible() == site.before

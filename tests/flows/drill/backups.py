@@ -11,7 +11,7 @@ from tests.flows.site import Listener, Time
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
 from bao_backup.core.barrier.seal_key import LocalSealKey
-from bao_backup.executor.tasks.drill import new_seal
+from bao_backup.executor.tasks.drill import generate_seal
 from bao_backup.flows.barrier.unseal import unseal
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.drill.resealed_copy import DrillKeys
@@ -36,4 +36,4 @@ def drill_keys(source: SnapshotSource, key: bytes = UNSEAL_KEY) -> DrillKeys:
     """The backup, open, and new seals for the drill's copy."""
     aes = load_aes_gcm()
     opened = unseal(source, lambda _barrier: LocalSealKey([key], aes), aes)
-    return DrillKeys(opened, new_seal)
+    return DrillKeys(opened, generate_seal)

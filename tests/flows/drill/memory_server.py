@@ -27,7 +27,7 @@ from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.get import read_mounts, read_secret
 from bao_backup.flows.verify.source import SnapshotSource
-from bao_backup.ports.drill import ServerTrouble
+from bao_backup.ports.drill import ServerProblem
 
 DATA = "data"
 #: The release that made the backup of these tests, as OpenBao 2.4.4 wrote it into its data.
@@ -51,7 +51,7 @@ class MemoryDrillServer:
         faults: Mapping[str, Callable[[], object]] = MappingProxyType({}),
         loses: Callable[[bytes], bool] = lambda _path: False,
         lacks: Collection[str] = (),
-        ends_with: ServerTrouble | None = None,
+        ends_with: ServerProblem | None = None,
         program: Release = PEER,
     ) -> None:
         self.program = program
@@ -75,8 +75,8 @@ class MemoryDrillServer:
     def stop(self) -> None:
         self._state = NodeState.UNREACHABLE
 
-    def trouble(self, *, failed: bool) -> ServerTrouble | None:
-        return self._ends_with if failed else None
+    def diagnose(self, *, request_failed: bool) -> ServerProblem | None:
+        return self._ends_with if request_failed else None
 
     def free_bytes(self) -> int:
         return self.free
@@ -130,8 +130,8 @@ class MemoryDrillServer:
         records = [each for each in read_until(self._source(), b"\xff") if not self._loses(each[0])]
         yield from build_archive(records)
 
-    def ask_mount(self, mount: Mount) -> str:
-        self._begin("ask_mount", NodeState.ACTIVE)
+    def probe_mount(self, mount: Mount) -> str:
+        self._begin("probe_mount", NodeState.ACTIVE)
         assert self._unsealed is not None
         tables = read_mounts(self._source(), self._unsealed.keyrings, everywhere=True)
         served = mount in {*tables.mounts, *tables.auth_mounts} and mount.type not in self._lacks

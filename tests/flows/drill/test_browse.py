@@ -9,7 +9,7 @@ from tests.flows.drill.memory_server import MemoryDrillServer
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
 from bao_backup.flows.drill.resealed_copy import prepare_copy
-from bao_backup.flows.drill.scratch_server import RestoredServer, load_for_browsing
+from bao_backup.flows.drill.scratch_server import ScratchServer, load_for_browsing
 
 STEPS = ["start", "initialise", "load", "start again", "unseal", "log_in"]
 
@@ -18,7 +18,7 @@ def load(source, faults):
     """Load the backup into a server with these faults."""
     server, context = MemoryDrillServer(faults), source.context
     prepared = prepare_copy(source, drill_keys(source))
-    load_for_browsing(RestoredServer(server, server, context), prepared, io.BytesIO(), context)
+    load_for_browsing(ScratchServer(server, server, context), prepared, io.BytesIO(), context)
 
 
 @pytest.mark.parametrize("step", STEPS)

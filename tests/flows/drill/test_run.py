@@ -28,19 +28,19 @@ from bao_backup.core.errors.drill import (
 )
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.health.finding import Code, failure
-from bao_backup.executor.tasks.drill import new_seal
+from bao_backup.core.health.finding import Code, failure_finding
+from bao_backup.executor.tasks.drill import generate_seal
 from bao_backup.flows.barrier.entries import read_until
 from bao_backup.flows.barrier.reseal import reseal
 from bao_backup.flows.drill.run import Drill
-from bao_backup.flows.verify.damage import record_damage, recorded_damage
+from bao_backup.flows.verify.damage import read_damage_mark, record_damage
 from bao_backup.flows.verify.source import SnapshotSource
-from bao_backup.ports.drill import ServerTrouble
+from bao_backup.ports.drill import ServerProblem
 
 GOOD = Canary(path=CANARY, sha256=secret_digest({"value": "fixture-7"}))
 #: What a drill asks of its server, in the order of a whole drill. A real restore needs RESTORING, too.
 RESTORING = ("load", "start again", "unseal")
-CALLS = ("start", "initialise", *RESTORING, "log_in", "snapshot", "ask_mount", "read_secret")
+CALLS = ("start", "initialise", *RESTORING, "log_in", "snapshot", "probe_mount", "read_secret")
 
 
 class Bench:
@@ -66,13 +66,13 @@ class Bench:
 
     def run(self, *canaries: Canary) -> DrillResult:
         """A drill with keys."""
-        return self.drill.with_keys(drill_keys(self.source), canaries)
+        return self.drill.run_with_keys(drill_keys(self.source), canaries)
 
 
 def test_without_keys_a_server_loads_the_backup() -> None:
     """The server gets the very bytes that are stored, and stays sealed."""
     bench = Bench()
-    result = bench.drill.without_keys()
+    result = bench.drill.run_without_keys()
     assert (result.level, result.records, result.canaries) == (DrillLevel.LOADED, 0, ())
     assert (result.key, result.size) == (KEY, GENUINE.stat().st_size)
     assert bench.releases == [PEER]
@@ -115,7 +115,7 @@ def test_a_canary_is_read() -> None:
     bench = Bench()
     result = bench.run(Canary(path=CANARY), GOOD)
     assert (result.level, result.canaries) == (DrillLevel.ANSWERED, (CANARY, CANARY))
-    said = bench.drill.statement(result)
+    said = bench.drill.build_attestation(result)
     assert (said.passed, said.product, said.canaries) == (True, "OpenBao", result.canaries)
     assert (said.records, said.records_held) == (result.records, result.records_held)
     assert (said.mounts, said.mounts_answered) == (result.mounts, result.mounts_answered)
@@ -147,7 +147,7 @@ def test_the_remedy_for_a_canary_names_the_backup_and_the_path() -> None:
         Bench().run(Canary(path="secret/app/none"))
     error = raised.value
     assert f"bao-backup secrets get {KEY} secret/app/none;" in error.hint
-    finding = failure(
+    finding = failure_finding(
         Code.DRILL_FAILED, datetime(2026, 1, 1, tzinfo=UTC), "drill", error.reason, error.message
     )
     assert finding.remedy == error.hint
@@ -159,7 +159,7 @@ def test_a_damaged_backup_reaches_no_server() -> None:
     body[len(body) // 2] ^= 1
     bench = Bench(source=stored_backup(bytes(body)))
     with pytest.raises(ArchiveError):
-        bench.drill.without_keys()
+        bench.drill.run_without_keys()
     assert (bench.releases, bench.drill.contents) == ([], None)
 
 
@@ -171,7 +171,7 @@ def test_no_server_for_this_version() -> None:
 
     drill = Drill(stored_backup(), refuse, io.BytesIO())
     with pytest.raises(DrillServerMissingError, match=PEER.version):
-        drill.without_keys()
+        drill.run_without_keys()
     assert drill.level is None
 
 
@@ -191,7 +191,7 @@ def test_a_backup_that_fails_twice_on_a_server_that_works(call: str) -> None:
     with pytest.raises(DrillFailedError) as raised:
         bench.run(GOOD)
     assert (bench.closed, raised.value.details) == ([True] * 4, "the log")
-    statement = bench.drill.statement(raised.value)
+    statement = bench.drill.build_attestation(raised.value)
     assert statement.level == ("" if call == "load" else "Loaded")
     assert (statement.passed, statement.reason, statement.product) == (False, "DrillFailed", "OpenBao")
 
@@ -211,7 +211,7 @@ def test_a_server_that_always_fails_says_nothing_of_the_backup(call: str) -> Non
     ("more", "words"),
     [
         ({"error": DrillInconclusiveError}, "it answers 500"),
-        ({"ends_with": ServerTrouble("no space left", of_machine=True)}, "no space left"),
+        ({"ends_with": ServerProblem("no space left", is_external=True)}, "no space left"),
         ({"program": Release(product="OpenBao", version="2.7.2")}, "the server is OpenBao 2.7.2"),
         ({"program": Release(product="Vault", version="2.0.1")}, "the backup is from OpenBao"),
     ],
@@ -226,14 +226,14 @@ def test_a_failure_that_may_have_another_cause(more: dict, words: str) -> None:
 
 def test_a_failure_with_external_plugins_says_nothing_of_the_backup() -> None:
     """The server may miss them."""
-    source, seal, path = stored_backup(), new_seal(), b"core/plugin-catalog/secret/acme"
+    source, seal, path = stored_backup(), generate_seal(), b"core/plugin-catalog/secret/acme"
     opened = drill_keys(source).unsealed
     plugin = {path: opened.keyrings.root.encrypt(path, bytes(12), b"{}")}
     bench = Bench(
         failing("unseal"), source=stored_backup(b"".join(reseal(source, opened, seal, plugin).chunks))
     )
     with pytest.raises(DrillInconclusiveError, match="may need external plugins"):
-        bench.drill.with_keys(drill_keys(bench.source, seal.shares[0]), ())
+        bench.drill.run_with_keys(drill_keys(bench.source, seal.shares[0]), ())
 
 
 def test_a_failure_that_does_not_repeat_is_a_warning() -> None:
@@ -252,10 +252,10 @@ def test_only_a_pass_with_keys_takes_back_a_failed_drill() -> None:
     source = replace(source, receipt=decode_receipt(receipt, KEY))
     record_damage(source, DrillFailedError("unseal", "it answers 500"))
     loaded, unsealed = Bench(source=source), Bench(source=source)
-    loaded.drill.without_keys()
+    loaded.drill.run_without_keys()
     assert "the backup is still recorded as damaged: DrillFailed" in loaded.drill.clear_damage()[0]
     unsealed.run()
-    assert (unsealed.drill.clear_damage(), recorded_damage(source)) == ([], None)
+    assert (unsealed.drill.clear_damage(), read_damage_mark(source)) == ([], None)
 
 
 def test_mounts_that_do_not_answer_are_named() -> None:
@@ -271,7 +271,7 @@ def test_a_server_that_seals_itself_without_the_data() -> None:
     server = MemoryDrillServer()
     server.free = 1000
     with pytest.raises(DrillInconclusiveError, match="did not apply the backup; its folder has only"):
-        Bench(server).drill.without_keys()
+        Bench(server).drill.run_without_keys()
 
 
 def test_a_full_disk_says_nothing_of_the_backup() -> None:
@@ -281,7 +281,7 @@ def test_a_full_disk_says_nothing_of_the_backup() -> None:
         Path("/dev/full").open("wb", buffering=0) as full,
         pytest.raises(DrillInconclusiveError, match="no space left on device") as raised,
     ):
-        Drill(source, lambda _: (server, server), full).with_keys(drill_keys(source), ())
+        Drill(source, lambda _: (server, server), full).run_with_keys(drill_keys(source), ())
     assert "TMPDIR" in raised.value.hint
 
 

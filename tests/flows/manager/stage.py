@@ -98,9 +98,9 @@ class Stage:
                 partial(reconcile, self.runtime, self.clock),
                 self.clock,
                 lambda uid, error: self.complaints.append((uid, error)),
-                longest_nap=rest,
+                max_sleep=rest,
             )
-            manager.follow(uids)
+            manager.set_tracked(uids)
             stop = asyncio.Event()
             running = asyncio.create_task(manager.run(stop))
             try:
@@ -121,4 +121,4 @@ async def until(probe: Callable[[], object]) -> None:
 
 def went_round(manager: Manager, rounds: int) -> bool:
     """Whether the loop went round so often."""
-    return manager.rounds >= rounds
+    return manager.iterations >= rounds

@@ -79,7 +79,7 @@ def test_longer_pauses(stage: Stage) -> None:
         for pause in pauses:
             before = len(stage.complaints)
             stage.clock.time += timedelta(seconds=pause - 0.5)
-            rounds = manager.rounds + 2
+            rounds = manager.iterations + 2
             await until(partial(went_round, manager, rounds))
             assert len(stage.complaints) == before
             stage.clock.time += timedelta(seconds=0.5)
@@ -101,9 +101,9 @@ def test_slow_server(stage: Stage) -> None:
 
     async def play(manager: Manager) -> None:
         await until(lambda: stage.runtime.started)
-        seen = manager.rounds
-        manager.nudge([slow])
-        await until(lambda: manager.rounds > seen)
+        seen = manager.iterations
+        manager.requeue([slow])
+        await until(lambda: manager.iterations > seen)
         assert [uid for uid, _ in stage.runtime.started] == [quick]
         stage.runtime.slow[slow].set()
         await until(lambda: len(stage.runtime.started) == 2)
@@ -135,9 +135,9 @@ def test_idle(stage: Stage) -> None:
     async def play(manager: Manager) -> None:
         await until(lambda: all(stage.runtime.status(uid).next_scheduled_backup for uid in uids))
         await asyncio.sleep(0.1)
-        rounds, saves, asked = manager.rounds, stage.runtime.saves, len(stage.runtime.asked)
+        rounds, saves, asked = manager.iterations, stage.runtime.saves, len(stage.runtime.asked)
         await asyncio.sleep(1.5)
-        assert manager.rounds - rounds <= 3
+        assert manager.iterations - rounds <= 3
         assert (stage.runtime.saves, len(stage.runtime.asked)) == (saves, asked)
 
     stage.run(play, *uids, rest=1.0)
@@ -183,9 +183,9 @@ def test_removed(stage: Stage) -> None:
 
     async def play(manager: Manager) -> None:
         await until(lambda: stage.runtime.status(uid).next_scheduled_backup)
-        manager.follow([])
+        manager.set_tracked([])
         stage.runtime.remove_document(uid)
-        manager.nudge([uid])
+        manager.requeue([uid])
         stage.clock.time += timedelta(days=1)
         await asyncio.sleep(0.05)
 

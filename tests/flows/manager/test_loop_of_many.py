@@ -26,12 +26,12 @@ def test_looks_are_spread(stage: Stage) -> None:
 
     async def play(manager: Manager) -> None:
         await until(lambda: set(stage.runtime.asked) == set(uids))
-        await until(partial(went_round, manager, manager.rounds + 3))
+        await until(partial(went_round, manager, manager.iterations + 3))
         stage.runtime.asked.clear()
         for _ in range(20):
             seen = len(stage.runtime.asked)
             stage.clock.time += timedelta(seconds=15)
-            await until(partial(went_round, manager, manager.rounds + 3))
+            await until(partial(went_round, manager, manager.iterations + 3))
             bursts.append(len(stage.runtime.asked) - seen)
 
     stage.run(play, *uids, rest=0.005)
@@ -44,7 +44,7 @@ def test_caught_up_when_all_were_looked_at(stage: Stage) -> None:
     uids = [stage.put(f"bao-{number:02}") for number in range(40)]
 
     async def play(manager: Manager) -> None:
-        await manager.caught_up(0.05)
+        await manager.wait_until_idle(0.05)
         assert set(stage.runtime.asked) == set(uids)
         assert all(stage.runtime.status(uid).next_scheduled_backup for uid in uids)
 
@@ -58,7 +58,7 @@ def test_caught_up_though_one_hangs(stage: Stage) -> None:
     stage.runtime.ask(uids[0], "please")
 
     async def play(manager: Manager) -> None:
-        await manager.caught_up(0.05)
+        await manager.wait_until_idle(0.05)
         assert set(stage.runtime.asked) == set(uids)
         assert not stage.runtime.started
         stage.runtime.slow[uids[0]].set()

@@ -17,7 +17,7 @@ from bao_backup.core.notify.receivers import Role
 from bao_backup.core.reconcile.backup.observed import Health, RunState
 from bao_backup.core.targets.emptied import Holdings
 from bao_backup.flows.notify.dispatcher import Dispatcher
-from bao_backup.flows.notify.saved_ledger import MemoryStore
+from bao_backup.flows.notify.saved_ledger import MemoryLedgerStore
 from bao_backup.managers.health import HealthBoard, KnownCluster
 
 SCHEDULE = "*/5 * * * *"
@@ -255,7 +255,7 @@ class Ping:
         self.last = message.kind
 
 
-class Scene(MemoryStore):
+class Scene(MemoryLedgerStore):
     """The clock, the ledger's store and the source of clusters of one manager."""
 
     complete = True
@@ -330,7 +330,7 @@ class Scene(MemoryStore):
 
     def _round(self):
         try:
-            if (fleet := self.board.fleet()).leads:
+            if (fleet := self.board.fleet()).is_leader:
                 self.board.report("notify", self.dispatcher.step(fleet, self.receivers | {"ping": self.ping}))
                 self.dispatcher.wait(60)
         except Crash:
@@ -345,7 +345,7 @@ class Scene(MemoryStore):
         """No all-clear comes before its repair."""
         code = f"{notice.code} {notice.subject}".strip() if notice.cluster else notice.code
         key = (notice.cluster or notice.subject, code)
-        if not notice.over:
+        if not notice.has_ended:
             receiver.believes.setdefault(key, []).append(notice)
             receiver.told_at[key] = self.moment
             return
@@ -366,7 +366,7 @@ class Scene(MemoryStore):
         if receiver.fault or self.now - max(self.changed, receiver.changed) < WITHIN:
             return
         if receiver is self.receivers["default"]:
-            if self.board.fleet().leads:
+            if self.board.fleet().is_leader:
                 self._expect(receiver, "", "WritesRefused", "state" in self.faults)
                 self._expect(
                     receiver, "(ledger)", "ReceiverFailing", None if "ledger" in self.faults else False
@@ -381,12 +381,12 @@ class Scene(MemoryStore):
     def _check_ping(self):
         """It fails once a finding has reached nobody for long, and not while all is well."""
         fleet, team = self.board.fleet(), self.receivers["team"]
-        if not fleet.leads or self.faults or self.now - self.changed < MINUTE:
+        if not fleet.is_leader or self.faults or self.now - self.changed < MINUTE:
             self._unheard = {}
             return
         own = (cluster for cluster in fleet.clusters if cluster.notify and team.fault == "dead")
         keys = {
-            (cluster.place, f"{found.code} {found.subject}".strip())
+            (cluster.full_name, f"{found.code} {found.subject}".strip())
             for cluster in own
             for found in cluster.findings
         }

@@ -10,16 +10,18 @@ from tests.core.reconcile.backup.world import World
 
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
-from bao_backup.core.health.finding import Code, failure, found
+from bao_backup.core.health.finding import Code, build_finding, failure_finding
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.core.health.manager import file_findings
 from bao_backup.core.notify.receivers import Role
 from bao_backup.flows.notify.dispatcher import Dispatcher
-from bao_backup.flows.notify.saved_ledger import MemoryStore
+from bao_backup.flows.notify.saved_ledger import MemoryLedgerStore
 
 START = datetime(2026, 11, 22, tzinfo=UTC)
 DOCUMENT, BACKED_UP = World().document, BackupStatus(last_backup_time=START)
-WARNING, CRITICAL = (found(Code.BACKUP_FAILING, START, "no store", critical=each) for each in (False, True))
+WARNING, CRITICAL = (
+    build_finding(Code.BACKUP_FAILING, START, "no store", critical=each) for each in (False, True)
+)
 
 
 class Crash(BaseException):
@@ -44,7 +46,7 @@ class Inbox(list):
         return [each.state for message in self for each in message.notices]
 
 
-class Scene(MemoryStore):
+class Scene(MemoryLedgerStore):
     """A manager with its clock, its store and its receivers."""
 
     def __init__(self, *names):
@@ -106,12 +108,12 @@ def test_the_life_of_a_finding():
 def damaged(name, more=""):
     """The finding of a scrub that names this backup."""
     message = f"ns/a/2026-11-2{name}T02-00-00Z-0123abcd.snap: it is corrupt{more}"
-    return failure(Code.SCRUB_FAILED, START, "scrub", "ArchiveCorrupt", message)
+    return failure_finding(Code.SCRUB_FAILED, START, "scrub", "ArchiveCorrupt", message)
 
 
 def failing(reason, count=1):
     """The finding of failed backups."""
-    return found(Code.BACKUP_FAILING, START, f"{count} failed", reason=reason)
+    return build_finding(Code.BACKUP_FAILING, START, f"{count} failed", reason=reason)
 
 
 def unreadable(*files):
@@ -181,7 +183,7 @@ def test_a_thousand_failures_in_an_hour_make_few_messages():
     for count in (*range(1, 20), *range(25, 1001, 25)):
         failing = {str(number): (WARNING,) for number in range(count)}
         scene.run(failing, after=1 if count < 20 else 90)
-    scene.run(failing | {"z": (found(Code.BACKUP_OVERDUE, START, "none"),)})
+    scene.run(failing | {"z": (build_finding(Code.BACKUP_OVERDUE, START, "none"),)})
     assert len(inbox) <= 15
     assert len(inbox.states()) == 1001
     largest = max(inbox, key=lambda each: len(each.notices))

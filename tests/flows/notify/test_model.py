@@ -10,7 +10,7 @@ from tests.core.reconcile.backup.world import MINUTE, SECOND
 from tests.flows.notify.model import COPY_FAILED, FAULTS, WITHIN, Scene
 
 from bao_backup.core.notify.ledger import UNDELIVERABLE_AFTER
-from bao_backup.core.retention.continuity import AFTER_RESTORE
+from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
 
 #: Set MODEL_SEEDS to search further.
 SEEDS = range(int(os.environ.get("MODEL_SEEDS", "8")))
@@ -181,7 +181,7 @@ def test_damage_is_told_of_its_own_target():
 def test_a_loss_by_a_restore_is_told_as_such():
     """It ends with the first backup after `accept`."""
     scene, cluster, team = alone()
-    cluster.traces = {"shrunk": "b.snap", "loss": f"b.snap has shrunk; {AFTER_RESTORE} of a.snap"}
+    cluster.traces = {"shrunk": "b.snap", "loss": f"b.snap has shrunk; {RESTORE_CAUSE_PHRASE} of a.snap"}
     wait(scene, 12 * MINUTE)
     (notice,) = team.believes["ns/a", "InventoryDropped"]
     assert "do not undo the restore" in notice.remedy

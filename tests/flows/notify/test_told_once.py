@@ -7,10 +7,10 @@ from tests.core.reconcile.backup.world import World
 from tests.flows.notify.test_dispatcher import BACKED_UP, DOCUMENT, START, Scene
 
 from bao_backup.core.health.cluster import assess
-from bao_backup.core.health.finding import Code, found
+from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
 
-STALE = (("ns/a", found(Code.STALE_STANDBYS, START, "restart the standbys b", subject="back")),)
+STALE = (("ns/a", build_finding(Code.STALE_STANDBYS, START, "restart the standbys b", subject="back")),)
 
 
 def test_it_has_no_reminder_and_no_end():
@@ -22,7 +22,7 @@ def test_it_has_no_reminder_and_no_end():
         scene.inboxes["team"].down = down
         scene.seconds += 100_000
         for _ in range(2):
-            fleet = Fleet(START + timedelta(seconds=scene.seconds), (cluster,), told_once=once)
+            fleet = Fleet(START + timedelta(seconds=scene.seconds), (cluster,), one_time_findings=once)
             scene.dispatcher.step(fleet, scene.inboxes)
             scene.dispatcher.wait(30)
     (message,) = scene.inboxes["team"]

@@ -11,7 +11,7 @@ from tests.flows.backup.test_signatures import LATER, SignedSite, make_key
 from tests.flows.site import EARLIER, KEY, PREFIX, SLOT, Site
 
 from bao_backup.core.attestations.opened import OpenedBackup, OpenedRecords
-from bao_backup.core.attestations.predicates import ReadBackup
+from bao_backup.core.attestations.predicates import VerifiedPredicate
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey
 from bao_backup.core.catalog.names import attestation_key, receipt_key
 from bao_backup.core.catalog.receipt import decode_receipt
@@ -32,7 +32,7 @@ def report(site: Site, *, trusted: bool = True, hours: int = 24) -> Report:
     """The report of the last hours."""
     keys = site.trusted() if trusted and isinstance(site, SignedSite) else []
     now = site.clock.now()
-    return ReportFlow(site.store, keys, now - hours * HOUR, now).make(PREFIX, site.catalogue())
+    return ReportFlow(site.store, keys, now - hours * HOUR, now).build(PREFIX, site.catalogue())
 
 
 def say_drilled(site: SignedSite, key: str, signing_key: SigningKey | None, sha256: str = "") -> str:
@@ -118,7 +118,7 @@ def test_an_older_backup_that_was_read_again(site: SignedSite) -> None:
     """It appears only because it was read, and the first gap begins at the last backup before the period."""
     site.clock.pass_(10 * HOUR.total_seconds())
     sha256 = decode_receipt(site.body(receipt_key(KEY)), KEY).sha256
-    read = ReadBackup(time=site.clock.now(), size=1, tool="test")
+    read = VerifiedPredicate(time=site.clock.now(), size=1, tool="test")
     attest(site.store, AttestationKind.VERIFIED, KEY, sha256, read, site.signing_key)
     made = report(site, hours=5)
     assert [b.key for b in made.backups] == [KEY]

@@ -17,7 +17,7 @@ from tests.flows.runs import run_to
 from tests.flows.site import EARLIER, NODES, PIECE, PREFIX, Listener, Time
 
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND, receipt_key
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -180,7 +180,7 @@ class RestoreSite:
     def run(self, *faults: Any, **more: Any) -> CompletedRestore:
         """A whole restore, both halves."""
         with self.flow(*faults, **more) as flow:
-            return flow.carry_out(flow.prove())
+            return flow.execute(flow.prepare())
 
     # --- what is there -------------------------------------------------------------------------
 
@@ -195,7 +195,7 @@ class RestoreSite:
 
     def way_back(self) -> list[str]:
         """The safety backups that are proven; each has to be the new data."""
-        backups = catalogue(self.store.list(PREFIX), PREFIX)
+        backups = build_catalog(self.store.list(PREFIX), PREFIX)
         keys = [backup.key for backup in backups if backup.kind == PRE_RESTORE_KIND and backup.proven]
         for key in keys:
             assert self.body(key) == self.new

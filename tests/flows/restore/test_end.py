@@ -137,11 +137,11 @@ def test_a_big_snapshot_is_waited_for_longer() -> None:
     site = RestoreSite()
     site.cluster.applies = False
     with site.flow(bao=site.slow(seconds=20)) as flow:
-        proposal = flow.prove()
+        proposal = flow.prepare()
         contents = proposal.contents
         big = replace(contents, meta=replace(contents.meta, size=7 * GIB - 1))
         with pytest.raises(RestoreUnknownError, match="after 1860 s the outcome is still unknown"):
-            flow.carry_out(replace(proposal, contents=big))
+            flow.execute(replace(proposal, contents=big))
 
 
 def test_another_leader_with_the_snapshots_data_is_an_end_as_good() -> None:

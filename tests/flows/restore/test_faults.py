@@ -68,11 +68,11 @@ BAO = [
     "members",
     # a person says yes; the safety backup
     "find_leader",
-    "login_facts",
+    "look_up_token",
     "snapshot",
     # who leads now, and what is there before
     "find_leader",
-    "login_facts",
+    "look_up_token",
     "write_marker",
     "nodes",
     "restore",
@@ -85,12 +85,12 @@ BAO = [
     "nodes",
     # its data has no marker, and it does not know the login, so another one reads the records
     "has_marker",
-    "login_facts",
+    "look_up_token",
     "login",
     "snapshot",
     # that one is given back
     "find_leader",
-    "login_facts",
+    "look_up_token",
     "revoke",
 ]
 SUBMISSION = BAO.index("restore")
@@ -243,18 +243,18 @@ BAO_FAULTS: dict[str, tuple[BaoMethod, int, BaoBackupError, type[BaoBackupError]
     "a login that is refused": ("login", 1, LoginError("log in", "403"), LoginError),
     "the leader lost at the capabilities": ("capabilities", 1, LOST, None),
     "the leader lost when it is asked for its members": ("members", 1, LOST, None),
-    "the leader lost at the safety backup's login": ("login_facts", 1, LOST, None),
+    "the leader lost at the safety backup's login": ("look_up_token", 1, LOST, None),
     "the server's keys cannot be read": ("snapshot", 1, SnapshotCutOffError("read", "reset"), None),
     "a snapshot that is denied": ("snapshot", 2, SnapshotDeniedError("read", "403"), SafetyBackupError),
     "the leader lost at the snapshot": ("snapshot", 2, LOST, None),
-    "the leader lost before the submission": ("login_facts", 2, LOST, None),
+    "the leader lost before the submission": ("look_up_token", 2, LOST, None),
     "the leader lost when it is given a marker": ("write_marker", 1, LOST, None),
     "a submission that is denied": ("restore", 1, RestoreDeniedError("send", "403"), RestoreDeniedError),
     "a submission that is refused": ("restore", 1, RestoreRefusedError("send", "400"), RestoreRefusedError),
     "the leader lost at the submission": ("restore", 1, LOST, LeaderLostError),
     "the leader lost when it is asked for the marker": ("has_marker", 1, LOST, None),
     "the settled leader lost when it is asked for the marker": ("has_marker", 2, LOST, None),
-    "the leader lost when it is asked whether it knows the login": ("login_facts", 3, LOST, None),
+    "the leader lost when it is asked whether it knows the login": ("look_up_token", 3, LOST, None),
     "the leader lost at a login again": ("login", 2, LOST, None),
     "a login again that is refused": ("login", 2, LoginError("log in", "403"), None),
     "a snapshot to compare that is denied": ("snapshot", 3, SnapshotDeniedError("read", "403"), None),
@@ -417,7 +417,7 @@ def test_what_is_read_again_is_known_for_what_was_proven_before_it_is_given_out(
     site.store.delete(f"{EARLIER}.json")
     context = RunContext(site.clock, site.stop, site.reporter)
     source = BackupSource(site.settings(), site.store, context, block=PIECE)
-    proven, was = source.prove(), site.body(EARLIER)
+    proven, was = source.verify(), site.body(EARLIER)
     body = {
         "a byte changed that only the digest covers": was[:4] + bytes([was[4] ^ 1]) + was[5:],
         "the last byte changed": was[:-1] + bytes([was[-1] ^ 1]),
@@ -427,12 +427,12 @@ def test_what_is_read_again_is_known_for_what_was_proven_before_it_is_given_out(
     stored = site.store.put(EARLIER, iter([body]))
     given: list[bytes] = []
     with pytest.raises(StoredDiffersError):
-        given.extend(source.again(stored, proven.contents))
+        given.extend(source.stream_verified(stored, proven.contents))
     out = b"".join(given)
     assert was.startswith(out)
     assert len(out) < len(was)
     assert most is None or len(out) <= most
-    assert not source.whole
+    assert not source.fully_streamed
 
 
 @pytest.mark.parametrize("call", [1, 2], ids=["before the proposal", "before the submission"])
@@ -440,10 +440,10 @@ def test_another_leader_between_two_questions(call: int) -> None:
     """The proposal and the submission concern one leader: it is asked again."""
     site = RestoreSite()
     with site.flow((), [BaoFault(method="nodes", call=call, elects=NODES[1])]) as flow:
-        proposal = flow.prove()
+        proposal = flow.prepare()
         active = [node.address for node in proposal.nodes if node.leader is not None]
         assert active == [proposal.leader.address]
-        assert flow.carry_out(proposal).leader.address == NODES[1]
+        assert flow.execute(proposal).leader.address == NODES[1]
     site.check(data="old", submissions=1, safety=True)
     assert any(words.startswith("the leader was lost") for words in site.reporter.words)
 

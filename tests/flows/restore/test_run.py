@@ -34,7 +34,7 @@ from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.restore.settings import BackupChoice
-from bao_backup.core.run.result import restored
+from bao_backup.core.run.result import build_restore_result
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.nodes import Node
 from bao_backup.core.snapshot.contents import Seal
@@ -65,7 +65,7 @@ def test_a_proposal_touches_nothing() -> None:
     """Before the confirmation the server is only asked; then exactly the proposal is carried out."""
     site = RestoreSite()
     with site.flow() as flow:
-        proposal = flow.prove()
+        proposal = flow.prepare()
         assert [method for method, _ in site.bao.calls] == [
             "find_leader",
             "seal",
@@ -90,10 +90,10 @@ def test_a_restore_is_carried_out_once() -> None:
     """A flow that has submitted refuses to do it again."""
     site = RestoreSite()
     with site.flow() as flow:
-        proposal = flow.prove()
-        flow.carry_out(proposal)
+        proposal = flow.prepare()
+        flow.execute(proposal)
         with pytest.raises(InternalError):
-            flow.carry_out(proposal)
+            flow.execute(proposal)
     site.check(data="old", submissions=1, safety=True)
 
 
@@ -349,10 +349,10 @@ def test_a_server_that_was_replaced_by_an_older_one_is_noticed() -> None:
     """Nodes of two versions, and another one leads when a person has thought."""
     site = RestoreSite()
     with site.flow() as flow:
-        proposal = flow.prove()
+        proposal = flow.prepare()
         site.cluster.version = "2.4.3"
         with pytest.raises(SnapshotNewerError):
-            flow.carry_out(proposal)
+            flow.execute(proposal)
     assert (site.data(), site.cluster.submissions) == ("new", 0)
 
 
@@ -361,7 +361,7 @@ def test_another_seal_is_told() -> None:
     site = RestoreSite()
     site.cluster.seal = Seal(type="shamir", shares=5, threshold=3)
     with site.flow() as flow:
-        (warning,) = flow.prove().warnings
+        (warning,) = flow.prepare().warnings
     assert "seal is shamir, 1 of 1 shares, the server's is shamir, 3 of 5 shares" in warning
 
 
@@ -371,16 +371,16 @@ def test_after_another_clusters_backup_the_leader_restarts_too(known: bool) -> N
     site = RestoreSite()
     site.cluster.cluster_id = "another"
     with site.flow(bao=None if known else site.slow(), force=True) as flow:
-        proposal = flow.prove()
+        proposal = flow.prepare()
         if known:
-            done = flow.carry_out(proposal)
+            done = flow.execute(proposal)
             assert done.next_steps[0].startswith("restart every node")
             assert "systemctl restart" in done.next_steps[-2]
-            assert "systemctl" not in restored(done).message
+            assert "systemctl" not in build_restore_result(done).message
         else:
             site.cluster.applies = False
             with pytest.raises(RestoreUnknownError):
-                flow.carry_out(proposal)
+                flow.execute(proposal)
             assert flow.warnings[-1].startswith("if the server has the backup: afterwards restart every node")
 
 
@@ -416,12 +416,12 @@ def test_a_backup_of_before_a_rekey_needs_a_word_of_its_own() -> None:
     assert "--accept-other-keys" in caught.value.hint
     site.check(data="new", submissions=0, safety=False)
     with site.flow(force=True, accept_other_keys=True) as flow:
-        proposal = flow.prove()
+        proposal = flow.prepare()
         assert proposal.other_keys
         keys = "the server will need the unseal keys from the time of the backup;"
         keys += " they may differ from the current ones"  # a rotation of the root key looks the same
         assert f"keys:       {keys}" in proposal.lines()
-        restored = flow.carry_out(proposal)
+        restored = flow.execute(proposal)
     assert restored.next_steps[0] == (
         "after the next restart, only the unseal keys from the time of the backup unseal the server: keep"
         " them, or rekey now"
@@ -449,10 +449,10 @@ def test_a_living_cluster_of_more_nodes_than_are_given_is_told() -> None:
             return super().nodes()[:1]
 
     with site.flow(bao=OneOfThree(site.cluster)) as flow:
-        assert f"{NODES[0]} leads 3 nodes, of which 1 given, version" in flow.prove().lines()[0]
+        assert f"{NODES[0]} leads 3 nodes, of which 1 given, version" in flow.prepare().lines()[0]
     site.cluster.allows_lookup = False
     with site.flow(bao=OneOfThree(site.cluster)) as flow:
-        lines = flow.prove().lines()
+        lines = flow.prepare().lines()
         assert f"{NODES[0]} leads 1 node given, cluster size unknown, version" in lines[0]
 
 
@@ -513,10 +513,10 @@ def test_the_cluster_that_was_shown_is_the_one_that_is_overwritten() -> None:
     """Another cluster at the same address gets nothing, however long the confirmation took."""
     site = RestoreSite()
     with site.flow(safety=None) as flow:
-        proposal = flow.prove()
+        proposal = flow.prepare()
         site.cluster.cluster_id = "another"
         with pytest.raises(RestoreError, match="another cluster"):
-            flow.carry_out(proposal)
+            flow.execute(proposal)
     site.check(data="new", submissions=0, safety=False)
 
 
@@ -524,9 +524,9 @@ def test_a_login_that_ran_out_while_a_person_thought_is_renewed() -> None:
     """A person may take an hour for the confirmation."""
     site = RestoreSite()
     with site.flow() as flow:
-        proposal = flow.prove()
+        proposal = flow.prepare()
         site.cluster.tokens.clear()
-        flow.carry_out(proposal)
+        flow.execute(proposal)
     calls = [method for method, _ in site.bao.calls]
     assert (calls[: calls.index("restore")].count("login"), calls.count("login")) == (2, 3)
     site.check(data="old", submissions=1, safety=True)
@@ -571,7 +571,7 @@ def test_a_place_of_the_safety_backup_without_its_store_is_a_mistake() -> None:
         context=RunContext(site.clock, site.stop, site.reporter),
     )
     with pytest.raises(ConfigurationError):
-        flow.prove()
+        flow.prepare()
 
 
 def test_without_a_receipt_a_backup_proves_itself_alone() -> None:
@@ -593,9 +593,9 @@ def test_a_source_that_is_slower_than_servers_wait_is_told_before(seconds: float
     site = RestoreSite()
     site.reporter.at_bytes = (1000, lambda: site.clock.pass_(seconds))
     with site.flow() as flow:
-        proposal = flow.prove()
+        proposal = flow.prepare()
         assert any("http_read_timeout" in warning for warning in proposal.warnings) == told
-        assert flow.carry_out(proposal).warnings == ()
+        assert flow.execute(proposal).warnings == ()
     site.check(data="old", submissions=1, safety=True)
 
 

@@ -7,13 +7,13 @@ from tests.core.restore.samples import A, B, C, sample
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.server import LeaderLostError
-from bao_backup.core.restore.standby_check import Undone
-from bao_backup.core.server.nodes import Leader, OwnAnswer
+from bao_backup.core.restore.standby_check import RestoreChanges
+from bao_backup.core.server.nodes import Leader, NodeResponse
 from bao_backup.core.server.routes import Balancing, Route
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.standbys import check_nodes
 
-NOTHING = Undone(frozenset(), frozenset())
+NOTHING = RestoreChanges(frozenset(), frozenset())
 MOUNTS = "sys/mounts"
 INDEX = "raft_applied_index"
 
@@ -44,7 +44,7 @@ class TwoStandbys:
             },
         }
         assert login or path in ("sys/leader", "sys/internal/ui/mounts")
-        answer = self.special.get((node.address, path), OwnAnswer(200, usual.get(path, {})))
+        answer = self.special.get((node.address, path), NodeResponse(200, usual.get(path, {})))
         if answer is None:
             raise LeaderLostError(f"read {path}", "connection refused")
         return answer
@@ -60,12 +60,12 @@ def states(bao, undone=NOTHING):
     ("special", "of_b", "of_c"),
     [
         ({}, "fresh", "fresh"),
-        ({(B, MOUNTS): OwnAnswer(307, {})}, "fresh", "fresh"),
-        ({(B, MOUNTS): OwnAnswer(500, {})}, "not checked", "fresh"),
-        ({(B, "sys/leader"): OwnAnswer(200, {})}, "not checked", "fresh"),
-        ({(B, "sys/leader"): OwnAnswer(200, {INDEX: 10})}, "fresh", "fresh"),
+        ({(B, MOUNTS): NodeResponse(307, {})}, "fresh", "fresh"),
+        ({(B, MOUNTS): NodeResponse(500, {})}, "not checked", "fresh"),
+        ({(B, "sys/leader"): NodeResponse(200, {})}, "not checked", "fresh"),
+        ({(B, "sys/leader"): NodeResponse(200, {INDEX: 10})}, "fresh", "fresh"),
         ({(B, MOUNTS): None}, "not checked", "fresh"),
-        ({(each, MOUNTS): OwnAnswer(403, {}) for each in (A, B, C)}, "not checked", "not checked"),
+        ({(each, MOUNTS): NodeResponse(403, {}) for each in (A, B, C)}, "not checked", "not checked"),
     ],
 )
 def test_a_missing_answer_is_no_evidence(special, of_b, of_c):
@@ -75,8 +75,8 @@ def test_a_missing_answer_is_no_evidence(special, of_b, of_c):
 
 def test_a_node_that_is_behind_is_stale():
     """Although it forwards every request, or all of its answers equal the leader's."""
-    special = {(each, "sys/leader"): OwnAnswer(200, {INDEX: 8}) for each in (B, C)}
-    special[B, "sys/internal/ui/mounts"] = OwnAnswer(307, {})
+    special = {(each, "sys/leader"): NodeResponse(200, {INDEX: 8}) for each in (B, C)}
+    special[B, "sys/internal/ui/mounts"] = NodeResponse(307, {})
     assert states(TwoStandbys(special)) == {A: "fresh", B: "stale", C: "stale"}
 
 
@@ -88,5 +88,5 @@ def test_without_the_data_from_before():
 def test_load_balancers():
     """Neither the leader's answers nor a standby's may come through one."""
     assert states(TwoStandbys({}, Balancing.PER_CONNECTION)) == {"2": "not checked", "3": "not checked"}
-    found = states(TwoStandbys({(B, "sys/leader"): OwnAnswer(200, {"is_self": True})}))
+    found = states(TwoStandbys({(B, "sys/leader"): NodeResponse(200, {"is_self": True})}))
     assert [found[each] for each in (B, "2", "3")] == ["not checked"] * 3

@@ -16,7 +16,7 @@ from bao_backup.core.catalog.names import attestation_key, receipt_key
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.errors.verification import StoredDiffersError, UntrustedBackupError
 from bao_backup.core.restore.settings import BackupChoice
-from bao_backup.flows.attestations.signatures import signer_of
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.storage.read import read_receipt
 
 LATER = f"{PREFIX}/2026-11-22T01-30-00Z-badbad01.snap"
@@ -52,7 +52,7 @@ def test_without_trusted_keys_the_newest_one_counts(site: RestoreSite) -> None:
     """Whether it is signed or not."""
     site.trusted = ()
     with site.flow(choice=LATEST) as flow:
-        assert flow.prove().stored.key == LATER
+        assert flow.prepare().stored.key == LATER
 
 
 @pytest.mark.parametrize("key", [LATER, FOREIGN])
@@ -103,9 +103,9 @@ def test_no_trusted_backup_at_all(site: RestoreSite) -> None:
 def test_the_way_back_is_signed(site: RestoreSite) -> None:
     """So it can be restored under the same trusted keys."""
     safety_key = site.run().safety_key
-    assert signer_of(site.store, read_receipt(site.store, safety_key), site.trusted)
+    assert verify_receipt_signature(site.store, read_receipt(site.store, safety_key), site.trusted)
     with site.flow(choice=BackupChoice(key=safety_key)) as flow:
-        assert flow.prove().contents.sha256 == sha256(site.new)
+        assert flow.prepare().contents.sha256 == sha256(site.new)
 
 
 def test_a_file_has_no_signature(site: RestoreSite, tmp_path: Path) -> None:
@@ -115,4 +115,4 @@ def test_a_file_has_no_signature(site: RestoreSite, tmp_path: Path) -> None:
     for digest, warned in (("", True), (sha256(site.old), False)):
         wanted = BackupChoice(file=str(file), sha256=digest)
         with site.flow(choice=wanted, source=None, store=SnapshotFile(file)) as flow:
-            assert any("no signature" in each for each in flow.prove().warnings) is warned
+            assert any("no signature" in each for each in flow.prepare().warnings) is warned

@@ -14,7 +14,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.errors.server import ServerUntrustedError
-from bao_backup.core.server.auth_methods import LoginFacts
+from bao_backup.core.server.auth_methods import TokenInfo
 from bao_backup.core.server.nodes import Leader
 
 FAILURES: dict[str, BaoBackupError] = {
@@ -42,9 +42,9 @@ class Failing(MemoryBao):
         self._fail("nodes")
         return super().nodes()
 
-    def login_facts(self, leader: Leader) -> LoginFacts:
-        self._fail("login_facts")
-        return super().login_facts(leader)
+    def look_up_token(self, leader: Leader) -> TokenInfo:
+        self._fail("look_up_token")
+        return super().look_up_token(leader)
 
     def has_marker(self, leader: Leader) -> bool:
         self._fail("has_marker")
@@ -52,7 +52,7 @@ class Failing(MemoryBao):
 
 
 @pytest.mark.parametrize("error", FAILURES.values(), ids=FAILURES)
-@pytest.mark.parametrize("method", ["nodes", "login_facts", "has_marker"])
+@pytest.mark.parametrize("method", ["nodes", "look_up_token", "has_marker"])
 def test_a_call_that_fails_for_a_while_does_not_end_the_watch(method: str, error: BaoBackupError) -> None:
     """The next ones show that the snapshot was applied."""
     site = RestoreSite()
@@ -70,7 +70,7 @@ def test_nodes_that_never_answer_leave_the_outcome_unknown(error: BaoBackupError
     assert (site.data(), site.cluster.submissions) == ("old", 1)
 
 
-@pytest.mark.parametrize(("method", "doubts"), [("login_facts", 1), ("has_marker", 0)])
+@pytest.mark.parametrize(("method", "doubts"), [("look_up_token", 1), ("has_marker", 0)])
 def test_one_kind_of_evidence_is_enough(method: str, doubts: int) -> None:
     """Records count without a marker; a marker counts without records, and leaves a doubt."""
     site = RestoreSite()

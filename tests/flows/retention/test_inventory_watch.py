@@ -16,7 +16,7 @@ from bao_backup.core.catalog.receipt import ClusterIdentity, decode_receipt
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.snapshot.contents import Area, Inventory
 from bao_backup.core.snapshot.inventory_change import AreaChange
-from bao_backup.flows.catalog.latest_checks import describe_fuller
+from bao_backup.flows.catalog.latest_checks import describe_missing_data
 from bao_backup.flows.retention.continuity import InventoryWatch
 
 MOUNT = "logical/0b3c9a1e-0000-4000-8000-000000000001"
@@ -33,8 +33,8 @@ def watched(site: Site, key: str = KEY, trusted: tuple[PublicKey, ...] = ()) -> 
     receipt = decode_receipt(site.body(receipt_key(key)), key)
     watch = InventoryWatch(site.store, PREFIX, 50, trusted=trusted)
     watch.compare(receipt)
-    assert not watch.fault
-    return watch.lost
+    assert not watch.failure
+    return watch.lost_areas
 
 
 def dropped(site: Site) -> set[str]:
@@ -89,7 +89,7 @@ def test_a_server_that_was_initialised_anew_lost_the_data_of_the_cluster_before(
     rewrite(site, EARLIER, inventory=holding(40), cluster=OTHER)
     rewrite(site, KEY, inventory=holding(3))
     assert [area.entries_before for area in watched(site)] == [40]
-    assert describe_fuller(site.store, site.catalogue()[0], site.catalogue()) == (
+    assert describe_missing_data(site.store, site.catalogue()[0], site.catalogue()) == (
         f"{KEY} lacks 37 records that {EARLIER} holds: is it the right one?"
     )
 
@@ -121,9 +121,9 @@ def test_the_newest_backup_is_right_again_after_a_restore() -> None:
     later = backup_key(PREFIX, site.clock.now(), "00000003")
     site.run(key=later)
     rewrite(site, later, inventory=holding(3))
-    assert EARLIER in describe_fuller(site.store, site.catalogue()[0], site.catalogue())
+    assert EARLIER in describe_missing_data(site.store, site.catalogue()[0], site.catalogue())
     rewrite(site, later, inventory=holding(40))
-    assert describe_fuller(site.store, site.catalogue()[0], site.catalogue()) == ""
+    assert describe_missing_data(site.store, site.catalogue()[0], site.catalogue()) == ""
 
 
 def test_no_loss_no_mark() -> None:

@@ -12,13 +12,13 @@ from tests.flows.site import PREFIX, Site, plan_of
 from bao_backup.core.catalog.names import backup_key, receipt_key
 from bao_backup.core.catalog.receipt import decode_receipt
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.snapshot.areas import AREA_LIMIT
+from bao_backup.core.snapshot.areas import MAX_AREAS
 from bao_backup.core.snapshot.contents import Area
 from bao_backup.core.snapshot.inventory_change import Peak
 from bao_backup.core.snapshot.writer import build_archive
-from bao_backup.flows.catalog.latest_checks import describe_fuller
+from bao_backup.flows.catalog.latest_checks import describe_missing_data
 from bao_backup.flows.retention.continuity import InventoryWatch
-from bao_backup.flows.retention.prune import carry_out
+from bao_backup.flows.retention.prune import execute_plan
 
 
 def uuid(number):
@@ -74,15 +74,15 @@ def back_up(site, storage_keys, *, days=1, earlier_version=False):
     site.run(key=key)
     watch = InventoryWatch(site.store, PREFIX, 50)
     receipt = watch.compare(decode_receipt(site.body(receipt_key(key)), key))
-    assert not watch.fault
+    assert not watch.failure
     inventory = replace(receipt.inventory, parts=None, kinds=None) if earlier_version else receipt.inventory
     rewrite(site, key, compared=True, peaks=receipt.peaks, inventory=inventory)
-    carry_out(site.store, plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now()))
-    return [area.name for area in watch.lost]
+    execute_plan(site.store, plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now()))
+    return [area.name for area in watch.lost_areas]
 
 
 OTHERS = keys(f"{NAMESPACE}/logical/{uuid(7)}", 300)
-MANY = [f"logical/{uuid(number)}/a" for number in range(2, AREA_LIMIT)]
+MANY = [f"logical/{uuid(number)}/a" for number in range(2, MAX_AREAS)]
 SERIES = {
     "all values destroyed": ([kv2(100, 100), kv2(100, 0)], [f"{KV}/values"]),
     "a few values destroyed": ([kv2(100, 100), kv2(100, 60)], []),
@@ -127,7 +127,7 @@ def test_a_series(series, lost):
     site = Site(earlier=False)
     assert [back_up(site, each) for each in series] == [*[[]] * (len(series) - 1), lost]
     assert len(site.catalogue()) == (2 if lost else 1)
-    assert ("lacks" in describe_fuller(site.store, site.catalogue()[0], site.catalogue())) is bool(lost)
+    assert ("lacks" in describe_missing_data(site.store, site.catalogue()[0], site.catalogue())) is bool(lost)
     assert back_up(site, series[-1]) == []
 
 

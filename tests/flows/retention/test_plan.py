@@ -22,7 +22,7 @@ from bao_backup.core.errors.storage import (
     StorageQuotaError,
 )
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.flows.retention.plan import check_store_clock, justified_plan, refuse_wrong_clock
+from bao_backup.flows.retention.plan import build_justified_plan, check_clock_skew, check_store_clock
 
 GOOD = {EARLIER, KEY, *KEYS}
 THREE = RetentionPolicy(max_count=3)
@@ -80,7 +80,9 @@ def test_backups_of_another_cluster_neither_count_nor_go() -> None:
     (ours,) = {receipt.cluster.id for receipt in receipts(site)} - {"another"}
     for cluster_id, expected in ((ours, {EARLIER, KEY}), ("another", {KEYS[1], KEYS[2]})):
         newest_only = RetentionPolicy(max_count=1)
-        plan, *_ = justified_plan(site.store, backups, newest_only, site.clock.now(), cluster_id=cluster_id)
+        plan, *_ = build_justified_plan(
+            site.store, backups, newest_only, site.clock.now(), cluster_id=cluster_id
+        )
         assert {each.backup.key for each in plan.dropped} == expected
         others = [each.why for each in plan.kept if "another cluster" in each.why]
         assert len(others) == 3
@@ -91,7 +93,9 @@ def test_evidence_that_cannot_be_read_justifies_nothing() -> None:
     site = crowded()
     denied = StorageDeniedError("read", "403")
     store = FaultyStore(site.store, [Fault("get", denied, key=receipt_key(KEYS[3]), times=9)])
-    plan, unread, _ = justified_plan(store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now())
+    plan, unread, _ = build_justified_plan(
+        store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now()
+    )
     assert unread == {KEYS[3]: denied}
     assert {each.backup.key for each in plan.kept} == {KEYS[3], KEYS[2]}
 
@@ -100,7 +104,9 @@ def test_without_any_evidence_nothing_goes() -> None:
     """For any policy."""
     site = crowded()
     store = FaultyStore(site.store, [Fault("get", StorageDeniedError("read", "403"), times=99)])
-    plan, unread, _ = justified_plan(store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now())
+    plan, unread, _ = build_justified_plan(
+        store, site.catalogue(), RetentionPolicy(max_count=1), site.clock.now()
+    )
     assert plan.dropped == ()
     assert set(unread) == GOOD
 
@@ -139,10 +145,10 @@ def test_with_clocks_that_differ_nothing_is_deleted(seconds: int, refused: bool)
     """To a clock that is ahead, every backup seems old."""
     offset = timedelta(seconds=seconds)
     if not refused:
-        refuse_wrong_clock(offset, "store")
+        check_clock_skew(offset, "store")
         return
     with pytest.raises(StorageError, match="nothing was deleted") as caught:
-        refuse_wrong_clock(offset, "store")
+        check_clock_skew(offset, "store")
     assert isinstance(caught.value, StorageClockError)
 
 

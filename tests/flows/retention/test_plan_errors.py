@@ -15,15 +15,15 @@ from tests.flows.retention.test_prune import KEYS, crowded
 from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
 
 from bao_backup.core.catalog.names import receipt_key
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, ClusterIdentity
+from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, ClusterIdentity
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import StorageClockError, StorageDeniedError, StorageUnavailableError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.retention.plan import justified_plan, read_receipts, refuse_wrong_clock
-from bao_backup.flows.retention.prune import carry_out
-from bao_backup.flows.storage.read import CONCURRENCY, concurrently
+from bao_backup.flows.retention.plan import build_justified_plan, check_clock_skew, read_receipts
+from bao_backup.flows.retention.prune import execute_plan
+from bao_backup.flows.storage.read import CONCURRENCY, map_concurrently
 
 #: Everything but the newest backup is too old for it.
 OLD = RetentionPolicy(max_age=timedelta(days=1))
@@ -50,7 +50,7 @@ def test_an_old_backup_without_a_readable_receipt(spoil: Callable[[Site], None],
     site = crowded()
     backups = site.catalogue()
     spoil(site)
-    plan, *_ = justified_plan(site.store, backups, OLD, site.clock.now())
+    plan, *_ = build_justified_plan(site.store, backups, OLD, site.clock.now())
     assert (EARLIER in {each.backup.key for each in plan.kept}) == stays
     assert KEY in {each.backup.key for each in plan.dropped}
 
@@ -69,7 +69,9 @@ def test_an_old_backup_whose_signature_cannot_be_read_now(tmp_path: Path) -> Non
     (signature,) = (key for key in site.visible() if f"{KEY}.taken-" in key)
     for faults, stays in (([], False), ([Fault("get", DENIED, key=signature, times=9)], True)):
         store = FaultyStore(site.store, faults)
-        plan, *_ = justified_plan(store, site.catalogue(), OLD, site.clock.now(), trusted=site.trusted())
+        plan, *_ = build_justified_plan(
+            store, site.catalogue(), OLD, site.clock.now(), trusted=site.trusted()
+        )
         assert (KEY in {each.backup.key for each in plan.kept}) == stays
 
 
@@ -79,7 +81,7 @@ def test_a_signature_that_cannot_be_deleted(tmp_path: Path) -> None:
     (signature,) = (key for key in site.visible() if f"{KEY}.taken-" in key)
     store = FaultyStore(site.store, [Fault("delete", DENIED, key=signature)])
     plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
-    assert carry_out(store, plan).failed == (f"{KEY}: 403",)
+    assert execute_plan(store, plan).failed == (f"{KEY}: 403",)
     assert KEY in site.proven()
 
 
@@ -88,7 +90,7 @@ def test_a_receipt_that_another_prune_deleted() -> None:
     site = crowded()
     plan = plan_of(site.store, RetentionPolicy(max_count=5), site.clock.now())
     site.store.delete(receipt_key(EARLIER))
-    assert carry_out(FaultyStore(site.store, [Fault("delete", DENIED, key=EARLIER)]), plan).failed
+    assert execute_plan(FaultyStore(site.store, [Fault("delete", DENIED, key=EARLIER)]), plan).failed
     assert EARLIER in site.visible()
     assert EARLIER not in site.proven()
 
@@ -118,7 +120,7 @@ def test_one_receipt_that_cannot_be_written_back_costs_no_other() -> None:
     faults = [Fault("delete", DENIED, key=key) for key in (EARLIER, *keys)]
     faults.append(Fault("create", StorageUnavailableError("create", "503"), key=receipt_key(EARLIER)))
     plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
-    assert len(carry_out(Waiting(site.store, faults), plan).failed) == len(keys)
+    assert len(execute_plan(Waiting(site.store, faults), plan).failed) == len(keys)
     assert site.proven() == set(keys)
 
 
@@ -130,20 +132,20 @@ def test_a_cancelled_run_reads_no_receipts() -> None:
     bodies, errors = read_receipts(store, [EARLIER, KEY], site.stop)
     assert (bodies, set(errors), store.calls) == ({}, {EARLIER, KEY}, [])
     with pytest.raises(InterruptedRunError):
-        justified_plan(store, site.catalogue(), OLD, site.clock.now(), stop=site.stop)
+        build_justified_plan(store, site.catalogue(), OLD, site.clock.now(), stop=site.stop)
 
 
 def test_receipts_are_read_at_once() -> None:
     """Each of two waits for the other."""
     both = threading.Barrier(2)
-    assert set(concurrently(lambda _: both.wait(10), ["a", "b"]).values()) == {0, 1}
+    assert set(map_concurrently(lambda _: both.wait(10), ["a", "b"]).values()) == {0, 1}
 
 
 @pytest.mark.parametrize(("more", "read"), [(0, True), (1, False)])
 def test_the_size_of_the_largest_receipt(more: int, read: bool) -> None:
     """An object with one more byte is not a receipt."""
     site = Site()
-    replace_receipt(site, bytes(MAXIMUM_RECEIPT_SIZE + more))
+    replace_receipt(site, bytes(MAX_RECEIPT_BYTES + more))
     bodies, errors = read_receipts(site.store, [EARLIER], None)
     assert (EARLIER in bodies, EARLIER in errors) == (read, not read)
     assert all(isinstance(error, VerificationError) for error in errors.values())
@@ -153,7 +155,7 @@ def test_whose_folder_it_is_when_nobody_says() -> None:
     """The newest receipt names the cluster: backups of another cluster stay."""
     site = crowded()
     rewrite(site, EARLIER, cluster=ClusterIdentity(namespace="default", name="prod", id="another"))
-    plan, *_ = justified_plan(site.store, site.catalogue(), OLD, site.clock.now())
+    plan, *_ = build_justified_plan(site.store, site.catalogue(), OLD, site.clock.now())
     assert {each.backup.key for each in plan.dropped} == {KEY, *KEYS[:3]}
 
 
@@ -161,4 +163,4 @@ def test_whose_folder_it_is_when_nobody_says() -> None:
 def test_which_clock_is_ahead(hours: int, words: str) -> None:
     """The error says it, so that a person corrects the right one."""
     with pytest.raises(StorageClockError, match=f"the store's clock is {words} this machine's"):
-        refuse_wrong_clock(timedelta(hours=hours), "store")
+        check_clock_skew(timedelta(hours=hours), "store")

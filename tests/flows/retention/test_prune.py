@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from tests.fakes.store import Fault, FaultyStore, Method
 from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
 
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import receipt_key
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE
+from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageUnavailableError
 from bao_backup.core.errors.verification import VerificationError
@@ -23,7 +23,7 @@ from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.retention import prune
-from bao_backup.flows.retention.plan import justified_plan
+from bao_backup.flows.retention.plan import build_justified_plan
 from bao_backup.flows.storage.read import CONCURRENCY
 from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.ports import Store
@@ -44,13 +44,13 @@ def crowded() -> Site:
 
 
 def pruned(
-    site: Site, policy: RetentionPolicy, store: Store | None = None, batch: int = prune.BATCH
+    site: Site, policy: RetentionPolicy, store: Store | None = None, batch: int = prune.BATCH_SIZE
 ) -> RetentionOutcome:
     """Plan and carry out."""
     store = store or site.store
-    backups = catalogue(store.list(PREFIX), PREFIX)
-    plan, _, receipts = justified_plan(store, backups, policy, site.clock.now())
-    return prune.carry_out(store, plan, receipts=receipts, batch=batch)
+    backups = build_catalog(store.list(PREFIX), PREFIX)
+    plan, _, receipts = build_justified_plan(store, backups, policy, site.clock.now())
+    return prune.execute_plan(store, plan, receipts=receipts, batch_size=batch)
 
 
 def test_what_the_policy_drops_goes_and_the_rest_stays() -> None:
@@ -84,7 +84,7 @@ def test_the_receipt_goes_before_the_body() -> None:
 @pytest.mark.parametrize(("refused", "sizes"), [(None, [1, 1, 3]), (EARLIER, [1] * 5)])
 def test_batches_grow_only_while_all_goes_well(monkeypatch, refused, sizes):
     """A store that refuses must not lose the receipts of a large batch."""
-    monkeypatch.setattr(prune, "LARGE_AFTER", 2)
+    monkeypatch.setattr(prune, "LARGE_BATCH_THRESHOLD", 2)
     site, seen = crowded(), []
 
     class Refusing(FaultyStore):
@@ -103,8 +103,8 @@ def test_batches_grow_only_while_all_goes_well(monkeypatch, refused, sizes):
 @pytest.mark.parametrize("refused", [KEY, KEYS[2]])
 def test_large_batches_run_side_by_side(monkeypatch, refused):
     """A refusal in either is reported, and gets its receipt back, while the other one goes on."""
-    monkeypatch.setattr(prune, "LARGE_AFTER", 1)
-    monkeypatch.setattr(prune, "LARGE_BATCH", 2)
+    monkeypatch.setattr(prune, "LARGE_BATCH_THRESHOLD", 1)
+    monkeypatch.setattr(prune, "LARGE_BATCH_SIZE", 2)
     site, both = crowded(), threading.Barrier(2, timeout=60)
 
     class Refusing(FaultyStore):
@@ -154,7 +154,7 @@ def test_a_prune_that_is_killed_costs_fifty_receipts_at_most() -> None:
     one = plan.dropped[0]
     keys = [f"{PREFIX}/2026-11-22T01-00-00Z-{number:08x}.snap" for number in range(2, 132)]
     many = tuple(replace(one, backup=replace(one.backup, key=key)) for key in keys)
-    assert len(prune.carry_out(Counting(site.store), replace(plan, decisions=many)).dropped) == 130
+    assert len(prune.execute_plan(Counting(site.store), replace(plan, decisions=many)).dropped) == 130
     assert max(deleted) <= 50
 
 
@@ -164,7 +164,7 @@ def test_an_unproven_backup_has_no_receipt_to_read() -> None:
     site.store.delete(receipt_key(EARLIER))
     store = FaultyStore(site.store)
     plan = plan_of(site.store, RetentionPolicy(max_age=timedelta(days=1)), site.clock.now())
-    assert EARLIER in prune.carry_out(store, plan).dropped
+    assert EARLIER in prune.execute_plan(store, plan).dropped
     assert ("get", receipt_key(EARLIER)) not in store.calls
 
 
@@ -206,7 +206,7 @@ def test_a_body_that_may_not_go_gets_its_receipt_back() -> None:
     store = FaultyStore(site.store, [Fault("delete", denied, key=EARLIER)])
     told: list[BaoBackupError] = []
     plan = plan_of(store, RetentionPolicy(max_count=4), site.clock.now())
-    outcome = prune.carry_out(store, plan, on_failure=told.append)
+    outcome = prune.execute_plan(store, plan, on_failure=told.append)
     assert outcome.failed == (f"{EARLIER}: no",)
     assert (outcome.kept, outcome.dropped) == (5, (KEY,))
     assert told == [denied]
@@ -258,7 +258,7 @@ def test_a_receipt_that_cannot_be_written_back_is_told() -> None:
     ]
     told: list[BaoBackupError] = []
     plan = plan_of(site.store, RetentionPolicy(max_count=5), site.clock.now())
-    outcome = prune.carry_out(FaultyStore(site.store, faults), plan, on_failure=told.append)
+    outcome = prune.execute_plan(FaultyStore(site.store, faults), plan, on_failure=told.append)
     assert outcome.failed == (f"{EARLIER}: no; restoring its receipt also failed: 503",)
     assert isinstance(told[0], StorageDeniedError)
     assert "bao-backup verify" in told[0].hint
@@ -281,8 +281,8 @@ def test_what_is_no_receipt_by_its_size_is_not_held_in_memory() -> None:
                 yield bytes(MIB)
 
     plan = plan_of(site.store, RetentionPolicy(max_count=5), site.clock.now())
-    outcome = prune.carry_out(Endless(site.store), plan)
-    assert outcome.failed == (f"{EARLIER}: not a receipt: larger than {MAXIMUM_RECEIPT_SIZE} bytes",)
+    outcome = prune.execute_plan(Endless(site.store), plan)
+    assert outcome.failed == (f"{EARLIER}: not a receipt: larger than {MAX_RECEIPT_BYTES} bytes",)
     assert EARLIER in site.proven()
 
 
@@ -294,7 +294,7 @@ def test_a_receipt_that_cannot_be_read_is_not_a_missing_one(
     site = crowded()
     store = FaultyStore(site.store, [Fault("get", kind("read", "no answer"), key=receipt_key(EARLIER))])
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
-    outcome = prune.carry_out(store, plan)
+    outcome = prune.execute_plan(store, plan)
     assert outcome.failed == (f"{EARLIER}: no answer",)
     assert outcome.dropped == (KEY, *KEYS[:3])
     assert EARLIER in site.proven()
@@ -310,7 +310,7 @@ def test_a_receipt_that_is_none_ends_nothing(junk: bytes) -> None:
     site = crowded()
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
     site.store.put(receipt_key(EARLIER), iter([junk]))
-    outcome = prune.carry_out(site.store, plan)
+    outcome = prune.execute_plan(site.store, plan)
     assert (outcome.dropped, outcome.failed) == ((EARLIER, KEY, *KEYS[:3]), ())
     assert site.proven() == {KEYS[3]}
 
@@ -330,7 +330,7 @@ def test_another_prune_at_the_same_time_is_no_failure() -> None:
     site = crowded()
     plan = plan_of(site.store, RetentionPolicy(max_count=5), site.clock.now())
     site.store.delete(receipt_key(EARLIER))
-    assert prune.carry_out(site.store, plan).dropped == (EARLIER,)
+    assert prune.execute_plan(site.store, plan).dropped == (EARLIER,)
     assert EARLIER not in site.visible()
 
 
@@ -359,7 +359,7 @@ def test_a_run_that_must_end_leaves_the_rest_for_the_next_time() -> None:
                 site.stop.cancel("ended by SIGTERM")
 
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
-    outcome = prune.carry_out(Asking(site.store), plan, site.stop, batch=2)
+    outcome = prune.execute_plan(Asking(site.store), plan, site.stop, batch_size=2)
     assert outcome.dropped == (EARLIER, KEY)
     assert outcome.failed == tuple(f"{key}: ended by SIGTERM" for key in KEYS[:3])
     assert site.proven() == set(KEYS)
@@ -374,7 +374,7 @@ def test_nothing_is_dropped_for_a_backup_that_is_damaged_meanwhile() -> None:
     site.store.put(newest.backup.key, iter([body[:-9] + bytes(9)]))
     with pytest.raises(VerificationError):
         VerifyFlow("default", "prod", site.store, site.context).verify(newest.backup.key)
-    outcome = prune.carry_out(site.store, plan)
+    outcome = prune.execute_plan(site.store, plan)
     assert outcome.dropped == ()
     assert all("found damaged after" in line for line in outcome.failed)
     assert len(site.proven()) == 5
@@ -391,7 +391,7 @@ def test_a_run_that_must_end_while_receipts_are_read_deletes_nothing_more() -> N
 
     store = Asking(site.store)
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
-    outcome = prune.carry_out(store, plan, site.stop)
+    outcome = prune.execute_plan(store, plan, site.stop)
     assert outcome.dropped == ()
     assert {failed.partition(": ")[2] for failed in outcome.failed} == {"ended by SIGTERM"}
     assert len(site.proven()) == 6
@@ -417,7 +417,7 @@ def test_a_run_that_must_end_waits_for_one_receipt_that_cannot_be_written_back()
     one = plan.dropped[0]
     keys = [f"{PREFIX}/2026-11-22T01-00-00Z-{number:08x}.snap" for number in range(50)]
     many = tuple(replace(one, backup=replace(one.backup, key=key)) for key in keys)
-    outcome = prune.carry_out(Away(site.store), replace(plan, decisions=many), site.stop)
+    outcome = prune.execute_plan(Away(site.store), replace(plan, decisions=many), site.stop)
     assert len(outcome.failed) == 50
     assert 1 <= len(tried) <= CONCURRENCY
     assert all(failed.endswith("restoring its receipt also failed: no answer") for failed in outcome.failed)

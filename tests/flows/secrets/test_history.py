@@ -13,13 +13,13 @@ from tests.core.snapshot.archives import GENUINE
 from tests.fakes.store import MemoryStore
 
 from bao_backup.api.operation import operation
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageDeniedError
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.flows.secrets.history import History, HistoryFlow
-from bao_backup.flows.verify.source import Recorder
+from bao_backup.flows.verify.source import DamageRecorder
 from bao_backup.terminal.progress import LogReporter
 
 KEYS = [backup_key("default/vault", datetime(2020, 1, day, tzinfo=UTC), f"{day:08}") for day in (1, 2, 3)]
@@ -44,9 +44,9 @@ def history(error: Exception, folder: Path) -> History:
     """The history of one secret in such a store."""
     store, keys = FailingStore(error), KeySource(unseal_keys=(write_keys(folder / "keys", KEY),))
     with operation(None) as context:
-        unseal = keys.opener(context.cancellation, LogReporter())
-        flow = HistoryFlow(store, Recorder(), (), unseal, context, print)
-        return flow.find(catalogue(store.list("default/vault"), "default/vault"), "secret/app/7")
+        unseal = keys.create_opener(context.cancellation, LogReporter())
+        flow = HistoryFlow(store, DamageRecorder(), (), unseal, context, print)
+        return flow.find(build_catalog(store.list("default/vault"), "default/vault"), "secret/app/7")
 
 
 @pytest.mark.parametrize("kind", [ObjectArchivedError, StorageDeniedError])

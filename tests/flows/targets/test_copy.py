@@ -10,13 +10,13 @@ from tests.flows.limited_stores import MisreadStore
 from tests.flows.site import EARLIER, PREFIX, Site, snapshot
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key
 from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.targets.copies import missing_copies
 from bao_backup.flows.retention.pins import pin_backup
-from bao_backup.flows.targets.copy import CopyFlow, is_same_place, missing_statements
+from bao_backup.flows.targets.copy import CopyFlow, is_same_store, missing_attestations
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, VerifyVerdict
 from bao_backup.ports import Store
 
@@ -25,7 +25,7 @@ AWAY = StorageUnavailableError("write", "it does not answer")
 
 def backups_in(store: Store) -> tuple[StoredBackup, ...]:
     """The cluster's backups there."""
-    return catalogue(store.list(PREFIX), PREFIX)
+    return build_catalog(store.list(PREFIX), PREFIX)
 
 
 def copy_missing(site: Site, copies: Store) -> list[VerifiedBackup]:
@@ -58,14 +58,14 @@ def test_what_is_said_of_a_backup_later_reaches_its_copy() -> None:
     pin_backup(site.store, backups_in(site.store)[0], datetime(2030, 1, 1, tzinfo=UTC), b"{}")
     for what in ("shrunk", "verified"):
         site.store.create(attestation_key(EARLIER, what, site.clock.now()), b"{}")
-    late = missing_statements(backups_in(site.store), backups_in(copies))
+    late = missing_attestations(backups_in(site.store), backups_in(copies))
     assert late == {EARLIER: (pin,)}
     refusing = FaultyStore(copies, [Fault("create", StorageDeniedError("write", "no"), key=pin)])
-    (failed,) = CopyFlow(site.store, refusing, site.context).copy_statements(late)
+    (failed,) = CopyFlow(site.store, refusing, site.context).copy_attestations(late)
     assert (failed.key, failed.verdict) == (EARLIER, VerifyVerdict.FAILED)
-    assert list(CopyFlow(site.store, copies, site.context).copy_statements(late)) == []
+    assert list(CopyFlow(site.store, copies, site.context).copy_attestations(late)) == []
     assert all_in(copies)[pin] == b"{}"
-    assert missing_statements(backups_in(site.store), backups_in(copies)) == {}
+    assert missing_attestations(backups_in(site.store), backups_in(copies)) == {}
 
 
 def calls_of_a_copy() -> list[tuple[str, str]]:
@@ -144,9 +144,9 @@ def test_buckets_of_one_name_are_two_places() -> None:
     site, copies = Site(), MemoryStore()
     here = backups_in(site.store)
     assert copies.location == site.store.location
-    assert is_same_place(site.store, site.store, here, backups_in(site.store))
-    assert not is_same_place(site.store, copies, here, backups_in(copies))
+    assert is_same_store(site.store, site.store, here, backups_in(site.store))
+    assert not is_same_store(site.store, copies, here, backups_in(copies))
     site.clock.pass_(60)
     copies = MemoryStore(now=site.clock.now)
     copy_missing(site, copies)
-    assert not is_same_place(site.store, copies, here, backups_in(copies))
+    assert not is_same_store(site.store, copies, here, backups_in(copies))

@@ -11,7 +11,7 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.flows.transfer.age import AGE_MAGIC, decrypt, encrypt
-from bao_backup.wiring import identities_in
+from bao_backup.wiring import load_identities
 
 BLOCK = 64 << 10
 
@@ -36,13 +36,13 @@ def test_both_directions(anna, size, piece):
         age("-d", "-i", anna.identity, data=b"".join(encrypt(pieces(data, piece), [anna.recipient]))) == data
     )
     theirs = age("-r", anna.recipient, data=data)
-    assert b"".join(decrypt(pieces(theirs, piece), identities_in([anna.identity]), "x")) == data
+    assert b"".join(decrypt(pieces(theirs, piece), load_identities([anna.identity]), "x")) == data
 
 
 @pytest.mark.parametrize("size", [BLOCK, 2 * BLOCK + 5])
 def test_no_changed_file_ends_normally(anna, size):
     """Cut at any block, lengthened, or with a wrong bit."""
-    whole, identities = age("-r", anna.recipient, data=bytes(size)), identities_in([anna.identity])
+    whole, identities = age("-r", anna.recipient, data=bytes(size)), load_identities([anna.identity])
     flipped = [
         whole[:at] + bytes([whole[at] ^ 1]) + whole[at + 1 :] for at in (*range(0, 200, 7), len(whole) - 1)
     ]
@@ -55,7 +55,7 @@ def test_a_header_has_a_limit(anna):
     """Whoever writes to the bucket must not fill the memory."""
     endless = (AGE_MAGIC + b"-> x\n", *repeat((b"A" * 64 + b"\n") * 8192, 4))
     with pytest.raises(ArchiveError, match="header"):
-        list(decrypt(endless, identities_in([anna.identity]), "x"))
+        list(decrypt(endless, load_identities([anna.identity]), "x"))
 
 
 def test_an_error_of_the_source_passes_and_leaves_no_complete_file(anna):
@@ -70,5 +70,5 @@ def test_an_error_of_the_source_passes_and_leaves_no_complete_file(anna):
         sent.extend(encrypt(source(), [anna.recipient]))
     assert raised.value is failure
     with pytest.raises(ArchiveError):
-        list(decrypt(sent, identities_in([anna.identity]), "x"))
+        list(decrypt(sent, load_identities([anna.identity]), "x"))
     assert "age" not in {each.name for each in threading.enumerate()}

@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from bao_backup.core.errors.base import InternalError
-from bao_backup.flows.transfer.handoff import MOST_WAITING, BackgroundDigest
+from bao_backup.flows.transfer.handoff import MAX_QUEUED_CHUNKS, BackgroundDigest
 
 CHUNKS = [bytes([number]) * 5000 for number in range(50)]
 
@@ -42,7 +42,7 @@ def test_a_stream_that_breaks_off(digest):
 def test_a_failed_thread(digest):
     """It blocks nobody, and gives no digest of a part of the stream."""
     with pytest.raises(InternalError):
-        list(map(digest.update, ["no bytes", *CHUNKS[: MOST_WAITING + 1]]))
+        list(map(digest.update, ["no bytes", *CHUNKS[: MAX_QUEUED_CHUNKS + 1]]))
     with pytest.raises(InternalError) as raised:
         digest.hexdigest()
     assert isinstance(raised.value.__cause__, TypeError)

@@ -8,14 +8,14 @@ from tests.fakes.store.memory import MemoryStore
 
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageUnreachableError
-from bao_backup.flows.transfer.fail_fast import open_impatiently
+from bao_backup.flows.transfer.fail_fast import open_fail_fast_store
 
 TARGET = Target(bucket="b", request_timeout_seconds=0)
 
 
 def test_it_is_a_store():
     """Answers and errors pass."""
-    store = open_impatiently(MemoryStore, TARGET, 60)
+    store = open_fail_fast_store(MemoryStore, TARGET, 60)
     store.put("a/b", iter([b"x", b"y"]))
     assert (b"".join(store.get("a/b")), [each.key for each in store.list("a")]) == (b"xy", ["a/b"])
     with pytest.raises(ObjectNotFoundError):
@@ -41,7 +41,7 @@ def test_an_upload_that_was_given_up_never_completes(after):
                 ended.set()
 
     inner = Hanging()
-    store = open_impatiently(lambda: inner, TARGET, 1)
+    store = open_fail_fast_store(lambda: inner, TARGET, 1)
     with pytest.raises(StorageUnreachableError):
         store.put("a/b", iter([b"x", b"y"]))
     with pytest.raises(StorageUnreachableError):
@@ -58,4 +58,4 @@ def test_a_slow_source_is_not_the_fault_of_the_store():
         time.sleep(2.5)
         yield b"x"
 
-    assert open_impatiently(MemoryStore, TARGET, 2).put("a/b", slow()).size == 1
+    assert open_fail_fast_store(MemoryStore, TARGET, 2).put("a/b", slow()).size == 1

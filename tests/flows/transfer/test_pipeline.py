@@ -17,8 +17,8 @@ from bao_backup.core.snapshot.contents import Contents, Inventory, SnapshotMeta
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.transfer.handoff import MOST_WAITING
-from bao_backup.flows.transfer.pipeline import Proven, limited, transfer
+from bao_backup.flows.transfer.handoff import MAX_QUEUED_CHUNKS
+from bao_backup.flows.transfer.pipeline import VerifiedStream, create_throttle, transfer
 
 KEY = "folder/a.snap"
 CHUNKS = [bytes([number]) * 1000 for number in range(50)]
@@ -31,7 +31,7 @@ PROOF = Contents(
 )
 
 
-def proven(*, ends: BaseException | Contents | None = PROOF) -> Proven:
+def proven(*, ends: BaseException | Contents | None = PROOF) -> VerifiedStream:
     """All chunks, and then the proof or an error."""
     yield from CHUNKS
     if isinstance(ends, BaseException):
@@ -72,7 +72,7 @@ def test_source_may_use_the_store() -> None:
     """The source is not read inside the store's own call, so it may use the store."""
     store = OneAtATime()
 
-    def asking() -> Proven:
+    def asking() -> VerifiedStream:
         yield from CHUNKS
         assert list(store.list("")) == []
         yield PROOF
@@ -105,7 +105,7 @@ def test_store_fails() -> None:
     )
     stop, woken, closed = Cancellation(SystemClock()), threading.Event(), threading.Event()
 
-    def waiting() -> Proven:
+    def waiting() -> VerifiedStream:
         try:
             yield from CHUNKS[:5]
             assert woken.wait(10)
@@ -114,7 +114,7 @@ def test_store_fails() -> None:
         finally:
             closed.set()
 
-    with stop.closing(woken.set), pytest.raises(StorageFullError):
+    with stop.close_on_cancel(woken.set), pytest.raises(StorageFullError):
         transfer(failing, KEY, waiting(), stop)
     assert woken.is_set()
     assert closed.is_set()
@@ -128,14 +128,14 @@ def test_bounded() -> None:
     class Slow(MemoryStore):
         def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
             next(chunks)
-            while len(read) < MOST_WAITING + 2:
+            while len(read) < MAX_QUEUED_CHUNKS + 2:
                 threading.Event().wait(0.01)
             threading.Event().wait(0.05)
-            assert len(read) == MOST_WAITING + 2
+            assert len(read) == MAX_QUEUED_CHUNKS + 2
             stop.cancel("ended by SIGTERM")
             return super().put(key, chunks)
 
-    def counted() -> Proven:
+    def counted() -> VerifiedStream:
         for number, chunk in enumerate(CHUNKS):
             stop.raise_if_cancelled()
             read.append(number)
@@ -171,7 +171,7 @@ class HandClock:
 def test_an_upload_takes_as_long_as_its_limit_says(rate: int, seconds: float) -> None:
     """50,000 bytes, with the first second's amount at once; without a limit there is no wait."""
     clock, store = HandClock(), MemoryStore()
-    limit = limited(rate, 10 * MIB, clock, clock.wait)
+    limit = create_throttle(rate, 10 * MIB, clock, clock.wait)
     transfer(store, KEY, proven(), Cancellation(SystemClock()), limit=limit)
     assert clock.passed == pytest.approx(seconds)
     assert b"".join(store.get(KEY)) == b"".join(CHUNKS)
@@ -180,7 +180,7 @@ def test_an_upload_takes_as_long_as_its_limit_says(rate: int, seconds: float) ->
 def test_no_more_than_a_part_goes_at_once() -> None:
     """If one second's amount is larger than that."""
     clock = HandClock()
-    limit = limited(10_000, 2000, clock, clock.wait)
+    limit = create_throttle(10_000, 2000, clock, clock.wait)
     transfer(MemoryStore(), KEY, proven(), Cancellation(SystemClock()), limit=limit)
     assert clock.passed == pytest.approx(4.8)
 
@@ -201,6 +201,6 @@ def test_a_request_to_end_is_answered_while_an_upload_waits_for_its_limit() -> N
     asking = threading.Thread(target=ask)
     asking.start()
     with pytest.raises(InterruptedRunError):
-        transfer(store, KEY, proven(), stop, limit=limited(1000, 10 * MIB, clock, wait))
+        transfer(store, KEY, proven(), stop, limit=create_throttle(1000, 10 * MIB, clock, wait))
     asking.join()
     assert list(store.list("")) == []

@@ -12,10 +12,10 @@ from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.recipients import with_recipients
 from bao_backup.core.documents.target_url import parse_target_url
-from bao_backup.core.resolve.job import check_settings, copy_settings
+from bao_backup.core.resolve.job import settings_for_check_job, settings_for_copy_job
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import from_environment, to_environment
-from bao_backup.core.run.tasks import document_for
+from bao_backup.core.run.tasks import document_for_run
 
 SOURCE = Path(bao_backup.__file__).parent
 
@@ -66,10 +66,10 @@ def test_every_run_of_a_manager_has_the_recipients(tmp_path, people, task, name)
         ],
         copy={"schedule": "@daily", "target": {"bucket": "tape"}},
     )
-    document = document_for(task, parse_cluster(content, strict=False), name)
-    job = check_settings(document, audience="bao")
+    document = document_for_run(task, parse_cluster(content, strict=False), name)
+    job = settings_for_check_job(document, audience="bao")
     for settings in (
-        copy_settings(document, job) if task is Task.COPY else job,
+        settings_for_copy_job(document, job) if task is Task.COPY else job,
         settings_from_document(document, "/secrets"),
     ):
         read = from_environment(to_environment(settings))

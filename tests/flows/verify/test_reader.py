@@ -19,11 +19,11 @@ from bao_backup.core.errors.configuration import NotASnapshotError
 from bao_backup.core.errors.keys import ArchiveForgedError, KeysRefusedError
 from bao_backup.core.errors.storage import ReadingsDifferError, StorageDeniedError, StorageUnavailableError
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError, VerificationError
-from bao_backup.flows.barrier.entries import SnapshotReading
+from bao_backup.flows.barrier.entries import RecordStream
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.flows.targets.copy import CopyFlow
 from bao_backup.flows.verify.damage import clear_damage, record_damage
-from bao_backup.flows.verify.reader import read_contents, unless_damaged
+from bao_backup.flows.verify.reader import read_contents, verify_on_error
 from bao_backup.flows.verify.source import SnapshotSource, open_source
 from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.ports import Store
@@ -70,7 +70,7 @@ def test_an_outage_does_not_hide_the_first_error() -> None:
     """Wrong keys are still the likely cause."""
     site = Site()
     source = source_in(site, FaultyStore(site.store, [Fault("get", AWAY, key=EARLIER)]))
-    with pytest.raises(KeysRefusedError), unless_damaged(source, KeysRefusedError):
+    with pytest.raises(KeysRefusedError), verify_on_error(source, KeysRefusedError):
         raise KeysRefusedError("open it", "these keys do not")
 
 
@@ -89,7 +89,7 @@ def test_records_of_an_unknown_format_are_no_damage(state: bytes) -> None:
     site = Site()
     stored = site.store.put("later.snap", iter([file.getvalue()]))
     with pytest.raises(NotASnapshotError, match="the checksums match"):
-        list(SnapshotReading(open_source(site.store, stored, site.context)))
+        list(RecordStream(open_source(site.store, stored, site.context)))
 
 
 def test_bytes_that_equal_their_receipt_are_no_damage() -> None:
@@ -123,7 +123,7 @@ def test_damage_inside_the_snapshot_reaches_its_copy(error: VerificationError) -
     copy_missing(site, copies)
     record_damage(source_in(site, site.store), error)
     flow = CopyFlow(site.store, copies, site.context)
-    verdicts = list(flow.copy_damage(backups_in(site.store), backups_in(copies)))
+    verdicts = list(flow.propagate_damage(backups_in(site.store), backups_in(copies)))
     assert is_damaged(copies) == bool(verdicts) == (error is FORGED)
 
 

@@ -10,7 +10,7 @@ from tests.fakes.store import Fault, FaultyStore
 from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of, snapshot
 
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.receipt import decode_receipt, encode_receipt
 from bao_backup.core.catalog.selection import good_backups
@@ -109,7 +109,7 @@ def test_all_goes_on_after_a_bad_one() -> None:
     put(site, f"{PREFIX}/2026-11-22T03-00-00Z-00000003.snap", b"junk")
     put(site, f"{PREFIX}/2026-11-22T04-00-00Z-00000004.snap", snapshot(7))
     store = FaultyStore(site.store, [Fault("get", StorageUnavailableError("read", "503"), key=KEY)])
-    verified = list(verifier(site, store).verify_all(catalogue(site.store.list(PREFIX), PREFIX)))
+    verified = list(verifier(site, store).verify_all(build_catalog(site.store.list(PREFIX), PREFIX)))
     assert [v.verdict for v in verified] == [
         VerifyVerdict.ADOPTED,
         VerifyVerdict.FAILED,
@@ -128,7 +128,7 @@ def test_a_signal_ends_all() -> None:
     """It is not a bad backup."""
     site = Site()
     site.run()
-    verdicts = verifier(site).verify_all(catalogue(site.store.list(PREFIX), PREFIX))
+    verdicts = verifier(site).verify_all(build_catalog(site.store.list(PREFIX), PREFIX))
     assert next(verdicts).verdict is VerifyVerdict.PROVEN
     site.stop.cancel("ended by SIGINT")
     with pytest.raises(InterruptedRunError):

@@ -10,12 +10,12 @@ from typing import Any
 from bao_backup.adapters.kubernetes.api.objects import (
     BACKUP_TYPE,
     COMPONENT,
-    KEY,
+    KEY_ANNOTATION,
     RESTORE_COMPONENT,
 )
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import Task
-from bao_backup.core.check.report import CheckReport, result_of
+from bao_backup.core.check.report import CheckReport, report_to_result
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
 from bao_backup.core.run.result import encode_result
 from bao_backup.core.server.nodes import StaleStandbys
@@ -147,7 +147,7 @@ def pulling_failed(pod: Mapping[str, Any], node: str, at: datetime) -> Json:
 def _success(pod: Mapping[str, Any], fate: Succeeds, started: datetime, finished: datetime) -> Result:
     if pod["metadata"]["labels"].get(BACKUP_TYPE) in set(Task):
         report = CheckReport(namespace="any", name="any", lines=())
-        return result_of(report, started=started, finished=finished)
+        return report_to_result(report, started=started, finished=finished)
     key = _key(pod) or fate.key
     restored = pod["metadata"]["labels"][COMPONENT] == RESTORE_COMPONENT
     return Result(
@@ -214,7 +214,7 @@ def _status(pod: Mapping[str, Any], phase: str, state: Json, started: datetime, 
 
 
 def _key(pod: Mapping[str, Any]) -> str:
-    return str(pod["metadata"].get("annotations", {}).get(KEY, ""))
+    return str(pod["metadata"].get("annotations", {}).get(KEY_ANNOTATION, ""))
 
 
 def _trigger(pod: Mapping[str, Any]) -> Trigger:

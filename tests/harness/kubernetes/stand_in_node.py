@@ -21,9 +21,9 @@ from tests.harness.kubernetes.pod_fates import Fate, Hangs, NeverStarts, Succeed
 from tests.harness.loop_thread import LoopThread
 from tests.harness.running import Running
 
-from bao_backup.adapters.kubernetes.api.objects import CLUSTER, MANAGED_BY, OURS
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER_LABEL, MANAGED_BY, MANAGER_NAME
 
-SELECTOR = f"{MANAGED_BY}={OURS}"
+SELECTOR = f"{MANAGED_BY}={MANAGER_NAME}"
 #: Seconds between signs of life.
 BEAT_EVERY = 2.0
 PAUSE = 0.2
@@ -247,7 +247,7 @@ class StandInNode(Running):
 
     def _fate_of(self, pod: Json) -> Fate:
         metadata = pod["metadata"]
-        return self._fates.get((metadata["namespace"], metadata["labels"][CLUSTER]), self.default)
+        return self._fates.get((metadata["namespace"], metadata["labels"][CLUSTER_LABEL]), self.default)
 
     # --- requests ------------------------------------------------------------------------------
 

@@ -13,7 +13,7 @@ from tests.harness.openbao.features import wait_for
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 
 from bao_backup.cli.main import main
-from bao_backup.core.snapshot.inventory_change import follow_peaks, lost_areas
+from bao_backup.core.snapshot.inventory_change import lost_areas, update_peaks
 
 pytestmark = pytest.mark.servers
 
@@ -55,10 +55,10 @@ def test_what_expires_is_not_lost(busy_of, name, capsys):
     )
     for before, after in permutations((quiet, busy, expired), 2):
         assert lost_areas(before, after, 1) == ()
-        assert follow_peaks((), before, "key", after, datetime.now(UTC)) == ()
+        assert update_peaks((), before, "key", after, datetime.now(UTC)) == ()
 
     (loss,) = lost_areas(busy, lost, 50)
-    assert ("KV 2 engine: secrets" in loss.loss_in_words, loss.entries_after) == (True, 0)
+    assert ("KV 2 engine: secrets" in loss.loss_description, loss.entries_after) == (True, 0)
     assert (
         main(["secrets", "list", str(made.busy), "--raw", "--unseal-keys", str(made.keys), "-o", "json"]) == 0
     )

@@ -14,7 +14,7 @@ from tests.harness.ports import free_ports
 from tests.harness.process import wait_until
 from tests.harness.proxies.nginx import BALANCERS, PASSTHROUGH, RANDOM, ROUND_ROBIN, Nginx
 
-from bao_backup.core.policies.openbao import CAPABILITIES, SNAPSHOT, to_hcl
+from bao_backup.core.policies.openbao import CAPABILITIES_PATH, SNAPSHOT_PATH, to_hcl
 
 pytestmark = pytest.mark.servers
 
@@ -38,11 +38,11 @@ def test_nodes_with_old_data(name: str, shell_of, authority, tmp_path: Path) -> 
     """A new leader, then a removed node that still runs. The login has only the printed policy."""
     with RaftCluster(tmp_path / "cluster", program(name), count=3, authority=authority) as cluster:
         shell = shell_of(cluster)
-        cluster.policy("printed", to_hcl({SNAPSHOT: ("read",), CAPABILITIES: ("update",)}))
+        cluster.policy("printed", to_hcl({SNAPSHOT_PATH: ("read",), CAPABILITIES_PATH: ("update",)}))
         asked = {"policies": ["printed"], "no_default_policy": True}
         shell.token_file.write_text(cluster.ask("PUT", "auth/token/create", asked)["auth"]["client_token"])
         old = cluster.leader()
-        sites = {"only_old": elsewhere(f"https://{ROUND_ROBIN}", SNAPSHOT, f"proxy_pass {old.url}")}
+        sites = {"only_old": elsewhere(f"https://{ROUND_ROBIN}", SNAPSHOT_PATH, f"proxy_pass {old.url}")}
         with Nginx(tmp_path / "nginx", authority, cluster.addresses, sites) as nginx:
 
             def back_up_through_each() -> None:

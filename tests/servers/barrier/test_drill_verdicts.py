@@ -19,7 +19,7 @@ from bao_backup.api import BaoBackupError, Keys, open_catalogue
 from bao_backup.cli.main import main
 from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.core.barrier.shamir import combine
-from bao_backup.executor.tasks.drill import new_seal
+from bao_backup.executor.tasks.drill import generate_seal
 from bao_backup.flows.barrier.reseal import reseal
 from bao_backup.flows.barrier.unseal import unseal
 
@@ -113,7 +113,7 @@ def test_a_backup_that_no_server_can_start_with(
     lived_in_of: Callable[[str], LivedIn], target: Target, tmp_path: Path
 ) -> None:
     """Each checksum and tag is right, but an entry of the mount table is no JSON. That is remembered."""
-    cluster, aes, seal = lived_in_of(OPENBAO), load_aes_gcm(), new_seal()
+    cluster, aes, seal = lived_in_of(OPENBAO), load_aes_gcm(), generate_seal()
     source = stored_backup(cluster.snapshot.read_bytes())
     key = combine([b64decode(share) for share in cluster.keys[:THRESHOLD]])
     opened = unseal(source, lambda _barrier: LocalSealKey([key], aes), aes)

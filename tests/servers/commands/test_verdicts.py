@@ -26,7 +26,7 @@ from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.harness.storage.minio import ROOT, Minio
 
-from bao_backup.adapters.devserver.archive import take
+from bao_backup.adapters.devserver.archive import take_snapshot
 from bao_backup.core.catalog.names import attestation_key, parse_attestation_key
 
 __all__ = ["command", "server", "world"]
@@ -180,7 +180,7 @@ def test_verdict(
     body, line = BODY, LINES[name]
     if name == "restore":
         server = request.getfixturevalue("server")
-        body, line = b"".join(take(server.cluster)), line.replace("SERVER", server.address)
+        body, line = b"".join(take_snapshot(server.cluster)), line.replace("SERVER", server.address)
         Path("token").write_text(server.cluster.root_token)
     old, new = world.add(0, body=body), world.add(1, body=body)
     for key in world.files():
@@ -195,7 +195,7 @@ def test_verdict(
 
     def recorded() -> str:
         names = filter(None, map(parse_attestation_key, minio.root.keys_in(bucket, new)))
-        return " ".join(each.what for each in names if each.moment != LONG_AGO)
+        return " ".join(each.kind for each in names if each.moment != LONG_AGO)
 
     output = " ".join((answer.out + answer.err).split())
     assert Expected(answer.code, recorded()) == TABLE[situation][name], output

@@ -17,7 +17,7 @@ from tests.harness.fixtures import every_server
 from tests.harness.openbao.cluster import RaftCluster
 
 from bao_backup.adapters.openbao import HttpBao
-from bao_backup.adapters.openbao.root_token import RootTokenMaker
+from bao_backup.adapters.openbao.root_token import RootTokenGenerator
 from bao_backup.core.barrier.key_encoding import decode_key_text
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -43,7 +43,9 @@ def make(cluster: RaftCluster, ask_share: Callable[[int, int], bytes], *, cancel
     """A token from the shares that `ask_share` returns."""
     connection = ConnectionSpec(addresses=tuple(cluster.addresses), ca_file=str(cluster.ca_file))
     settings = ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN))
-    return RootTokenMaker(HttpBao(settings).find_leader(), settings, cancel_open=cancel_open).make(ask_share)
+    return RootTokenGenerator(HttpBao(settings).find_leader(), settings, cancel_open=cancel_open).generate(
+        ask_share
+    )
 
 
 def attempt(cluster: RaftCluster, method: str = "GET") -> dict[str, object]:

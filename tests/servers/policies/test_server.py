@@ -24,13 +24,13 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.restore import RestoreDeniedError, RestoreRefusedError
 from bao_backup.core.errors.server import LoginError, SnapshotDeniedError
 from bao_backup.core.policies.openbao import (
-    CAPABILITIES,
-    FORCE,
-    LOOKUP,
-    MARKER,
-    MEMBERS,
-    REVOKE,
-    SNAPSHOT,
+    CAPABILITIES_PATH,
+    LOOKUP_PATH,
+    MARKER_PATH,
+    RAFT_CONFIGURATION_PATH,
+    REVOKE_PATH,
+    SNAPSHOT_FORCE_PATH,
+    SNAPSHOT_PATH,
     to_hcl,
 )
 from bao_backup.core.server.auth_methods import AuthMethod
@@ -249,12 +249,12 @@ def can_give_back(bao: HttpBao) -> bool:
 
 def can_ask(bao: HttpBao) -> bool:
     """Whether it may read its capabilities."""
-    return bao.capabilities(bao.find_leader(), [SNAPSHOT]) is not None
+    return bao.capabilities(bao.find_leader(), [SNAPSHOT_PATH]) is not None
 
 
 def is_known(bao: HttpBao) -> bool:
     """Whether it may look itself up."""
-    return bao.login_facts(bao.find_leader()).known is True
+    return bao.look_up_token(bao.find_leader()).valid is True
 
 
 def can_write_a_marker(bao: HttpBao) -> bool:
@@ -281,19 +281,19 @@ def knows_members(bao: HttpBao) -> bool:
 
 #: What a rule is for: a path and a capability -> what works with it, and does not without.
 BACKUP: dict[tuple[str, str], Callable[[HttpBao], bool]] = {
-    (SNAPSHOT, "read"): can_read,
-    (CAPABILITIES, "update"): can_ask,
-    (REVOKE, "update"): can_give_back,
+    (SNAPSHOT_PATH, "read"): can_read,
+    (CAPABILITIES_PATH, "update"): can_ask,
+    (REVOKE_PATH, "update"): can_give_back,
 }
 RESTORE: dict[tuple[str, str], Callable[[HttpBao], bool]] = {
-    (SNAPSHOT, "read"): can_read,
-    (SNAPSHOT, "update"): lambda bao: may_send(bao, force=False),
-    (FORCE, "update"): lambda bao: may_send(bao, force=True),
-    (LOOKUP, "read"): is_known,
-    (MARKER, "update"): can_write_a_marker,
-    (MEMBERS, "read"): knows_members,
-    (CAPABILITIES, "update"): can_ask,
-    (REVOKE, "update"): can_give_back,
+    (SNAPSHOT_PATH, "read"): can_read,
+    (SNAPSHOT_PATH, "update"): lambda bao: may_send(bao, force=False),
+    (SNAPSHOT_FORCE_PATH, "update"): lambda bao: may_send(bao, force=True),
+    (LOOKUP_PATH, "read"): is_known,
+    (MARKER_PATH, "update"): can_write_a_marker,
+    (RAFT_CONFIGURATION_PATH, "read"): knows_members,
+    (CAPABILITIES_PATH, "update"): can_ask,
+    (REVOKE_PATH, "update"): can_give_back,
 }
 EACH = [("backup", *row) for row in BACKUP] + [("restore", *row) for row in RESTORE]
 
@@ -327,8 +327,8 @@ def test_nothing_of_the_policy_is_too_much(
 def test_with_the_default_policy_the_snapshots_paths_are_enough(printed: Printed, rights: Rights) -> None:
     """It contains the others, except for the members, without which a restore only reports less."""
     rules = rules_of(printed, "--for", "restore", "--force")
-    bao = rights.bao({path: rules[path] for path in (SNAPSHOT, FORCE)}, default=True)
-    assert [row for row, works in RESTORE.items() if not works(bao)] == [(MEMBERS, "read")]
+    bao = rights.bao({path: rules[path] for path in (SNAPSHOT_PATH, SNAPSHOT_FORCE_PATH)}, default=True)
+    assert [row for row, works in RESTORE.items() if not works(bao)] == [(RAFT_CONFIGURATION_PATH, "read")]
 
 
 def test_a_backup_cannot_restore(printed: Printed, rights: Rights) -> None:
@@ -343,7 +343,7 @@ def test_a_run_without_the_right_to_give_its_token_back_says_so(printed: Printed
     printed.describe(by_secret("approle", printed.mount))
     printed.paste(printed.script(), tmp_path / "pasted")
     printed.give(tmp_path / "pasted", "role_id", "secret_id")
-    printed.openbao.policy("bao-backup", to_hcl(without(rules_of(printed), REVOKE, "update")))
+    printed.openbao.policy("bao-backup", to_hcl(without(rules_of(printed), REVOKE_PATH, "update")))
     ended = printed.back_up()
     assert ended.code == 0
     assert ["not revoked" in warning for warning in ended.result["warnings"]] == [True]

@@ -123,15 +123,15 @@ class Desk:
         """The backup into the cluster."""
         with self._flow(auth, **changes) as flow:
             try:
-                self.proposal = flow.prove()
-                return flow.carry_out(self.proposal)
+                self.proposal = flow.prepare()
+                return flow.execute(self.proposal)
             finally:
                 self.safety_key = flow.safety_key
 
     def propose(self, auth: Auth) -> Proposal:
         """What a restore would ask a person to confirm."""
         with self._flow(auth) as flow:
-            return flow.prove()
+            return flow.prepare()
 
     def _flow(self, auth: Auth, **changes: Any) -> RestoreFlow:
         addresses = changes.pop("addresses", None)

@@ -22,7 +22,7 @@ from tests.servers.places import BucketPlace, FolderPlace, Place
 from tests.servers.program import Ended, Site, Witness
 
 from bao_backup.cli.selection.cluster import ClusterSelection
-from bao_backup.cli.selection.restore import RestoreChoice, settings_of
+from bao_backup.cli.selection.restore import RestoreChoice, build_restore_settings
 from bao_backup.core.restore.settings import RestoreSettings
 
 pytestmark = pytest.mark.servers
@@ -66,9 +66,9 @@ class Desk:
     def settings(self) -> RestoreSettings:
         """The command's settings."""
         source = ClusterSelection(
-            config=self.site.documents, cluster="prod", secrets=self.site.secrets, config_by_hand=True
+            config=self.site.documents, cluster="prod", secrets=self.site.secrets, config_is_explicit=True
         )
-        return settings_of(source, RestoreChoice(key=self.key))
+        return build_restore_settings(source, RestoreChoice(key=self.key))
 
     def befallen(self, where: str, what: str, **retry: float) -> RestoreProcess:
         """An interrupted restore."""

@@ -77,7 +77,7 @@ class Site:
         end = time.monotonic() + 60
         while True:
             try:
-                return self.bao.login_facts(self.bao.find_leader()).known is not False
+                return self.bao.look_up_token(self.bao.find_leader()).valid is not False
             except (LeaderError, LeaderLostError):
                 assert time.monotonic() < end
                 time.sleep(0.1)

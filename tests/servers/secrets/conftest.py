@@ -17,7 +17,7 @@ def _one_probe_for_a_balancer(monkeypatch):
 
     `servers/balancers` tests the probes.
     """
-    monkeypatch.setattr(route, "SAMPLES", 1)
+    monkeypatch.setattr(route, "ROUTE_SAMPLES", 1)
 
 
 @pytest.fixture

@@ -12,10 +12,10 @@ from tests.harness.openbao.server_program import OPENBAO
 from bao_backup.adapters.openbao.secrets.auth_methods import RoleFolder
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.api import Keys, RestoreAction, Server, open_snapshot
-from bao_backup.api.server_access import access_of
+from bao_backup.api.server_access import build_server_access
 from bao_backup.core.secrets.item import Item
 from bao_backup.core.secrets.plan import Presence
-from bao_backup.core.secrets.roles import kind_of
+from bao_backup.core.secrets.roles import canonical_auth_type
 
 pytestmark = pytest.mark.servers
 
@@ -72,8 +72,8 @@ def test_every_field_comes_back(site, method):
     """In a new role and in a changed one, which also loses what was added. With the rights that it names."""
     folder, few, more = ROLES[method]
     site.ask("PUT", "sys/auth/lost", {"type": method})
-    path, kind = f"auth/lost/{folder}/web", kind_of(method)
-    with closing(Session(access_of(server_of(site)))) as session:
+    path, kind = f"auth/lost/{folder}/web", canonical_auth_type(method)
+    with closing(Session(build_server_access(server_of(site)))) as session:
         roles = RoleFolder(session, "auth/lost/", kind)
         saved = []
         for fields in (few, few | more | TOKENS):
@@ -83,27 +83,27 @@ def test_every_field_comes_back(site, method):
         for (item, before), presence in zip(
             (*saved[::-1], saved[1]), (Presence.MISSING, Presence.DIFFERENT, Presence.DIFFERENT), strict=True
         ):
-            found = roles.look(item)
+            found = roles.compare(item)
             assert found.presence is presence
-            (right,) = roles.rights(item, found)
+            (right,) = roles.required_capabilities(item, found)
             site.use_token({right.path: ["read", right.capability], f"{path}/role-id": ["read"]})
-            with closing(Session(access_of(server_of(site)))) as limited:
+            with closing(Session(build_server_access(server_of(site)))) as limited:
                 assert RoleFolder(limited, "auth/lost/", kind).write(item, found) == ""
             assert filled(site.read(path)) == filled(before)
-            assert roles.look(item).presence is Presence.SAME
+            assert roles.compare(item).presence is Presence.SAME
 
 
 def test_refusals(site):
     """A role id in use, a field that the server ignores, and one that it rejects: none is a success."""
     site.ask("PUT", "sys/auth/lost", {"type": "approle"})
     site.ask("PUT", "auth/lost/role/renamed", {"role_id": "the-id"})
-    with closing(Session(access_of(server_of(site)))) as session:
+    with closing(Session(build_server_access(server_of(site)))) as session:
         roles = RoleFolder(session, "auth/lost/", "approle")
         fields = roles.read("renamed")
 
         def write(name, **changed):
             item = Item(name, fields | changed)
-            return roles.write(item, roles.look(item))
+            return roles.write(item, roles.compare(item))
 
         assert write("a") == "another role already has this role id"
         assert "this server does not support unknown" in write("b", role_id="id-b", unknown=True)

@@ -18,14 +18,14 @@ from tests.upgrades.surface.facts import recorded
 from bao_backup import api as public
 from bao_backup.cli.program import program
 from bao_backup.core import errors
-from bao_backup.managers.http import serving_web
+from bao_backup.managers.http import serve_http
 from bao_backup.managers.metrics import (
     COUNTERS,
-    FINDINGS,
+    FINDING_GAUGES,
     GAUGES,
     HEALTH_GAUGES,
     LABELS,
-    READY,
+    READY_METRIC,
     TARGET_GAUGES,
     TARGET_LABELS,
 )
@@ -157,10 +157,10 @@ def monitoring():
     for kind, names in (("gauge", GAUGES | HEALTH_GAUGES), ("counter", COUNTERS)):
         yield from (f"{name}: {kind} by {', '.join(LABELS)}" for name in names)
     yield from (f"{name}: gauge by {', '.join(LABELS + TARGET_LABELS)}" for name in TARGET_GAUGES)
-    yield from (f"{name}: gauge" for name in (READY, *FINDINGS))
+    yield from (f"{name}: gauge" for name in (READY_METRIC, *FINDING_GAUGES))
     for group in load("deploy/chart/files/alerts.yaml")["groups"]:
         yield from (f"{rule['alert']}: alert" for rule in group["rules"])
-    with serving_web("127.0.0.1:0", alive=lambda: True, ready=lambda: True, figures=list) as address:
+    with serve_http("127.0.0.1:0", alive=lambda: True, ready=lambda: True, read_metrics=list) as address:
         for route in ("/healthz", "/readyz", "/metrics"):
             if client.request("GET", f"http://{address}{route}").status == HTTPStatus.OK:
                 yield f"{route}: route"

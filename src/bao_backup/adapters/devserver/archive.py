@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import IO, NamedTuple
 from urllib.parse import urlsplit
 
-from bao_backup.adapters.devserver.records import HEAD_SIZE, MOUNT, Barrier, BarrierError, open_records
+from bao_backup.adapters.devserver.records import HEADER_SIZE, MOUNT, Barrier, BarrierError, open_records
 from bao_backup.adapters.devserver.state import VERSION, DevelopmentCluster
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Server
@@ -21,24 +21,27 @@ PAD_SIZE = 64 << 10
 _READ_SIZE = 1 << 20
 
 
-class ReadSnapshot(NamedTuple):
+class ParsedSnapshot(NamedTuple):
     """A snapshot that was read, and is not applied yet."""
 
     records: dict[bytes, bytes]
     raft_index: int
     #: Whether it was sealed with another cluster's keys.
-    foreign: bool
+    is_foreign: bool
 
 
-class ForeignError(Exception):
+class ForeignSnapshotError(Exception):
     """The archive is valid, but was sealed with another cluster's keys."""
 
 
-def take(cluster: DevelopmentCluster) -> Iterator[bytes]:
+def take_snapshot(cluster: DevelopmentCluster) -> Iterator[bytes]:
     """Stream a snapshot of the cluster's current state."""
     with cluster.lock:
         records = functools.partial(
-            _records, cluster.content.records(cluster.barrier, VERSION), cluster.barrier, cluster.padding
+            _records_with_padding,
+            cluster.content.records(cluster.barrier, VERSION),
+            cluster.barrier,
+            cluster.padding,
         )
         index = cluster.index
         term = cluster.term
@@ -47,7 +50,7 @@ def take(cluster: DevelopmentCluster) -> Iterator[bytes]:
     return build_archive(records, index=index, term=term, servers=servers, sealed=sealed, level=cluster.level)
 
 
-def read(cluster: DevelopmentCluster, file: IO[bytes], *, force: bool) -> ReadSnapshot:
+def parse_snapshot(cluster: DevelopmentCluster, file: IO[bytes], *, force: bool) -> ParsedSnapshot:
     """Verify a snapshot, and read its records.
 
     Raises ArchiveError for an incomplete or invalid snapshot. Without `force`, raises ForeignSnapshotError
@@ -60,25 +63,29 @@ def read(cluster: DevelopmentCluster, file: IO[bytes], *, force: bool) -> ReadSn
     file.seek(0)
     with tarfile.open(fileobj=file, mode="r:gz") as archive:
         try:
-            cluster.barrier.open(_member(archive, "SHA256SUMS.sealed").read())
+            cluster.barrier.open(_open_member(archive, "SHA256SUMS.sealed").read())
             is_foreign = False
         except BarrierError as error:
             if not force:
-                raise ForeignError from error
+                raise ForeignSnapshotError from error
             is_foreign = True
-        records = {key: value for key, value in _read_records(_member(archive, "state.bin")) if _is_kept(key)}
-    return ReadSnapshot(records, contents.meta.index, is_foreign)
+        records = {
+            key: value
+            for key, value in _read_records(_open_member(archive, "state.bin"))
+            if _is_data_key(key)
+        }
+    return ParsedSnapshot(records, contents.meta.index, is_foreign)
 
 
-def put_back(cluster: DevelopmentCluster, restored: ReadSnapshot) -> None:
+def apply_snapshot(cluster: DevelopmentCluster, snapshot: ParsedSnapshot) -> None:
     """Replace the state by that of the snapshot. Seal the cluster if the snapshot has other keys."""
     with cluster.lock:
         # As in Raft: the snapshot gets the index after the newest, and writes follow it.
-        cluster.index = max(cluster.index, restored.raft_index) + 2
-        if restored.foreign:
-            cluster.take_foreign(restored.records)
+        cluster.index = max(cluster.index, snapshot.raft_index) + 2
+        if snapshot.is_foreign:
+            cluster.load_foreign_records(snapshot.records)
         else:
-            cluster.replace(open_records(cluster.barrier, restored.records))
+            cluster.replace(open_records(cluster.barrier, snapshot.records))
 
 
 def raft_address(address: str) -> str:
@@ -87,17 +94,17 @@ def raft_address(address: str) -> str:
     return f"{parts.hostname}:{(parts.port or 0) + 1}"
 
 
-def _is_kept(key: bytes) -> bool:
+def _is_data_key(key: bytes) -> bool:
     return not key.startswith(f"{MOUNT}/padding/".encode())
 
 
-def _records(state: dict[bytes, bytes], barrier: Barrier, padding: int) -> Iterator[Record]:
+def _records_with_padding(state: dict[bytes, bytes], barrier: Barrier, padding: int) -> Iterator[Record]:
     """Yield the state and the padding, sorted by key like a real server's storage."""
-    yield from heapq.merge(state.items(), _padding(barrier, padding))
+    yield from heapq.merge(state.items(), _padding_records(barrier, padding))
 
 
-def _padding(barrier: Barrier, padding: int) -> Iterator[Record]:
-    header = barrier.seal(b"")[:HEAD_SIZE]
+def _padding_records(barrier: Barrier, padding: int) -> Iterator[Record]:
+    header = barrier.seal(b"")[:HEADER_SIZE]
     # Random slices of one random block: they do not compress, and are cheap to make.
     block = random.Random(padding).randbytes(2 * PAD_SIZE + 1)  # noqa: S311 - filling, not a secret
     for number in range(-(-padding // PAD_SIZE)):
@@ -106,7 +113,7 @@ def _padding(barrier: Barrier, padding: int) -> Iterator[Record]:
         yield f"{MOUNT}/padding/{number:08}".encode(), header + block[start : start + size]
 
 
-def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
+def _open_member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
     member = archive.extractfile(name)
     if member is None:
         raise ArchiveError("restore a snapshot", f"{name} is not a regular file")
@@ -115,16 +122,16 @@ def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
 
 def _read_records(state: IO[bytes]) -> Iterator[Record]:
     """Yield the key and value of each record. A record is a length, then fields of tag, length and bytes."""
-    while (size := _varint(state)) is not None:
+    while (size := _read_varint(state)) is not None:
         end = state.tell() + size
         fields = {b"\x0a": b"", b"\x12": b""}
         while state.tell() < end:
             tag = state.read(1)
-            fields[tag] = state.read(_varint(state) or 0)
+            fields[tag] = state.read(_read_varint(state) or 0)
         yield fields[b"\x0a"], fields[b"\x12"]
 
 
-def _varint(file: IO[bytes]) -> int | None:
+def _read_varint(file: IO[bytes]) -> int | None:
     number = shift = 0
     while byte := file.read(1):
         number |= (byte[0] & 127) << shift

@@ -10,7 +10,7 @@ from typing import IO
 import msgspec
 
 Body = dict[str, object]
-_JSON_LIMIT = 1 << 20
+_MAX_JSON_BYTES = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +27,7 @@ class Request:
     def json(self) -> Body:
         """Parse the body as a JSON object. Returns an empty one if that fails."""
         try:
-            return msgspec.json.decode(self.content.read(_JSON_LIMIT), type=Body)
+            return msgspec.json.decode(self.content.read(_MAX_JSON_BYTES), type=Body)
         except msgspec.DecodeError:
             return {}
 
@@ -42,9 +42,9 @@ class Response:
     location: str = ""
 
 
-def refuse(status: int, *words: str) -> Response:
+def error_response(status: int, *messages: str) -> Response:
     """Build an error response in the API's format."""
-    return Response(status, {"errors": list(words)})
+    return Response(status, {"errors": list(messages)})
 
 
 def envelope(data: object = None, auth: object = None) -> Body:

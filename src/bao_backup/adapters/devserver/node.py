@@ -19,14 +19,14 @@ from typing import IO, Self, cast
 
 import msgspec
 
-from bao_backup.adapters.devserver.handlers import answer
+from bao_backup.adapters.devserver.handlers import handle_request
 from bao_backup.adapters.devserver.http import Request, Response
 from bao_backup.adapters.devserver.state import SNAPSHOT_PATH, DevelopmentCluster, DevelopmentNode
 
 LOOPBACK = "127.0.0.1"
 #: As large as the chunks of a real server.
-_CHUNK = 32 << 10
-_IN_MEMORY = 1 << 20
+_CHUNK_BYTES = 32 << 10
+_MAX_BUFFERED_BYTES = 1 << 20
 
 
 class DevelopmentServer:
@@ -54,20 +54,20 @@ class DevelopmentServer:
         #: The speed of snapshots, in bytes per second; 0: no limit.
         self.rate = 0
         self._port = port
-        self._context = None
+        self._tls_context = None
         if certificate is not None:
-            self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-            self._context.load_cert_chain(certificate, key)
+            self._tls_context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            self._tls_context.load_cert_chain(certificate, key)
         self._listener: _Listener | None = None
 
     @property
     def address(self) -> str:
         """The server's URL."""
-        return f"{'https' if self._context else 'http'}://{LOOPBACK}:{self._port}"
+        return f"{'https' if self._tls_context else 'http'}://{LOOPBACK}:{self._port}"
 
     def start(self) -> None:
         """Start listening, and join the cluster."""
-        self._listener = _Listener(self.cluster, self.node, self._port, self._context, self)
+        self._listener = _Listener(self.cluster, self.node, self._port, self._tls_context, self)
         self._port = self._listener.server_address[1]
         self.cluster.start(self.node, self.address)
         threading.Thread(target=self._listener.serve_forever, args=(0.05,), daemon=True).start()
@@ -79,7 +79,7 @@ class DevelopmentServer:
             self.cluster.stop(self.node)
             listener.shutdown()
             listener.server_close()
-            listener.cut()
+            listener.close_connections()
 
     def __enter__(self) -> Self:
         self.start()
@@ -108,15 +108,15 @@ class _Listener(ThreadingHTTPServer):
         self.node = node
         self.context = context
         self.server = server
-        self._open: set[socket.socket] = set()
-        self._guard = threading.Lock()
+        self._connections: set[socket.socket] = set()
+        self._lock = threading.Lock()
 
     # `request` is always a socket, since this is not a datagram server.
     def finish_request(self, request: object, client_address: object) -> None:
         """Serve a connection in its own thread, since a TLS handshake may be slow."""
         connection = cast("socket.socket", request)
-        with self._guard:
-            self._open.add(connection)
+        with self._lock:
+            self._connections.add(connection)
         try:
             if self.context is None:
                 _Handler(connection, client_address, self)
@@ -124,16 +124,16 @@ class _Listener(ThreadingHTTPServer):
             with self.context.wrap_socket(connection.dup(), server_side=True) as secured:
                 _Handler(secured, client_address, self)
         finally:
-            with self._guard:
-                self._open.discard(connection)
+            with self._lock:
+                self._connections.discard(connection)
 
     def handle_error(self, request: object, client_address: object) -> None:
         """Ignore clients that disconnect or reject the certificate."""
 
-    def cut(self) -> None:
+    def close_connections(self) -> None:
         """Close the open connections."""
-        with self._guard:
-            for connection in self._open:
+        with self._lock:
+            for connection in self._connections:
                 with contextlib.suppress(OSError):
                     connection.shutdown(socket.SHUT_RDWR)
 
@@ -153,20 +153,20 @@ class _Handler(BaseHTTPRequestHandler):
         """Log nothing: paths may contain the names of secrets."""
 
     def _serve(self) -> None:
-        with tempfile.SpooledTemporaryFile(_IN_MEMORY) as content:
-            self._receive(content)
+        with tempfile.SpooledTemporaryFile(_MAX_BUFFERED_BYTES) as content:
+            self._read_body(content)
             path = self.path.partition("?")[0].removeprefix("/v1/")
             token = self.headers.get("X-Vault-Token", "")
             wrap_ttl = self.headers.get("X-Vault-Wrap-TTL", "")
             request = Request(self.command, path, token, content, wrap_ttl)
             term = self.server.cluster.term
-            response = answer(self.server.cluster, self.server.node, request)
+            response = handle_request(self.server.cluster, self.server.node, request)
             if response.stream is None:
                 self._send(response)
             else:
                 self._stream(response.stream, term)
 
-    def _receive(self, content: IO[bytes]) -> None:
+    def _read_body(self, content: IO[bytes]) -> None:
         if self.headers.get("Transfer-Encoding", "").lower() == "chunked":
             while size := int(self.rfile.readline(), 16):
                 content.write(self.rfile.read(size))
@@ -174,7 +174,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.rfile.readline()
         else:
             remaining = int(self.headers.get("Content-Length") or 0)
-            while remaining and (part := self.rfile.read(min(remaining, _IN_MEMORY))):
+            while remaining and (part := self.rfile.read(min(remaining, _MAX_BUFFERED_BYTES))):
                 content.write(part)
                 remaining -= len(part)
         content.seek(0)
@@ -184,14 +184,14 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_response_only(code, message)
         self.send_header("Date", self.date_time_string())
 
-    def _send(self, given: Response) -> None:
-        body = msgspec.json.encode(given.body) + b"\n" if given.body is not None else b""
-        self.send_response(given.status)
+    def _send(self, response: Response) -> None:
+        body = msgspec.json.encode(response.body) + b"\n" if response.body is not None else b""
+        self.send_response(response.status)
         self.send_header("Cache-Control", "no-store")
         self.send_header("Content-Type", "application/json")
-        if given.location:
-            self.send_header("Location", given.location)
-        if given.status != 204:
+        if response.location:
+            self.send_header("Location", response.location)
+        if response.status != 204:
             self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -210,7 +210,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.close_connection = True
         started = time.monotonic()
         sent = 0
-        for piece in _cut(archive):
+        for piece in _split_chunks(archive):
             if not self.server.cluster.leads(self.server.node, term):
                 return
             self.wfile.write(b"%x\r\n%b\r\n" % (len(piece), piece))
@@ -218,25 +218,25 @@ class _Handler(BaseHTTPRequestHandler):
             self._limit_rate(started, sent, term)
         self.wfile.write(b"0\r\n\r\n")
 
-    def _limit_rate(self, begun: float, sent: int, term: int) -> None:
+    def _limit_rate(self, started: float, sent: int, term: int) -> None:
         """Wait until this many bytes may be sent, the node stops leading, or the rate changes."""
         owner = self.server.server
         while owner.rate and self.server.cluster.leads(self.server.node, term):
-            delay = begun + sent / owner.rate - time.monotonic()
+            delay = started + sent / owner.rate - time.monotonic()
             if delay <= 0:
                 return
             time.sleep(min(delay, 0.02))
 
 
-def _cut(archive: Iterator[bytes]) -> Iterator[bytes]:
+def _split_chunks(archive: Iterator[bytes]) -> Iterator[bytes]:
     for part in archive:
-        for start in range(0, len(part), _CHUNK):
-            yield part[start : start + _CHUNK]
+        for start in range(0, len(part), _CHUNK_BYTES):
+            yield part[start : start + _CHUNK_BYTES]
 
 
 def serve_development(
     *,
-    say: Callable[[str], None],
+    print_line: Callable[[str], None],
     stop: threading.Event,
     port: int = 8200,
     padding: int = 0,
@@ -247,7 +247,7 @@ def serve_development(
     """Serve one node on loopback until `stop` is set.
 
     Args:
-        say: prints a line.
+        print_line: prints a line.
         stop: stops the server.
         port: 0 for a free one.
         padding: bytes that make snapshots larger.
@@ -259,12 +259,12 @@ def serve_development(
     server = DevelopmentServer(cluster, port=port, certificate=certificate, key=key)
     server.rate = rate
     with server:
-        for line in how_to_log_in(server):
-            say(line)
+        for line in login_instructions(server):
+            print_line(line)
         stop.wait()
 
 
-def how_to_log_in(server: DevelopmentServer) -> list[str]:
+def login_instructions(server: DevelopmentServer) -> list[str]:
     """Return lines that show the server's address and credentials, which last until it stops."""
     cluster = server.cluster
     user, password = next(iter(cluster.logins.users.items()))

@@ -12,13 +12,13 @@ from dataclasses import dataclass, field, replace
 
 import msgspec
 
-_SPACE = uuid.UUID("5b1e9a4c-6f1d-4c53-9a49-0f3b6e5f2d10")
-MOUNT = f"logical/{uuid.uuid5(_SPACE, 'secret/')}"
-_SECRETS = f"{MOUNT}/data/"
+_UUID_NAMESPACE = uuid.UUID("5b1e9a4c-6f1d-4c53-9a49-0f3b6e5f2d10")
+MOUNT = f"logical/{uuid.uuid5(_UUID_NAMESPACE, 'secret/')}"
+_SECRETS_PREFIX = f"{MOUNT}/data/"
 #: The record with all data except the secrets, in the format that `open_records` reads.
-_REST = "core/development"
+_CONTENT_KEY = "core/development"
 #: Tokens have a record of their own: as on a real server, a login changes no other record.
-_TOKENS = "sys/token/development"
+_TOKENS_KEY = "sys/token/development"
 
 #: path -> capabilities; a path that ends in "*" is a prefix.
 Policy = dict[str, tuple[str, ...]]
@@ -26,7 +26,7 @@ Policy = dict[str, tuple[str, ...]]
 TERM_SIZE = 4
 NONCE_SIZE = 12
 TAG_SIZE = 16
-HEAD_SIZE = TERM_SIZE + 1 + NONCE_SIZE
+HEADER_SIZE = TERM_SIZE + 1 + NONCE_SIZE
 VERSION = b"\x02"
 
 
@@ -76,13 +76,13 @@ class Content:
             "core/mounts": ["secret/", "sys/", "cubbyhole/"],
             "core/cluster/local/info": {"name": self.name, "id": self.id},
             f"core/versions/{version}": {"version": version},
-            _REST: replace(self, secrets={}, tokens={}),
-            _TOKENS: self.tokens,
+            _CONTENT_KEY: replace(self, secrets={}, tokens={}),
+            _TOKENS_KEY: self.tokens,
             **{f"sys/policy/{name}": rules for name, rules in self.policies.items()},
-            **{f"{_SECRETS}{path}": secret for path, secret in self.secrets.items()},
+            **{f"{_SECRETS_PREFIX}{path}": secret for path, secret in self.secrets.items()},
         }
         for token, policies in self.tokens.items():
-            name = uuid.uuid5(_SPACE, token).hex
+            name = uuid.uuid5(_UUID_NAMESPACE, token).hex
             to_encrypt[f"sys/token/id/h{name}"] = {"policies": policies}
             to_encrypt[f"sys/expire/id/auth/token/create/h{name}"] = {"ttl": 0}
         sealed = {key: barrier.seal(msgspec.json.encode(value)) for key, value in to_encrypt.items()}
@@ -94,14 +94,14 @@ class Content:
 
 def open_records(barrier: Barrier, records: dict[bytes, bytes]) -> Content:
     """Decrypt the records. Raises BarrierError for another key."""
-    content = msgspec.json.decode(barrier.open(records.get(_REST.encode(), b"")), type=Content)
+    content = msgspec.json.decode(barrier.open(records.get(_CONTENT_KEY.encode(), b"")), type=Content)
     secrets = {
-        key.decode().removeprefix(_SECRETS): msgspec.json.decode(barrier.open(value), type=Secret)
+        key.decode().removeprefix(_SECRETS_PREFIX): msgspec.json.decode(barrier.open(value), type=Secret)
         for key, value in records.items()
-        if key.startswith(_SECRETS.encode())
+        if key.startswith(_SECRETS_PREFIX.encode())
     }
     tokens = msgspec.json.decode(
-        barrier.open(records.get(_TOKENS.encode(), b"")), type=dict[str, tuple[str, ...]]
+        barrier.open(records.get(_TOKENS_KEY.encode(), b"")), type=dict[str, tuple[str, ...]]
     )
     return replace(content, secrets=secrets, tokens=tokens)
 
@@ -120,23 +120,23 @@ class Barrier:
     def seal(self, plain: bytes) -> bytes:
         """Encrypt a value."""
         nonce = self._digest(plain, NONCE_SIZE)
-        ciphertext = self._mix(nonce, plain)
+        ciphertext = self._xor_keystream(nonce, plain)
         header = self.term.to_bytes(TERM_SIZE, "big") + VERSION + nonce
         return header + ciphertext + self._digest(nonce + ciphertext, TAG_SIZE)
 
     def open(self, sealed: bytes) -> bytes:
         """Decrypt a value. Raises BarrierError."""
-        nonce = sealed[TERM_SIZE + 1 : HEAD_SIZE]
-        ciphertext = sealed[HEAD_SIZE:-TAG_SIZE]
+        nonce = sealed[TERM_SIZE + 1 : HEADER_SIZE]
+        ciphertext = sealed[HEADER_SIZE:-TAG_SIZE]
         tag = sealed[-TAG_SIZE:]
-        if len(sealed) < HEAD_SIZE + TAG_SIZE or self._digest(nonce + ciphertext, TAG_SIZE) != tag:
+        if len(sealed) < HEADER_SIZE + TAG_SIZE or self._digest(nonce + ciphertext, TAG_SIZE) != tag:
             raise BarrierError("the data was sealed with another key, or is not sealed")
-        return self._mix(nonce, ciphertext)
+        return self._xor_keystream(nonce, ciphertext)
 
     def _digest(self, content: bytes, size: int) -> bytes:
         return hashlib.blake2b(content, key=self._key, digest_size=size).digest()
 
-    def _mix(self, nonce: bytes, content: bytes) -> bytes:
+    def _xor_keystream(self, nonce: bytes, content: bytes) -> bytes:
         stream = hashlib.shake_256(self._key + nonce).digest(len(content))
         mixed = int.from_bytes(content, "big") ^ int.from_bytes(stream, "big")
         return mixed.to_bytes(len(content), "big")

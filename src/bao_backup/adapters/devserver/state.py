@@ -92,7 +92,7 @@ class DevelopmentCluster:
         self.settled = threading.Event()
         self.settled.set()
         #: A state that was restored by force. Only the unseal key from the time of its snapshot opens it.
-        self.locked: dict[bytes, bytes] = {}
+        self.foreign_records: dict[bytes, bytes] = {}
 
     # --- leadership ----------------------------------------------------------------------------
 
@@ -119,24 +119,24 @@ class DevelopmentCluster:
     def unseal(self, node: DevelopmentNode, key: str) -> bool:
         """Unseal a node. Returns False for a wrong key."""
         with self.lock:
-            if self.locked:
-                return self._unlock(node, key)
+            if self.foreign_records:
+                return self._unseal_foreign(node, key)
             if not secrets.compare_digest(key.encode(), self.unseal_key.encode()):
                 return False
             node.sealed = False
             self._elect()
             return True
 
-    def _unlock(self, node: DevelopmentNode, key: str) -> bool:
+    def _unseal_foreign(self, node: DevelopmentNode, key: str) -> bool:
         """Unseal with the key of a restored state. It becomes the cluster's key."""
         try:
             barrier = Barrier(base64.b64decode(key, validate=True))
-            content = open_records(barrier, self.locked)
+            content = open_records(barrier, self.foreign_records)
         except (BarrierError, ValueError):
             return False
         self.unseal_key = key
         self.barrier = barrier
-        self.locked = {}
+        self.foreign_records = {}
         self.replace(content)
         return self.unseal(node, key)
 
@@ -150,16 +150,16 @@ class DevelopmentCluster:
         with self.lock:
             previous = self.active
             self.active = None
-            self._elect(last=previous)
+            self._elect(previous=previous)
 
-    def _elect(self, last: DevelopmentNode | None = None) -> None:
+    def _elect(self, previous: DevelopmentNode | None = None) -> None:
         """Choose a leader if a majority of nodes is unsealed, as in Raft. A valid leader keeps the role."""
         candidates = [node for node in self.nodes if self._may_lead(node)]
         if 2 * len(candidates) <= len(self.nodes):
             candidates = []
         if self.active in candidates:
             return
-        others = [node for node in candidates if node is not last]
+        others = [node for node in candidates if node is not previous]
         self.active = next(iter(others or candidates), None)
         self.term += 1
         self.active_since = now()
@@ -223,10 +223,10 @@ class DevelopmentCluster:
                 setattr(self, content_field.name, getattr(content, content_field.name))
             self.markers.clear()
 
-    def take_foreign(self, records: dict[bytes, bytes]) -> None:
+    def load_foreign_records(self, records: dict[bytes, bytes]) -> None:
         """Load records that another unseal key sealed. All nodes stay sealed until that key is provided."""
         with self.lock:
-            self.locked = records
+            self.foreign_records = records
             for node in self.nodes:
                 self.seal(node)
 

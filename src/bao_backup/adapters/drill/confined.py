@@ -21,11 +21,15 @@ _IFF_RUNNING = 0x40
 #: linux/prctl.h.
 _PR_SET_PDEATHSIG = 1
 #: Inside the folder.
-CONFIGURATION = "server.json"
-LIBRARIES = "libraries"
+CONFIG_FILE = "server.json"
+LIBRARIES_FOLDER = "libraries"
 #: One node needs no autopilot, and with it Vault can hang in a restore:
 #: docs/decisions/0011-how-a-restore-ends.md.
-_VARIABLES = {"HOME": "/", "VAULT_RAFT_AUTOPILOT_DISABLE": "true", "LD_LIBRARY_PATH": f"/{LIBRARIES}"}
+_SERVER_ENVIRONMENT = {
+    "HOME": "/",
+    "VAULT_RAFT_AUTOPILOT_DISABLE": "true",
+    "LD_LIBRARY_PATH": f"/{LIBRARIES_FOLDER}",
+}
 
 
 def main(folder: str, program: str) -> None:
@@ -38,7 +42,7 @@ def main(folder: str, program: str) -> None:
     os.chroot(folder)
     os.chdir("/")
     try:
-        os.execve(server, [program, "server", f"-config=/{CONFIGURATION}"], _VARIABLES)  # noqa: S606
+        os.execve(server, [program, "server", f"-config=/{CONFIG_FILE}"], _SERVER_ENVIRONMENT)  # noqa: S606
     except OSError as error:
         sys.exit(f"cannot execute {program} ({error.strerror}): TMPDIR must not be mounted with noexec")
 

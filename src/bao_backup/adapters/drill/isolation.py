@@ -12,20 +12,20 @@ from pathlib import Path
 
 from bao_backup.core.errors.drill import NotIsolatedError
 
-_PROCESSES = Path("/proc")
+_PROC = Path("/proc")
 
 
-def prove_isolation(stream: socket.socket) -> None:
+def verify_isolation(stream: socket.socket) -> None:
     """Verify that the process at the other end of a Unix socket is isolated from the network.
 
     It must be in another network namespace than this process, and the only interface there must be the
     loopback. So it has no route to anywhere, whatever its data tells it to call. Raises NotIsolatedError.
     """
     doing = "confirm that the drill server is isolated from the network"
-    pid = str(peer_process(stream))
+    pid = str(peer_pid(stream))
     try:
-        shares_namespace = os.readlink(_PROCESSES / pid / "ns/net") == os.readlink(_PROCESSES / "self/ns/net")
-        interfaces = _read_interfaces(_PROCESSES / pid / "net/dev")
+        shares_namespace = os.readlink(_PROC / pid / "ns/net") == os.readlink(_PROC / "self/ns/net")
+        interfaces = _read_interfaces(_PROC / pid / "net/dev")
     except OSError as error:
         why = f"the server's network namespace is unreadable: {(error.strerror or 'error').lower()}"
         raise NotIsolatedError(doing, why) from error
@@ -38,7 +38,7 @@ def prove_isolation(stream: socket.socket) -> None:
         )
 
 
-def peer_process(stream: socket.socket) -> int:
+def peer_pid(stream: socket.socket) -> int:
     """Return the id of the process at the other end of a Unix socket."""
     credentials = stream.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
     return int(struct.unpack("3i", credentials)[0])

@@ -12,15 +12,15 @@ import struct
 import subprocess
 from pathlib import Path
 
-from bao_backup.adapters.drill.confined import LIBRARIES
-from bao_backup.adapters.drill.programs import ANSWER_SECONDS, Executable
+from bao_backup.adapters.drill.confined import LIBRARIES_FOLDER
+from bao_backup.adapters.drill.programs import COMMAND_TIMEOUT, Executable
 from bao_backup.core.errors.drill import DrillServerMissingError
 
 #: elf(5), by class (32 and 64 bits): e_phoff, e_phentsize and e_phnum; then p_type, p_offset and p_filesz.
-_LAYOUTS = {b"\x7fELF\1": ("=28xI10xHH", "=II8xI"), b"\x7fELF\2": ("=32xQ14xHH", "=I4xQ16xQ")}
+_ELF_LAYOUTS = {b"\x7fELF\1": ("=28xI10xHH", "=II8xI"), b"\x7fELF\2": ("=32xQ14xHH", "=I4xQ16xQ")}
 _PT_INTERP = 3
 #: A line of `ld.so --list`: "libc.so.6 => /lib/libc.so.6 (0x...)", or only the path.
-_LISTED = re.compile(r"^\s*(?:(\S+) => )?(/.*) \(0x[0-9a-f]+\)$", re.MULTILINE)
+_LIBRARY_LINE = re.compile(r"^\s*(?:(\S+) => )?(/.*) \(0x[0-9a-f]+\)$", re.MULTILINE)
 
 
 def copy_libraries(program: Executable, root: Path) -> None:
@@ -29,9 +29,9 @@ def copy_libraries(program: Executable, root: Path) -> None:
     if loader is None:
         return
     files = {loader: loader}
-    for name, path in _LISTED.findall(_list_libraries(loader, program)):
+    for name, path in _LIBRARY_LINE.findall(_list_libraries(loader, program)):
         if name and "/" not in name:
-            files[f"/{LIBRARIES}/{name}"] = path
+            files[f"/{LIBRARIES_FOLDER}/{name}"] = path
         else:
             files[name or path] = path
     for chroot_path, host_path in files.items():
@@ -45,11 +45,11 @@ def _read_loader(program: Path) -> str | None:
     """Return the path of the program's dynamic loader, or None for a static program."""
     with program.open("rb") as file:
         header = file.read(64)
-        if header[:5] not in _LAYOUTS:
+        if header[:5] not in _ELF_LAYOUTS:
             why = "the file is a wrapper, and the binary that it starts was not found"
             hint = "set --server-binary to the binary itself"
             raise DrillServerMissingError(f"isolate {program}", why, hint=hint)
-        header_format, entry_format = _LAYOUTS[header[:5]]
+        header_format, entry_format = _ELF_LAYOUTS[header[:5]]
         start, size, count = struct.unpack_from(header_format, header)
         for number in range(count):
             file.seek(start + number * size)
@@ -69,7 +69,7 @@ def _list_libraries(loader: str, program: Executable) -> str:
             encoding="utf-8",
             errors="surrogateescape",
             check=True,
-            timeout=ANSWER_SECONDS,
+            timeout=COMMAND_TIMEOUT,
             env={"LD_LIBRARY_PATH": program.library_path},
         ).stdout
     except subprocess.SubprocessError as error:

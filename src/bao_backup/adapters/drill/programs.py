@@ -19,43 +19,45 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from bao_backup.adapters.drill.isolation import peer_process
-from bao_backup.core.drill.server_choice import Release, ServerProgram, fits
+from bao_backup.adapters.drill.isolation import peer_pid
+from bao_backup.core.drill.server_choice import Release, ServerProgram, can_drill
 from bao_backup.core.errors.drill import DrillServerMissingError
 from bao_backup.core.products import OPENBAO, VAULT
 
-_NAMES = ("bao", "vault")
+_COMMAND_NAMES = ("bao", "vault")
 #: "OpenBao v2.7.2 (...), built ..." and "Vault v1.21.2, built ...".
-_VERSION = re.compile(rf"\b({OPENBAO}|{VAULT}) v(\d+\.\d+\.\d+[\w.+-]*)")
+_VERSION_PATTERN = re.compile(rf"\b({OPENBAO}|{VAULT}) v(\d+\.\d+\.\d+[\w.+-]*)")
 
 #: A launcher may need any variable, but no credential and no setting of a client.
-_WITHHELD = re.compile(
+_REMOVED_VARIABLES = re.compile(
     r"^(AWS|AZURE|GOOGLE|BACKUP)_|^(BAO|VAULT)_(ADDR|AGENT|CA|CLIENT|HEADERS)|TOKEN|SECRET|PASSWORD|KEY|PROXY",
     re.IGNORECASE,
 )
-ANSWER_SECONDS = 60
+COMMAND_TIMEOUT = 60
 
 
 def _find_programs(on_broken: Callable[[str], None]) -> Iterator[ServerProgram]:
     """Yield each `bao` and `vault` on the PATH, in order. A broken one is reported to `on_broken`."""
-    paths = (shutil.which(name, path=folder) for folder in os.get_exec_path() for name in _NAMES)
+    paths = (shutil.which(name, path=folder) for folder in os.get_exec_path() for name in _COMMAND_NAMES)
     for path in dict.fromkeys(filter(None, paths)):
         try:
-            yield read_program(Path(path))
+            yield identify_program(Path(path))
         except DrillServerMissingError as error:
             on_broken(f"{path} ({error.why})")
 
 
-def find_program(named: Path | None, backup: Release) -> ServerProgram:
+def find_program(explicit_path: Path | None, backup: Release) -> ServerProgram:
     """Return the program at `explicit_path`, or else the first on the PATH that can drill the backup.
 
     Raises DrillServerMissingError.
     """
     rejected: list[str] = []
     hint = None
-    programs: Iterable[ServerProgram] = [read_program(named)] if named else _find_programs(rejected.append)
+    programs: Iterable[ServerProgram] = (
+        [identify_program(explicit_path)] if explicit_path else _find_programs(rejected.append)
+    )
     for program in programs:
-        if fits(program, backup, named=named is not None):
+        if can_drill(program, backup, explicit=explicit_path is not None):
             return program
         rejected.append(f"{program.path} ({program})")
         if program.is_other_product(backup):
@@ -64,7 +66,7 @@ def find_program(named: Path | None, backup: Release) -> ServerProgram:
     raise DrillServerMissingError("find a server for the drill", why, hint=hint)
 
 
-def read_program(path: Path) -> ServerProgram:
+def identify_program(path: Path) -> ServerProgram:
     """Run a program's `version` command, and parse it. Raises DrillServerMissingError for a non-server."""
     doing = f"get the version of {path}"
     try:
@@ -75,13 +77,13 @@ def read_program(path: Path) -> ServerProgram:
             text=True,
             errors="replace",
             check=False,
-            timeout=ANSWER_SECONDS,
+            timeout=COMMAND_TIMEOUT,
             env=launcher_environment(),
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         why = (getattr(error, "strerror", "") or "timed out").lower()
         raise DrillServerMissingError(doing, why) from error
-    match = _VERSION.search(result.stdout)
+    match = _VERSION_PATTERN.search(result.stdout)
     if not match:
         last_line = result.stderr.strip().rpartition("\n")[2][:200] if result.returncode else ""
         raise DrillServerMissingError(doing, last_line or "the program is neither OpenBao nor Vault")
@@ -98,7 +100,7 @@ class Executable(NamedTuple):
 
 def launcher_environment() -> dict[str, str]:
     """Return the environment for a command that runs outside the isolation, without credentials."""
-    kept = {name: value for name, value in os.environ.items() if not _WITHHELD.search(name)}
+    kept = {name: value for name, value in os.environ.items() if not _REMOVED_VARIABLES.search(name)}
     # Without a token, the program would ask the user's token helper for one.
     return kept | {"BAO_TOKEN": "none", "VAULT_TOKEN": "none"}
 
@@ -119,33 +121,33 @@ def find_executable(command: str) -> Executable:
             start_new_session=True,
         ) as process:
             try:
-                executable = _wait_for_caller(listener, process)
+                executable = _wait_for_client(listener, process)
             finally:
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
     return executable or Executable(Path(command).resolve(), os.environ.get("LD_LIBRARY_PATH", ""))
 
 
-def _wait_for_caller(listener: socket.socket, process: subprocess.Popen[bytes]) -> Executable | None:
+def _wait_for_client(listener: socket.socket, process: subprocess.Popen[bytes]) -> Executable | None:
     """Wait until `process` or a descendant connects, and return its executable. None if none does."""
-    deadline = time.monotonic() + ANSWER_SECONDS
+    deadline = time.monotonic() + COMMAND_TIMEOUT
     while process.poll() is None and time.monotonic() < deadline:
         with suppress(TimeoutError, ProcessLookupError), listener.accept()[0] as stream:
-            pid = peer_process(stream)
+            pid = peer_pid(stream)
             # Any user can connect to an abstract socket.
             if pid and os.getsid(pid) == process.pid:
-                return _executable_of(Path(f"/proc/{pid}"))
+                return _read_executable(Path(f"/proc/{pid}"))
     return None
 
 
-def _executable_of(process: Path) -> Executable | None:
+def _read_executable(proc_folder: Path) -> Executable | None:
     """Read the executable and the library path of a process from its folder in /proc."""
     try:
-        path = (process / "exe").readlink()
-        variables = (process / "environ").read_bytes().split(b"\0")
+        path = (proc_folder / "exe").readlink()
+        variables = (proc_folder / "environ").read_bytes().split(b"\0")
     except PermissionError:
         # A file with capabilities hides both, and Vault's packages set cap_ipc_lock.
-        command = os.fsdecode((process / "cmdline").read_bytes().partition(b"\0")[0])
+        command = os.fsdecode((proc_folder / "cmdline").read_bytes().partition(b"\0")[0])
         command_path = shutil.which(command)
         return Executable(Path(command_path).resolve()) if command_path else None
     assignments = (os.fsdecode(variable).partition("=") for variable in variables)

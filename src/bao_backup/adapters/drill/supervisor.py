@@ -34,13 +34,13 @@ def main(folder: Path, program: str) -> None:
         server: subprocess.Popen[bytes] | None = None
         try:
             while sys.stdin.readline():
-                _end(server)
+                _kill(server)
                 (folder / SOCKET).unlink(missing_ok=True)
                 log_offset = 0 if server is None else (folder / LOG).stat().st_size
                 server = _start(folder, program)
                 print(server.pid, log_offset, flush=True)
         finally:
-            _end(server)
+            _kill(server)
             shutil.rmtree(folder, ignore_errors=True)
 
 
@@ -52,7 +52,7 @@ def _start(folder: Path, program: str) -> subprocess.Popen[bytes]:
         )
 
 
-def _end(server: subprocess.Popen[bytes] | None) -> None:
+def _kill(server: subprocess.Popen[bytes] | None) -> None:
     if server is not None:
         server.kill()
         server.wait()

@@ -15,4 +15,4 @@ def load_aes_gcm() -> AesGcm:
         why = "the cryptography library is not installed"
         hint = "reinstall bao-backup with its dependencies"
         raise ExtraMissingError("open a backup with its keys", why, hint=hint) from None
-    return AesGcm(cipher=AESGCM, refusal=InvalidTag)
+    return AesGcm(cipher=AESGCM, tag_error=InvalidTag)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric import ed25519
 
 _KEY_ID_DIGITS = 16
-_PEM = "-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n"
+_PEM_TEMPLATE = "-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n"
 _EXPECTED_PRIVATE = "expected an Ed25519 private key in PEM format, as written by bao-backup key generate"
 _EXPECTED_PUBLIC = "expected an Ed25519 public key in PEM format, as written by bao-backup key generate"
 
@@ -125,7 +125,7 @@ def read_public_key(
 
     doing = f"read the trusted key {name}"
     try:
-        pem = text if text.startswith("-----") else _PEM.format(text)
+        pem = text if text.startswith("-----") else _PEM_TEMPLATE.format(text)
         key = load_pem_public_key(pem.encode())
     except (ValueError, UnsupportedAlgorithm) as error:
         raise ConfigurationError(doing, _EXPECTED_PUBLIC) from error

@@ -14,13 +14,15 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.ports.keys import Identity
 from bao_backup.user_input import read_text
 
-_FORMS = "use a key file from age-keygen, or an ed25519 or RSA SSH private key"
-_USE_AGE = "use download --unverified, and decrypt that file with age itself: age --decrypt --identity FILE"
-_UNLOCK_AGE = "decrypt the key file into a pipe with age: --identity <(age --decrypt FILE)"
-_UNLOCK_SSH = f"remove the passphrase from a copy with ssh-keygen -p -N '' -f COPY; or {_USE_AGE}"
-_FROM_PUTTY = "convert the key: puttygen FILE -O private-openssh -o NEW"
+_FORMATS_HINT = "use a key file from age-keygen, or an ed25519 or RSA SSH private key"
+_USE_AGE_HINT = (
+    "use download --unverified, and decrypt that file with age itself: age --decrypt --identity FILE"
+)
+_UNLOCK_AGE_HINT = "decrypt the key file into a pipe with age: --identity <(age --decrypt FILE)"
+_UNLOCK_SSH_HINT = f"remove the passphrase from a copy with ssh-keygen -p -N '' -f COPY; or {_USE_AGE_HINT}"
+_PUTTY_HINT = "convert the key: puttygen FILE -O private-openssh -o NEW"
 #: A PEM block, even a truncated one, or else a line that is not a comment.
-_ENTRY = re.compile(
+_ENTRY_PATTERN = re.compile(
     r"^-----BEGIN (?P<label>[A-Z0-9 ]+)-----(?s:(?P<body>.*?))(?:-----END (?P=label)-----|(?=-----BEGIN )|\Z)"
     r"|^[^#\n].*",
     re.MULTILINE,
@@ -29,11 +31,11 @@ _ENTRY = re.compile(
 _MAX_PROBLEMS = 3
 
 
-class _Unusable(NamedTuple):
+class _UnusableEntry(NamedTuple):
     """An entry of an identity file that is not a usable key."""
 
-    what: str
-    hint: str = _FORMS
+    description: str
+    hint: str = _FORMATS_HINT
 
 
 def read_identities(paths: Sequence[Path]) -> tuple[Identity, ...]:
@@ -45,52 +47,52 @@ def read_identities(paths: Sequence[Path]) -> tuple[Identity, ...]:
     identities = []
     for number, path in enumerate(paths, 1):
         label = f"identity {number} of {len(paths)} from" if len(paths) > 1 else "the identity"
-        for file in _files_of(path):
+        for file in _list_key_files(path):
             text = read_text(file, f"read {label} {file}", hint="check --identity, or the Secret")
-            identities.append(_parse(str(file), text))
+            identities.append(_parse_identity(str(file), text))
     if not any(identity.keys for identity in identities):
         first = identities[0]
         raise IdentityError(f"read the identity {first.name}", "; ".join(first.problems), hint=first.hint)
     return tuple(identities)
 
 
-def _files_of(path: Path) -> list[Path]:
+def _list_key_files(path: Path) -> list[Path]:
     if not os.path.isdir(path):
         return [path]
     files = [file for file in sorted(path.glob("[!.]*")) if file.is_file()]
     if not files:
-        raise IdentityError(f"read the identity {path}", "no private key was found", hint=_FORMS)
+        raise IdentityError(f"read the identity {path}", "no private key was found", hint=_FORMATS_HINT)
     return files
 
 
-def _parse(name: str, text: str) -> Identity:
+def _parse_identity(name: str, text: str) -> Identity:
     # A key that was pasted into YAML or a mail is indented.
     text = "\n".join(line.strip() for line in text.split("\n"))
     keys = []
     unusable = []
-    for location, entry in _entries(text):
-        if isinstance(entry, _Unusable):
-            unusable.append((f"{location} is {entry.what}", entry.hint))
+    for location, entry in _parse_entries(text):
+        if isinstance(entry, _UnusableEntry):
+            unusable.append((f"{location} is {entry.description}", entry.hint))
         else:
             keys.append(entry)
     if not keys and not unusable:
-        unusable.append(("no private key was found", _FORMS))
-    unusable.sort(key=lambda problem: problem[1] == _FORMS)  # real keys first
+        unusable.append(("no private key was found", _FORMATS_HINT))
+    unusable.sort(key=lambda problem: problem[1] == _FORMATS_HINT)  # real keys first
     problems = tuple(problem for problem, _ in unusable[:_MAX_PROBLEMS])
     return Identity(name, tuple(keys), problems, unusable[0][1] if unusable else "")
 
 
-def _entries(text: str) -> Iterator[tuple[str, object]]:
+def _parse_entries(text: str) -> Iterator[tuple[str, object]]:
     """Yield the location of each entry, and its key or an `_UnusableEntry`."""
     if text.lstrip().startswith("age-encryption.org/"):
         yield "the file", _parse_pem("AGE ENCRYPTED FILE", "")
         return
     if text.lstrip().startswith("PuTTY-User-Key-File-"):
-        yield "the file", _Unusable("a PuTTY key, which is not supported", _FROM_PUTTY)
+        yield "the file", _UnusableEntry("a PuTTY key, which is not supported", _PUTTY_HINT)
         return
     line = 1
     position = 0
-    for entry in _ENTRY.finditer(text):
+    for entry in _ENTRY_PATTERN.finditer(text):
         line += text.count("\n", position, entry.start())
         position = entry.start()
         label = entry["label"]
@@ -100,27 +102,27 @@ def _entries(text: str) -> Iterator[tuple[str, object]]:
 def _parse_line(line: str) -> object:
     """Parse a line into an age identity, or return an `_UnusableEntry`."""
     if line.startswith("AGE-PLUGIN-"):
-        return _Unusable("a key for an age plugin, which is not supported", _USE_AGE)
+        return _UnusableEntry("a key for an age plugin, which is not supported", _USE_AGE_HINT)
     if line.startswith("AGE-SECRET-KEY-PQ-"):
-        return _Unusable("a post-quantum key, which is not supported", _USE_AGE)
+        return _UnusableEntry("a post-quantum key, which is not supported", _USE_AGE_HINT)
     if line.startswith(("age1", "ssh-", "---- BEGIN SSH2 PUBLIC")):
-        return _Unusable("a public key")
+        return _UnusableEntry("a public key")
     try:
         return pyrage.x25519.Identity.from_str(line)
     except pyrage.IdentityError:
         if line.startswith("AGE-SECRET-KEY-1"):
-            return _Unusable(
+            return _UnusableEntry(
                 "not a valid private key: it is truncated or contains a wrong character", "copy the key again"
             )
-        return _Unusable("not a private key")
+        return _UnusableEntry("not a private key")
 
 
 def _parse_pem(label: str, body: str) -> object:
     """Parse a PEM block into an SSH identity, or return an `_UnusableEntry`."""
     if label == "AGE ENCRYPTED FILE":
-        return _Unusable("encrypted with a passphrase, which is not supported", _UNLOCK_AGE)
+        return _UnusableEntry("encrypted with a passphrase, which is not supported", _UNLOCK_AGE_HINT)
     if not label.endswith("PRIVATE KEY"):
-        return _Unusable("a public key" if label.endswith("PUBLIC KEY") else "not a private key")
+        return _UnusableEntry("a public key" if label.endswith("PUBLIC KEY") else "not a private key")
     # Some CI systems turn the line ends of a variable into spaces, or into the two characters \n.
     lines = body.strip().splitlines() if "Proc-Type:" in body else body.replace("\\n", " ").split()
     pem = "\n".join([f"-----BEGIN {label}-----", *lines, f"-----END {label}-----", ""])
@@ -132,8 +134,8 @@ def _parse_ssh_key(pem: bytes, *, is_openssh: bool) -> object:
 
     age reads all three, but pyrage does not, so the PKCS formats are converted first.
     """
-    locked = _Unusable("an SSH key with a passphrase, which is not supported", _UNLOCK_SSH)
-    unusable = _Unusable("not an SSH key that age can use: it is incomplete or of an unsupported type")
+    locked = _UnusableEntry("an SSH key with a passphrase, which is not supported", _UNLOCK_SSH_HINT)
+    unusable = _UnusableEntry("not an SSH key that age can use: it is incomplete or of an unsupported type")
     if not is_openssh:
         from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - most keys are not in PEM
         from cryptography.hazmat.primitives import serialization  # noqa: PLC0415
@@ -151,12 +153,12 @@ def _parse_ssh_key(pem: bytes, *, is_openssh: bool) -> object:
             serialization.Encoding.PEM, serialization.PrivateFormat.OpenSSH, serialization.NoEncryption()
         )
     try:
-        return pyrage.ssh.Identity.from_buffer(_with_lines_of_openssh(pem))
+        return pyrage.ssh.Identity.from_buffer(_rewrap_pem(pem))
     except pyrage.IdentityError as error:
         return locked if "decrypted first" in str(error) or _is_encrypted(pem) else unusable
 
 
-def _with_lines_of_openssh(pem: bytes) -> bytes:
+def _rewrap_pem(pem: bytes) -> bytes:
     """Rewrap a PEM body to 70 characters per line, as pyrage requires."""
     first, *lines, last = pem.splitlines()
     return b"\n".join([first, *re.findall(rb".{1,70}", b"".join(lines)), last, b""])

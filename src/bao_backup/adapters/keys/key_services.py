@@ -25,22 +25,22 @@ from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.net.proxy import proxy_for
 
 #: AWS's error codes for a data key that was not encrypted with the given key.
-_WRONG_KEY = {"InvalidCiphertextException", "IncorrectKeyException"}
+_AWS_WRONG_KEY_CODES = {"InvalidCiphertextException", "IncorrectKeyException"}
 _ARN = re.compile(r"arn:[\w-]+:kms:([\w-]+):")
 #: An Azure key, with or without its version.
-_AZURE_KEY = re.compile(r"(https://[\w.-]+(?::\d+)?/keys/[\w-]+)(?:/\w*)?", re.ASCII)
+_AZURE_KEY_URL = re.compile(r"(https://[\w.-]+(?::\d+)?/keys/[\w-]+)(?:/\w*)?", re.ASCII)
 _AZURE_VERSION = re.compile(r"\w+", re.ASCII)
 _BASE64_URL = re.compile(rb"[\w-]+")
 #: Azure's HTTP statuses for a key that does not decrypt the data key, and for an unknown key version.
-_AZURE_WRONG_KEY = {400, 404}
+_AZURE_WRONG_KEY_STATUSES = {400, 404}
 #: Timeouts to connect and to respond, in seconds. The library's defaults are five minutes each.
 _AZURE_LIMITS = {"connection_timeout": 10, "read_timeout": 30, "retry_total": 2}
 
 
 def open_aws(key_id: str, endpoint: str) -> Unwrap:
     """Return an `Unwrap` for an AWS KMS key. The region comes from its ARN, else from the environment."""
-    boto3 = _load("boto3", "aws")
-    errors = _load("botocore.exceptions", "aws")
+    boto3 = _import_extra("boto3", "aws")
+    errors = _import_extra("botocore.exceptions", "aws")
 
     def unwrap(blob: SealBlob) -> bytes | None:
         doing = f"decrypt with the AWS KMS key {key_id}"
@@ -51,11 +51,11 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
             create_client = partial(boto3.client, "kms", region_name=region, endpoint_url=endpoint or None)
             proxy = proxy_for(create_client().meta.endpoint_url)
             proxies = dict.fromkeys(("http", "https"), proxy.url) if proxy else {}
-            client = create_client(config=_load("botocore.config", "aws").Config(proxies=proxies))
+            client = create_client(config=_import_extra("botocore.config", "aws").Config(proxies=proxies))
             key: bytes = client.decrypt(KeyId=key_id, CiphertextBlob=blob.wrapped_key)["Plaintext"]
         except errors.ClientError as error:
             code = str(error.response.get("Error", {}).get("Code", ""))
-            if code in _WRONG_KEY:
+            if code in _AWS_WRONG_KEY_CODES:
                 return None
             raise KeyServiceError(doing, f"AWS KMS returned {code}") from None
         except errors.NoRegionError:
@@ -73,9 +73,9 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
 
 def open_google(key_id: str, endpoint: str) -> Unwrap:
     """Return an `Unwrap` for a Google Cloud KMS key, using google-cloud-kms."""
-    kms = _load("google.cloud.kms", "gcp")
-    errors = _load("google.api_core.exceptions", "gcp")
-    auth_errors = _load("google.auth.exceptions", "gcp")
+    kms = _import_extra("google.cloud.kms", "gcp")
+    errors = _import_extra("google.api_core.exceptions", "gcp")
+    auth_errors = _import_extra("google.auth.exceptions", "gcp")
 
     def unwrap(blob: SealBlob) -> bytes | None:
         # The service finds the version by itself.
@@ -83,7 +83,7 @@ def open_google(key_id: str, endpoint: str) -> Unwrap:
         doing = f"decrypt with the Google Cloud KMS key {name}"
         options = {"api_endpoint": endpoint} if endpoint else None
         try:
-            with _guarded():
+            with _guard_requests():
                 client = kms.KeyManagementServiceClient(transport="rest", client_options=options)
                 key: bytes = client.decrypt(request={"name": name, "ciphertext": blob.wrapped_key}).plaintext
         except errors.BadRequest as error:
@@ -111,16 +111,16 @@ def _google_status(response: Any) -> str:
 def open_azure(key_id: str, endpoint: str) -> Unwrap:
     """Return an `Unwrap` for a key in Azure Key Vault or Managed HSM. `key_id` is the key's URL."""
     doing = "open the backup's seal with Azure Key Vault"
-    match = _AZURE_KEY.fullmatch(key_id)
+    match = _AZURE_KEY_URL.fullmatch(key_id)
     if match is None:
         hint = "use the form https://VAULT.vault.azure.net/keys/KEY"
         raise ConfigurationError(doing, "--kms is not a key URL", hint=hint)
     if endpoint:
         why = "--kms-endpoint does not apply to Azure: the key URL contains the address"
         raise ConfigurationError(doing, why, hint="remove --kms-endpoint")
-    crypto = _load("azure.keyvault.keys.crypto", "azure")
-    identity = _load("azure.identity", "azure")
-    errors = _load("azure.core.exceptions", "azure")
+    crypto = _import_extra("azure.keyvault.keys.crypto", "azure")
+    identity = _import_extra("azure.identity", "azure")
+    errors = _import_extra("azure.core.exceptions", "azure")
     # Without a handler, the library's warnings would clutter standard error.
     logging.getLogger("azure").addHandler(logging.NullHandler())
     doing = f"decrypt with the Azure key {match[1]}"
@@ -132,7 +132,7 @@ def open_azure(key_id: str, endpoint: str) -> Unwrap:
         version_url = f"{match[1]}/{blob.key_id}"
         try:
             with (
-                _guarded(),
+                _guard_requests(),
                 identity.DefaultAzureCredential() as credential,
                 crypto.CryptographyClient(version_url, credential, **_AZURE_LIMITS) as client,
             ):
@@ -142,7 +142,7 @@ def open_azure(key_id: str, endpoint: str) -> Unwrap:
                 doing, "Azure rejected the credentials from the environment, or none were found"
             ) from None
         except errors.HttpResponseError as error:
-            if error.status_code in _AZURE_WRONG_KEY:
+            if error.status_code in _AZURE_WRONG_KEY_STATUSES:
                 return None
             raise KeyServiceError(doing, f"Azure Key Vault returned {error.status_code}") from None
         except (errors.AzureError, OSError, ValueError) as error:
@@ -161,13 +161,13 @@ def _decode_azure_key(stored: bytes) -> bytes:
     return urlsafe_b64decode(stored + b"=" * (-len(stored) % 4))
 
 
-def _guarded() -> AbstractContextManager[object]:
-    from bao_backup.net.libraries import guarded  # noqa: PLC0415 - it loads requests
+def _guard_requests() -> AbstractContextManager[object]:
+    from bao_backup.net.libraries import enforce_network_rules  # noqa: PLC0415 - it loads requests
 
-    return guarded(_AZURE_LIMITS["read_timeout"])
+    return enforce_network_rules(_AZURE_LIMITS["read_timeout"])
 
 
-def _load(module: str, extra: str) -> ModuleType:
+def _import_extra(module: str, extra: str) -> ModuleType:
     try:
         return importlib.import_module(module)
     except ImportError:

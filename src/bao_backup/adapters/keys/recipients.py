@@ -10,12 +10,14 @@ from collections.abc import Sequence
 
 import pyrage
 
-from bao_backup.core.documents.encryption import parse_recipient, read_recipients
+from bao_backup.core.documents.encryption import parse_recipient, parse_recipients
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import shown_name
+from bao_backup.file_names import redact_path
 
 _KEY_PREFIXES = ("age1", "ssh-")
-_ONE_EACH = "each new key is for one person: pass --recipient once per person, with one public key each"
+_ONE_KEY_PER_PERSON_HINT = (
+    "each new key is for one person: pass --recipient once per person, with one public key each"
+)
 _DOING = "encrypt the new unseal keys"
 
 
@@ -24,7 +26,7 @@ def check_recipient(recipient: str) -> None:
     encrypt_to(recipient, "test")
 
 
-def encrypt_each(texts: Sequence[str], recipients: Sequence[str]) -> list[str]:
+def encrypt_pairwise(texts: Sequence[str], recipients: Sequence[str]) -> list[str]:
     """Encrypt each text to the recipient at the same position, and return the results in base64.
 
     `base64 -d | age -d`, or `base64 -d | gpg -d`, decrypts them.
@@ -35,40 +37,44 @@ def encrypt_each(texts: Sequence[str], recipients: Sequence[str]) -> list[str]:
 def encrypt_to(recipient: str, text: str) -> str:
     """Encrypt a text to an age or SSH public key, or to the PGP key in the named file. Returns base64."""
     is_key = recipient.startswith(_KEY_PREFIXES) and not os.path.isfile(recipient)
-    encrypt = _encrypt_by_age if is_key else _encrypt_by_pgp
+    encrypt = _encrypt_with_age if is_key else _encrypt_with_pgp
     return b64encode(encrypt(recipient, text.encode())).decode()
 
 
-def _encrypt_by_age(recipient: str, text: bytes) -> bytes:
-    key, *extra_keys = read_recipients([recipient], "--recipient")
+def _encrypt_with_age(recipient: str, text: bytes) -> bytes:
+    key, *extra_keys = parse_recipients([recipient], "--recipient")
     if extra_keys:
         raise ConfigurationError(
-            _DOING, f"one --recipient contains {1 + len(extra_keys)} keys", hint=_ONE_EACH
+            _DOING, f"one --recipient contains {1 + len(extra_keys)} keys", hint=_ONE_KEY_PER_PERSON_HINT
         )
     encrypted: bytes = pyrage.encrypt(text, [parse_recipient(key)])
     return encrypted
 
 
-def _encrypt_by_pgp(recipient: str, text: bytes) -> bytes:
+def _encrypt_with_pgp(recipient: str, text: bytes) -> bytes:
     """Encrypt with gpg. The text goes through a pipe, never through a file or an argument."""
     if not os.path.isfile(recipient):
         hint = "pass a file with a PGP public key, or an age or SSH public key"
-        raise ConfigurationError(_DOING, f"the file {shown_name(recipient)} does not exist", hint=hint)
+        raise ConfigurationError(_DOING, f"the file {redact_path(recipient)} does not exist", hint=hint)
     with tempfile.TemporaryDirectory() as home:
-        key_listing = _gpg(home, "--with-colons", "--show-keys", "--", recipient).stdout
-        result = _gpg(home, "--trust-model", "always", "--recipient-file", recipient, "--encrypt", text=text)
+        key_listing = _run_gpg(home, "--with-colons", "--show-keys", "--", recipient).stdout
+        result = _run_gpg(
+            home, "--trust-model", "always", "--recipient-file", recipient, "--encrypt", stdin=text
+        )
     if result.returncode != 0:
-        raise ConfigurationError(_DOING, f"gpg rejected the key in {shown_name(recipient)}")
+        raise ConfigurationError(_DOING, f"gpg rejected the key in {redact_path(recipient)}")
     # gpg uses the first key of a file, and silently ignores the others.
     count = sum(line.startswith(b"pub:") for line in key_listing.splitlines())
     if count > 1:
-        raise ConfigurationError(_DOING, f"{shown_name(recipient)} contains {count} keys", hint=_ONE_EACH)
+        raise ConfigurationError(
+            _DOING, f"{redact_path(recipient)} contains {count} keys", hint=_ONE_KEY_PER_PERSON_HINT
+        )
     return result.stdout
 
 
-def _gpg(home: str, *arguments: str, text: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+def _run_gpg(home: str, *arguments: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
     command = ["gpg", "--batch", "--quiet", "--no-options", "--homedir", home, *arguments]
     try:
-        return subprocess.run(command, input=text, capture_output=True, check=False, timeout=60)  # noqa: S603 - no shell
+        return subprocess.run(command, input=stdin, capture_output=True, check=False, timeout=60)  # noqa: S603 - no shell
     except OSError:
         raise ConfigurationError(_DOING, "gpg is not installed", hint="install GnuPG") from None

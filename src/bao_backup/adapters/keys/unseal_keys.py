@@ -9,20 +9,20 @@ from bao_backup.core.errors.keys import KeysUnusableError
 from bao_backup.user_input import load_yaml
 
 
-def read_shares(source: bytes | Mapping[str, bytes], *, recovery: bool = False) -> tuple[bytes, ...]:
+def read_shares(source: bytes | Mapping[str, bytes], *, allow_recovery: bool = False) -> tuple[bytes, ...]:
     """Return the shares in a file, or in the files of a folder, in order. Raises KeysUnusableError.
 
     With `allow_recovery`, recovery keys are returned if there are no unseal keys.
     """
     shares = []
-    for share in find_shares(source, _load_yaml, recovery=recovery):
+    for share in find_shares(source, _load_yaml, allow_recovery=allow_recovery):
         if isinstance(share, KeysUnusableError):
             raise share
         shares.append(share)
     return tuple(shares)
 
 
-def list_shares(source: bytes | Mapping[str, bytes]) -> list[bytes | KeysUnusableError]:
+def read_shares_or_errors(source: bytes | Mapping[str, bytes]) -> list[bytes | KeysUnusableError]:
     """Like `read_shares`, but return the error of each malformed share in its position."""
     return find_shares(source, _load_yaml)
 

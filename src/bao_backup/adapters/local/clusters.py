@@ -11,7 +11,7 @@ import msgspec
 from bao_backup.adapters.local.database import Database, to_json
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import BackupStatus, OperationLock, RunWarnings
-from bao_backup.core.reconcile.restore.warnings import is_of_restore
+from bao_backup.core.reconcile.restore.warnings import is_restore_work
 
 _COLUMNS = (
     "uid, namespace, name, state, document, generation, status, lock, version, succeeded, failed, dropped"
@@ -47,7 +47,7 @@ class ClusterRow(NamedTuple):
     dropped: int
 
 
-class Clusters:
+class ClusterTable:
     """Reads and writes the `cluster` table."""
 
     def __init__(self, database: Database) -> None:
@@ -56,7 +56,7 @@ class Clusters:
     def put_document(self, uid: str, namespace: str, name: str, document: str) -> None:
         """Write the last valid document. A changed document increases the generation."""
         with self._database.transaction():
-            self._database.change(
+            self._database.execute(
                 "INSERT INTO cluster (uid, namespace, name, state, document, generation, status, version)"
                 " VALUES (?, ?, ?, 'configured', ?, 1, '{}', 1) ON CONFLICT (uid) DO UPDATE SET"
                 " document = excluded.document, generation = generation + 1"
@@ -67,7 +67,7 @@ class Clusters:
     def set_configured(self, configured: Iterable[str]) -> None:
         """Mark these clusters as configured. Mark the others as leaving, and delete their open requests."""
         configured_uids = set(configured)
-        rows = self._database.rows("SELECT uid, state FROM cluster")
+        rows = self._database.fetch_all("SELECT uid, state FROM cluster")
         added = [uid for uid, state in rows if uid in configured_uids and state != ClusterState.CONFIGURED]
         removed = [
             uid for uid, state in rows if uid not in configured_uids and state == ClusterState.CONFIGURED
@@ -79,7 +79,7 @@ class Clusters:
                 self._set_state(uid, ClusterState.CONFIGURED)
             for uid in removed:
                 self._set_state(uid, ClusterState.LEAVING)
-                self._database.change("DELETE FROM request WHERE uid = ? AND cleared = 0", (uid,))
+                self._database.execute("DELETE FROM request WHERE uid = ? AND cleared = 0", (uid,))
 
     def set_gone(self, uid: str) -> None:
         """Mark a removed cluster as gone, once its runs have finished."""
@@ -87,31 +87,31 @@ class Clusters:
             self._set_state(uid, ClusterState.GONE)
 
     def _set_state(self, uid: str, state: ClusterState) -> None:
-        self._database.change("UPDATE cluster SET state = ? WHERE uid = ?", (state.value, uid))
+        self._database.execute("UPDATE cluster SET state = ? WHERE uid = ?", (state.value, uid))
 
     def get(self, uid: str) -> ClusterRow | None:
         """Return the cluster, or None if it is unknown."""
-        rows = self._database.rows(f"SELECT {_COLUMNS} FROM cluster WHERE uid = ?", (uid,))  # noqa: S608 - no value is in it
-        return _cluster(rows[0]) if rows else None
+        rows = self._database.fetch_all(f"SELECT {_COLUMNS} FROM cluster WHERE uid = ?", (uid,))  # noqa: S608 - no value is in it
+        return _parse_row(rows[0]) if rows else None
 
-    def present(self) -> list[ClusterRow]:
+    def list_present(self) -> list[ClusterRow]:
         """Return the clusters that are configured or leaving, sorted by namespace and name."""
-        rows = self._database.rows(
+        rows = self._database.fetch_all(
             f"SELECT {_COLUMNS} FROM cluster WHERE state != 'gone' ORDER BY namespace, name"  # noqa: S608 - no value is in it
         )
-        return [_cluster(row) for row in rows]
+        return [_parse_row(row) for row in rows]
 
     def versions(self) -> dict[str, int]:
         """Return the status version of each configured cluster, by uid."""
-        return dict(self._database.rows("SELECT uid, version FROM cluster WHERE state = 'configured'"))
+        return dict(self._database.fetch_all("SELECT uid, version FROM cluster WHERE state = 'configured'"))
 
-    def leaving(self) -> set[str]:
+    def leaving_uids(self) -> set[str]:
         """Return the uids of the clusters whose document was removed, but that are not gone yet."""
-        return {uid for (uid,) in self._database.rows("SELECT uid FROM cluster WHERE state = 'leaving'")}
+        return {uid for (uid,) in self._database.fetch_all("SELECT uid FROM cluster WHERE state = 'leaving'")}
 
-    def locked(self, holder: str | None = None) -> set[str]:
+    def locked_uids(self, holder: str | None = None) -> set[str]:
         """Return the uids of the clusters whose operation lock is held, optionally by a given holder."""
-        rows = self._database.rows(
+        rows = self._database.fetch_all(
             "SELECT uid FROM cluster WHERE lock IS NOT NULL"
             " AND (?1 IS NULL OR json_extract(lock, '$.holder') = ?1)",
             (holder,),
@@ -124,7 +124,7 @@ class Clusters:
         A request that this status accepts is linked to its run, for commands that wait for it.
         """
         with self._database.transaction():
-            changed = self._database.change(
+            changed = self._database.execute(
                 "UPDATE cluster SET status = ?, lock = ?, version = version + 1"
                 " WHERE uid = ? AND version = ?",
                 (to_json(status), to_json(lock), uid, version),
@@ -132,12 +132,12 @@ class Clusters:
             attempt = status.attempt
             if changed and status.accepted_trigger and attempt and attempt.trigger is not Trigger.SCHEDULED:
                 request_id = status.accepted_trigger.rpartition("-")[2]
-                self._database.change(
+                self._database.execute(
                     "UPDATE request SET run = ? WHERE uid = ? AND id = ? AND run IS NULL",
                     (attempt.name, uid, request_id),
                 )
             if changed and attempt and attempt.after:  # move the request on to the fallback's run
-                self._database.change(
+                self._database.execute(
                     "UPDATE request SET run = ? WHERE uid = ? AND run = ? AND result IS NULL",
                     (attempt.name, uid, attempt.after),
                 )
@@ -146,7 +146,7 @@ class Clusters:
     def save_lock(self, uid: str, version: int, lock: OperationLock | None) -> bool:
         """Like `save`, but leave the status untouched: a manager of another release may have written it."""
         with self._database.transaction():
-            changed = self._database.change(
+            changed = self._database.execute(
                 "UPDATE cluster SET lock = ?, version = version + 1 WHERE uid = ? AND version = ?",
                 (to_json(lock), uid, version),
             ).rowcount
@@ -155,17 +155,17 @@ class Clusters:
     def save_restore_warnings(self, uid: str, warnings: RunWarnings) -> None:
         """Replace the previous restore's entry in `runWarnings`, and leave all other fields untouched."""
         with self._database.transaction():
-            for (text,) in self._database.rows("SELECT status FROM cluster WHERE uid = ?", (uid,)):
+            for (text,) in self._database.fetch_all("SELECT status FROM cluster WHERE uid = ?", (uid,)):
                 status = msgspec.json.decode(text)
-                others = [run for run in status.get("runWarnings", ()) if not is_of_restore(run["work"])]
+                others = [run for run in status.get("runWarnings", ()) if not is_restore_work(run["work"])]
                 status["runWarnings"] = [*others, warnings] if warnings.warnings else others
-                self._database.change(
+                self._database.execute(
                     "UPDATE cluster SET status = ?, version = version + 1 WHERE uid = ?",
                     (msgspec.json.encode(status).decode(), uid),
                 )
 
 
-def _cluster(row: tuple[Any, ...]) -> ClusterRow:
+def _parse_row(row: tuple[Any, ...]) -> ClusterRow:
     fields = dict(zip(ClusterRow._fields, row, strict=True))
     fields["state"] = ClusterState(fields["state"])
     fields["status"] = msgspec.json.decode(fields["status"], type=BackupStatus)

@@ -18,21 +18,21 @@ from typing import Any
 
 import msgspec
 
-from bao_backup.adapters.local.locks import inode_of
-from bao_backup.adapters.local.migrations import IS_INCOMPLETE, SCHEMA_VERSION, migration_from
+from bao_backup.adapters.local.locks import get_inode
+from bao_backup.adapters.local.migrations import INCOMPLETE_SCHEMA_QUERY, SCHEMA_VERSION, migration_statements
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.ownership import check_link, foreign_file, open_file, why_of
+from bao_backup.ownership import check_symlink_owner, describe_foreign_owner, describe_os_error, open_file
 
 #: The file's name in the state folder.
-DATABASE = "state.db"
+DATABASE_FILE = "state.db"
 #: With less free space no run can start, since its folder, log and status need some.
-LEAST_SPACE = 1 << 20
+MIN_FREE_BYTES = 1 << 20
 #: The size of a test write that shows whether the disk has space again.
-PROBE_SIZE = 1 << 16
+PROBE_BYTES = 1 << 16
 #: How long to wait for another writer.
-BUSY_SECONDS = 10.0
-_MOVE_AWAY = (
+BUSY_TIMEOUT_SECONDS = 10.0
+_MOVE_ASIDE_HINT = (
     "move the file aside (keep the runs folder) and start the manager again: the backups are not affected, "
     "and the status is rebuilt"
 )
@@ -63,27 +63,27 @@ class Database:
     def __init__(self, file: Path, access: Access = Access.MANAGE) -> None:
         self.file = file
         self.was_empty = file.is_file() and file.stat().st_size == 0
-        self.copy: Path | None = None
+        self.pre_migration_copy: Path | None = None
         self.write_error: InternalError | None = None
-        self.displaced: InternalError | None = None
+        self.displaced_error: InternalError | None = None
         try:
             self._connection = _connect(file, access)
         except (OSError, sqlite3.Error) as error:
-            raise _not_opened(file, error) from error
+            raise _open_error(file, error) from error
         try:
             if access is Access.MANAGE:
-                self._write_ahead()
+                self._enable_wal()
             self._connection.execute("PRAGMA synchronous = FULL")
             if access is Access.MANAGE:
                 self._migrate()
             else:
-                self._leave_unmigrated(access)
+                self._open_without_migrating(access)
         except BaseException as error:
             self._connection.close()
             if isinstance(error, sqlite3.Error | InternalError):
-                raise _not_opened(file, error) from error
+                raise _open_error(file, error) from error
             raise
-        self._inodes = self._find_inodes() if access is Access.MANAGE else ()
+        self._inodes = self._current_inodes() if access is Access.MANAGE else ()
 
     def close(self) -> None:
         """Close the connection."""
@@ -91,35 +91,35 @@ class Database:
 
     def is_in_place(self) -> bool:
         """Return whether the path still refers to the open file. SQLite keeps writing to a deleted one."""
-        return self._find_inodes() == self._inodes
+        return self._current_inodes() == self._inodes
 
-    def put_back(self) -> None:
+    def recreate_file(self) -> None:
         """Recreate the deleted file from the open connection, and reconnect. Raises ConfigurationError."""
         doing = f"recreate {self.file}"
-        if self._find_inodes()[0] not in {0, self._inodes[0]}:
+        if self._current_inodes()[0] not in {0, self._inodes[0]}:
             raise ConfigurationError(doing, "another file has replaced it")
         try:
-            _copy(self._connection, self.file)
+            _copy_database(self._connection, self.file)
             self._connection.close()
             self._connection = _connect(self.file, Access.MANAGE)
-            self._write_ahead()
+            self._enable_wal()
             self._connection.execute("PRAGMA synchronous = FULL")
             self._connection.execute("SELECT 1 FROM secret").close()  # creates the WAL
         except (OSError, sqlite3.Error) as error:
-            raise ConfigurationError(doing, _why(error)) from error
-        self._inodes = self._find_inodes()
+            raise ConfigurationError(doing, _describe_error(error)) from error
+        self._inodes = self._current_inodes()
 
-    def _find_inodes(self) -> tuple[int, ...]:
+    def _current_inodes(self) -> tuple[int, ...]:
         """Return the inode numbers of the file and its WAL; 0 for a missing one."""
-        return inode_of(self.file), inode_of(Path(f"{self.file}-wal"))
+        return get_inode(self.file), get_inode(Path(f"{self.file}-wal"))
 
-    def _write_ahead(self) -> None:
+    def _enable_wal(self) -> None:
         """Switch to WAL mode, so that a writer does not block readers.
 
         Retries while the file is busy, because SQLite does not wait here if two processes open a new file
         concurrently.
         """
-        deadline = time.monotonic() + BUSY_SECONDS
+        deadline = time.monotonic() + BUSY_TIMEOUT_SECONDS
         while True:
             try:
                 self._connection.execute("PRAGMA journal_mode = WAL")
@@ -131,45 +131,47 @@ class Database:
                 return
 
     def _migrate(self) -> None:
-        if not self._migration():
+        if not self._pending_migration():
             return
         with self.transaction():
             # Read again under the write lock, so that the copy misses nothing.
             version = self._schema_version()
-            migration = self._migration()
+            migration = self._pending_migration()
             if version and migration:
-                self.copy = self.file.with_name(f"{self.file.name}.v{version}")
-                _copy_before_migration(self.file, self.copy)
+                self.pre_migration_copy = self.file.with_name(f"{self.file.name}.v{version}")
+                _copy_before_migration(self.file, self.pre_migration_copy)
             for statement in migration:
-                self.change(statement)
+                self.execute(statement)
 
-    def _leave_unmigrated(self, access: Access) -> None:
+    def _open_without_migrating(self, access: Access) -> None:
         """Make a file with an older schema usable without migrating it on disk.
 
         Readers get a migrated, read-only copy in memory. So do writers if no manager has initialised the
         file, since it has no clusters to write to. Otherwise writers use the file as it is, and fail if its
         schema is incomplete.
         """
-        if (access is Access.READ and self._migration()) or self._schema_version() == 0:
+        if (access is Access.READ and self._pending_migration()) or self._schema_version() == 0:
             with closing(self._connection) as on_disk:
                 self._connection = sqlite3.connect(":memory:", isolation_level=None)
                 on_disk.backup(self._connection)
-            for statement in self._migration():
-                self.change(statement)
+            for statement in self._pending_migration():
+                self.execute(statement)
             self._connection.execute("PRAGMA query_only = ON")
-        elif self.rows(IS_INCOMPLETE):
+        elif self.fetch_all(INCOMPLETE_SCHEMA_QUERY):
             raise ConfigurationError(
                 f"write the manager's state {self.file}",
                 "the state was written by an older manager, and this command needs a newer schema",
                 hint="start serve from this version, which migrates the state",
             )
 
-    def _migration(self) -> list[str]:
-        return migration_from(self._schema_version(), incomplete=bool(self.rows(IS_INCOMPLETE)))
+    def _pending_migration(self) -> list[str]:
+        return migration_statements(
+            self._schema_version(), incomplete=bool(self.fetch_all(INCOMPLETE_SCHEMA_QUERY))
+        )
 
     def _schema_version(self) -> int:
         """Return the file's schema version. Raise ConfigurationError if it is newer than supported."""
-        version: int = self.rows("PRAGMA user_version")[0][0]
+        version: int = self.fetch_all("PRAGMA user_version")[0][0]
         if version > SCHEMA_VERSION:
             raise ConfigurationError(
                 f"open the manager's state {self.file}",
@@ -185,31 +187,33 @@ class Database:
     def transaction(self) -> Iterator[None]:
         """Run the block in a write transaction, which is rolled back on an error."""
         try:
-            self.change("BEGIN IMMEDIATE")
+            self.execute("BEGIN IMMEDIATE")
             yield
-            self.change("COMMIT")
+            self.execute("COMMIT")
             self.write_error = None
         finally:
             if self._connection.in_transaction:
                 self._connection.execute("ROLLBACK")
 
-    def change(self, statement: str, values: tuple[Any, ...] = ()) -> sqlite3.Cursor:
+    def execute(self, statement: str, values: tuple[Any, ...] = ()) -> sqlite3.Cursor:
         """Execute a write statement. A failure is raised as InternalError, and kept in `write_error`."""
-        if self.displaced is not None:
-            self.write_error = self.displaced
-            raise self.displaced.with_traceback(None)
+        if self.displaced_error is not None:
+            self.write_error = self.displaced_error
+            raise self.displaced_error.with_traceback(None)
         try:
             return self._connection.execute(statement, values)
         except sqlite3.Error as error:
             self.write_error = InternalError(
-                f"write the manager's state {self.file}", str(error) + _foreign(self.file), hint=_hint(error)
+                f"write the manager's state {self.file}",
+                str(error) + _foreign_owner_note(self.file),
+                hint=_error_hint(error),
             )
             raise self.write_error from error
 
     def is_writable(self) -> bool:
         """Return whether there is free space and writes succeed. After a failure, tries a test write."""
-        self.write_error = self.displaced or self.write_error
-        if self.displaced is not None or shutil.disk_usage(self.file.parent).free < LEAST_SPACE:
+        self.write_error = self.displaced_error or self.write_error
+        if self.displaced_error is not None or shutil.disk_usage(self.file.parent).free < MIN_FREE_BYTES:
             return False
         if self.write_error is not None:
             with suppress(InternalError):
@@ -219,44 +223,44 @@ class Database:
     def _write_probe(self) -> None:
         """Write as many bytes as a status needs, and delete them."""
         with self.transaction():
-            self.change("INSERT INTO event VALUES (NULL, '', '', '', ?, 0)", ("-" * PROBE_SIZE,))
+            self.execute("INSERT INTO event VALUES (NULL, '', '', '', ?, 0)", ("-" * PROBE_BYTES,))
         with self.transaction():
-            self.change("DELETE FROM event WHERE uid = ''")
+            self.execute("DELETE FROM event WHERE uid = ''")
 
-    def rows(self, query: str, values: tuple[Any, ...] = ()) -> list[Any]:
+    def fetch_all(self, query: str, values: tuple[Any, ...] = ()) -> list[Any]:
         """Run a query, and return all its rows."""
         try:
             return self._connection.execute(query, values).fetchall()
         except sqlite3.Error as error:
             raise InternalError(
-                f"read the manager's state {self.file}", str(error), hint=_hint(error)
+                f"read the manager's state {self.file}", str(error), hint=_error_hint(error)
             ) from error
 
     @property
     def data_version(self) -> int:
         """A number that changes when another process writes."""
-        version: int = self.rows("PRAGMA data_version")[0][0]
+        version: int = self.fetch_all("PRAGMA data_version")[0][0]
         return version
 
     @property
     def secret(self) -> str:
         """This database's random salt for backup keys. It never leaves this machine."""
-        value: str = self.rows("SELECT value FROM secret")[0][0]
+        value: str = self.fetch_all("SELECT value FROM secret")[0][0]
         return value
 
     # --- problems of configuration files -------------------------------------------------------
 
-    def put_complaints(self, complaints: tuple[str, ...]) -> None:
+    def set_file_problems(self, problems: tuple[str, ...]) -> None:
         """Replace the stored problems of the configuration files."""
-        if self.complaints() != complaints:
+        if self.file_problems() != problems:
             with self.transaction():
-                self.change("DELETE FROM complaint")
-                for problem in complaints:
-                    self.change("INSERT INTO complaint (words) VALUES (?)", (problem,))
+                self.execute("DELETE FROM complaint")
+                for problem in problems:
+                    self.execute("INSERT INTO complaint (words) VALUES (?)", (problem,))
 
-    def complaints(self) -> tuple[str, ...]:
+    def file_problems(self) -> tuple[str, ...]:
         """Return the stored problems of the configuration files."""
-        return tuple(problem for (problem,) in self.rows("SELECT words FROM complaint ORDER BY rowid"))
+        return tuple(problem for (problem,) in self.fetch_all("SELECT words FROM complaint ORDER BY rowid"))
 
 
 def to_json(value: Any) -> str | None:
@@ -265,52 +269,52 @@ def to_json(value: Any) -> str | None:
 
 
 def _connect(file: Path, access: Access) -> sqlite3.Connection:
-    check_link(file)
+    check_symlink_owner(file)
     if access is Access.MANAGE and not file.exists():
         # SQLite creates its -wal and -shm files with the owner of this one.
         os.close(open_file(file, os.O_WRONLY | os.O_CREAT, 0o644))
     uri = f"{file.absolute().as_uri()}?mode={access}"
-    return sqlite3.connect(uri, uri=True, isolation_level=None, timeout=BUSY_SECONDS)
+    return sqlite3.connect(uri, uri=True, isolation_level=None, timeout=BUSY_TIMEOUT_SECONDS)
 
 
 def _copy_before_migration(file: Path, copy: Path) -> None:
     try:
         with closing(_connect(file, Access.READ)) as source:
-            _copy(source, copy)
+            _copy_database(source, copy)
     except (OSError, sqlite3.Error) as error:
         raise ConfigurationError(
             f"copy the manager's state to {copy} before migrating it",
-            _why(error),
+            _describe_error(error),
             hint="check the folder's permissions and free space, and start again; nothing was migrated",
         ) from error
 
 
-def _copy(source: sqlite3.Connection, copy: Path) -> None:
+def _copy_database(source: sqlite3.Connection, destination: Path) -> None:
     """Copy the database atomically, including the contents of its WAL."""
-    partial = copy.with_name(f"{copy.name}.partial")
+    partial = destination.with_name(f"{destination.name}.partial")
     try:
         partial.unlink(missing_ok=True)
         os.close(open_file(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
         source.execute("VACUUM INTO ?", (str(partial.absolute()),))
-        _sync(partial)
+        _fsync(partial)
         for suffix in ("-wal", "-shm"):  # SQLite would apply them to the copy
-            Path(f"{copy}{suffix}").unlink(missing_ok=True)
-        partial.replace(copy)
-        _sync(copy.parent)
+            Path(f"{destination}{suffix}").unlink(missing_ok=True)
+        partial.replace(destination)
+        _fsync(destination.parent)
     finally:
         with suppress(OSError):  # report the first error
             partial.unlink()
 
 
-def _why(error: Exception) -> str:
-    return why_of(error) if isinstance(error, OSError) else str(error)
+def _describe_error(error: Exception) -> str:
+    return describe_os_error(error) if isinstance(error, OSError) else str(error)
 
 
-def _foreign(file: Path) -> str:
-    return foreign_file(*(Path(f"{file}{suffix}") for suffix in ("", "-wal", "-shm")))
+def _foreign_owner_note(file: Path) -> str:
+    return describe_foreign_owner(*(Path(f"{file}{suffix}") for suffix in ("", "-wal", "-shm")))
 
 
-def _sync(path: Path) -> None:
+def _fsync(path: Path) -> None:
     descriptor = os.open(path, os.O_RDONLY)
     try:
         os.fsync(descriptor)
@@ -318,19 +322,21 @@ def _sync(path: Path) -> None:
         os.close(descriptor)
 
 
-def _not_opened(file: Path, error: Exception) -> ConfigurationError:
+def _open_error(file: Path, error: Exception) -> ConfigurationError:
     return ConfigurationError(
         f"open the manager's state {file}",
-        error.why if isinstance(error, BaoBackupError) else _why(error) + _foreign(file),
-        hint=f"check the folder's permissions and disk; if the file is damaged, {_MOVE_AWAY}",
+        error.why
+        if isinstance(error, BaoBackupError)
+        else _describe_error(error) + _foreign_owner_note(file),
+        hint=f"check the folder's permissions and disk; if the file is damaged, {_MOVE_ASIDE_HINT}",
     )
 
 
-def _hint(error: sqlite3.Error) -> str:
+def _error_hint(error: sqlite3.Error) -> str:
     """Return the hint for a failed read or write."""
     match getattr(error, "sqlite_errorcode", 0) & 0xFF:
         case sqlite3.SQLITE_CORRUPT | sqlite3.SQLITE_NOTADB:
-            return f"the file is damaged: {_MOVE_AWAY}"
+            return f"the file is damaged: {_MOVE_ASIDE_HINT}"
         case sqlite3.SQLITE_FULL:
             return "free up disk space: no backup can start until then"
         case _:

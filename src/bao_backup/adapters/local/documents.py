@@ -36,16 +36,19 @@ class ClusterDocuments:
     def __init__(
         self,
         check: Callable[[OpenBaoCluster], object],
-        before: Mapping[str, tuple[str, str, Mapping[str, Any] | None]],
+        previous: Mapping[str, tuple[str, str, Mapping[str, Any] | None]],
     ) -> None:
         self._check = check
         #: By uid.
-        self.entries = {uid: self._from_before(*stored) for uid, stored in before.items()}
+        self.entries = {uid: self._load_stored_entry(*stored) for uid, stored in previous.items()}
         #: Problems of files, rather than of one cluster.
-        self.complaints: tuple[str, ...] = ()
+        self.file_problems: tuple[str, ...] = ()
 
     def replace(
-        self, contents: Iterable[Mapping[str, Any]], complaints: Iterable[str], locate: Locate | None = None
+        self,
+        contents: Iterable[Mapping[str, Any]],
+        file_problems: Iterable[str],
+        locate: Locate | None = None,
     ) -> set[str]:
         """Replace all documents, and return the uids of the clusters that changed.
 
@@ -54,30 +57,32 @@ class ClusterDocuments:
         """
         previous = self.entries
         clusters = [content for content in contents if content.get("kind") == CLUSTER_KIND]
-        named = [content for content in clusters if _names(content)[1]]
-        self.complaints = tuple(complaints)
+        named = [content for content in clusters if _namespace_and_name(content)[1]]
+        self.file_problems = tuple(file_problems)
         if len(named) < len(clusters):
-            self.complaints += (f"a document of kind {CLUSTER_KIND} has no metadata.name",)
+            self.file_problems += (f"a document of kind {CLUSTER_KIND} has no metadata.name",)
         entries: dict[str, ClusterEntry] = {}
-        name_counts = Counter(_names(content) for content in named)
+        name_counts = Counter(_namespace_and_name(content) for content in named)
         for content in named:
-            uid, entry = self._read(content, previous, alone=name_counts[_names(content)] == 1)
+            uid, entry = self._build_entry(
+                content, previous, is_unique=name_counts[_namespace_and_name(content)] == 1
+            )
             if entry.problems and locate:
                 entry = entry._replace(problems=tuple(locate(content, entry.problems)))
             entries[uid] = entry
-        if self.complaints:
-            problems = tuple(Problem("file", message) for message in self.complaints)
+        if self.file_problems:
+            problems = tuple(Problem("file", message) for message in self.file_problems)
             for uid in previous.keys() - entries.keys():
                 entries[uid] = previous[uid]._replace(problems=problems)
         self.entries = entries
         uids = previous.keys() | entries.keys()
         return {uid for uid in uids if previous.get(uid) != entries.get(uid)}
 
-    def _read(
-        self, content: Mapping[str, Any], before: Mapping[str, ClusterEntry], *, alone: bool
+    def _build_entry(
+        self, content: Mapping[str, Any], previous: Mapping[str, ClusterEntry], *, is_unique: bool
     ) -> tuple[str, ClusterEntry]:
         """Return the cluster's uid and entry. An invalid or duplicate document keeps the last valid one."""
-        namespace, name = _names(content)
+        namespace, name = _namespace_and_name(content)
         problems: tuple[Problem, ...]
         try:
             document = self._parse(content)
@@ -86,18 +91,20 @@ class ClusterDocuments:
         except ConfigurationError as error:
             problems = (Problem("spec", error.why),)
         else:
-            if alone:
+            if is_unique:
                 return document.identity, ClusterEntry(namespace, name, document, content)
             problems = ()
-        if not alone:
+        if not is_unique:
             expected = f"expected one document named {namespace}/{name}, but found several"
             problems = (Problem("metadata.name", expected),)
-        for uid, entry in before.items():
+        for uid, entry in previous.items():
             if (entry.namespace, entry.name) == (namespace, name):
                 return uid, entry._replace(problems=problems)
         return f"{namespace}/{name}", ClusterEntry(namespace, name, None, None, problems)
 
-    def _from_before(self, namespace: str, name: str, content: Mapping[str, Any] | None) -> ClusterEntry:
+    def _load_stored_entry(
+        self, namespace: str, name: str, content: Mapping[str, Any] | None
+    ) -> ClusterEntry:
         if content is None:
             return ClusterEntry(namespace, name, None, None)
         try:
@@ -111,7 +118,7 @@ class ClusterDocuments:
         return document
 
 
-def _names(content: Mapping[str, Any]) -> tuple[str, str]:
+def _namespace_and_name(content: Mapping[str, Any]) -> tuple[str, str]:
     metadata = content.get("metadata")
     fields = metadata if isinstance(metadata, Mapping) else {}
     return str(fields.get("namespace") or "default"), str(fields.get("name") or "")

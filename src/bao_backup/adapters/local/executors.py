@@ -13,14 +13,14 @@ from pathlib import Path
 from bao_backup.adapters.local.processes import Processes
 from bao_backup.adapters.local.run_folder import RunFolder, cluster_folder_name
 from bao_backup.adapters.local.runs import RunRow, RunTable
-from bao_backup.core.catalog.names import is_upkeep
+from bao_backup.core.catalog.names import is_maintenance_run
 from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.core.run.result import for_manager
+from bao_backup.core.run.result import reword_for_manager
 from bao_backup.ports import Clock
 
 #: A run that has not exited this long after its deadline is killed.
-KILL_AFTER = 60.0
+KILL_GRACE_SECONDS = 60.0
 
 
 class Executors:
@@ -38,7 +38,7 @@ class Executors:
         self._clock = clock
         self._processes = Processes()
         # A crash may leave folders of runs that just left the history: they are orphans, too.
-        tracked = {self.folder_of(uid, name).path for uid, name in runs.names()}
+        tracked = {self.run_folder(uid, name).path for uid, name in runs.list_names()}
         self._orphans = OrphanedRuns(folder, tracked)
         self._first_seen: dict[tuple[str, str], float] = {}
 
@@ -46,7 +46,7 @@ class Executors:
         """Detach from the processes, which keep running."""
         self._processes.close()
 
-    def folder_of(self, uid: str, name: str) -> RunFolder:
+    def run_folder(self, uid: str, name: str) -> RunFolder:
         """Return the folder with a run's files."""
         return RunFolder(self.cluster_folder(uid) / name)
 
@@ -58,7 +58,7 @@ class Executors:
         self,
         uid: str,
         name: str,
-        limit: float,
+        deadline_seconds: float,
         environment: Mapping[str, str],
         command: tuple[str, ...] = ("backup",),
     ) -> None:
@@ -66,50 +66,52 @@ class Executors:
 
         Raises InternalError when the process cannot be started.
         """
-        row = self.runs.add(uid, name, self._clock.now(), limit)
-        folder = self.folder_of(uid, name)
-        if row is None or row.started or self._processes.is_child(folder) or folder.result() is not None:
+        row = self.runs.add(uid, name, self._clock.now(), deadline_seconds)
+        folder = self.run_folder(uid, name)
+        if row is None or row.started or self._processes.is_child(folder) or folder.read_result() is not None:
             return
         if self._processes.start(folder, environment, command):
             self.runs.mark_started(uid, name)
 
     def forget(self, uid: str, name: str) -> None:
         """Remove a finished run from memory. Its files stay."""
-        self._processes.forget(self.folder_of(uid, name))
+        self._processes.forget(self.run_folder(uid, name))
         self._first_seen.pop((uid, name), None)
 
     # --- observing runs ------------------------------------------------------------------------
 
-    def of(self, uid: str) -> list[Run]:
+    def observe_runs(self, uid: str) -> list[Run]:
         """Return the current state of the cluster's open runs, including orphaned ones."""
-        runs = [self.run(row) for row in self.runs.open(uid)]
-        orphans = self._orphans.of(self.cluster_folder(uid))
+        runs = [self.observe_run(row) for row in self.runs.list_open(uid)]
+        orphans = self._orphans.running_in(self.cluster_folder(uid))
         return [run for run in runs if run is not None] + [
             Run(name=orphan.path.name, state=RunState.UNFINISHED) for orphan in orphans
         ]
 
-    def run(self, row: RunRow) -> Run | None:
+    def observe_run(self, row: RunRow) -> Run | None:
         """Return the run's current state, or None if its process never started, so that it is restarted."""
-        if self.is_under_way(row):
+        if self.is_running(row):
             return Run(name=row.name, state=RunState.UNFINISHED)
-        folder = self.folder_of(row.uid, row.name)
-        result = for_manager(folder.result())
+        folder = self.run_folder(row.uid, row.name)
+        result = reword_for_manager(folder.read_result())
         if result is None and not row.started and not self._processes.is_child(folder):
             return None
-        return Run(name=row.name, state=RunState.FINISHED, result=result or self._no_result(row, folder))
+        return Run(
+            name=row.name, state=RunState.FINISHED, result=result or self._build_missing_result(row, folder)
+        )
 
-    def is_under_way(self, row: RunRow) -> bool:
+    def is_running(self, row: RunRow) -> bool:
         """Return whether the run has a live process."""
-        return self._processes.is_under_way(self.folder_of(row.uid, row.name))
+        return self._processes.is_running(self.run_folder(row.uid, row.name))
 
     def count_open(self) -> int:
         """Return the number of runs, across all clusters, whose result is not in the status yet."""
-        return len(self.runs.open()) + len(self._orphans.under_way())
+        return len(self.runs.list_open()) + len(self._orphans.running())
 
-    def _no_result(self, row: RunRow, folder: RunFolder) -> Result:
+    def _build_missing_result(self, row: RunRow, folder: RunFolder) -> Result:
         """Build a failed result for a run whose process exited without one."""
         output = folder.last_output()
-        detail = self._processes.describe_end(folder)
+        detail = self._processes.describe_exit(folder)
         if output:
             detail += f"; last output: {output}"
         return Result(
@@ -117,17 +119,17 @@ class Executors:
             reason="NoResult",
             message=f"the run {row.name} ended without a result: {detail}",
             exit_code=8,
-            started=row.begun,
+            started=row.created_at,
             finished=self._clock.now(),
         )
 
     # --- orphaned runs -------------------------------------------------------------------------
 
-    def with_orphans(self, uids: Callable[[], set[str]]) -> set[str]:
+    def clusters_with_orphans(self, list_uids: Callable[[], set[str]]) -> set[str]:
         """Return the uids of clusters with orphaned runs. `list_uids` is only called if there are any."""
-        if not self._orphans.under_way():
+        if not self._orphans.running():
             return set()
-        return {uid for uid in uids() if self._orphans.of(self.cluster_folder(uid))}
+        return {uid for uid in list_uids() if self._orphans.running_in(self.cluster_folder(uid))}
 
     def remove_ended_orphans(self) -> set[Path]:
         """Delete the orphaned runs that ended since the last call. Return their clusters' folders."""
@@ -135,30 +137,30 @@ class Executors:
 
     # --- stopping runs -------------------------------------------------------------------------
 
-    def kill_if_late(self, row: RunRow) -> None:
+    def kill_if_overdue(self, row: RunRow) -> None:
         """Kill a run that has exceeded its deadline and grace period since this manager first saw it."""
         now = self._clock.monotonic()
         first_seen = self._first_seen.setdefault((row.uid, row.name), now)
-        if now - first_seen > row.deadline + KILL_AFTER:
-            self._processes.send(self.folder_of(row.uid, row.name), signal.SIGKILL)
+        if now - first_seen > row.deadline + KILL_GRACE_SECONDS:
+            self._processes.send_signal(self.run_folder(row.uid, row.name), signal.SIGKILL)
 
     def interrupt(self, uid: str, name: str) -> None:
         """Send SIGTERM to the run if it is running. It aborts its upload, and writes a result."""
-        self._processes.send(self.folder_of(uid, name), signal.SIGTERM)
+        self._processes.send_signal(self.run_folder(uid, name), signal.SIGTERM)
 
-    def interrupt_upkeep(self) -> None:
+    def interrupt_maintenance(self) -> None:
         """Send SIGTERM to all maintenance runs. The next run resumes their work."""
-        for row in self.runs.open():
-            if is_upkeep(row.name) and self.is_under_way(row):
-                self._processes.send(self.folder_of(row.uid, row.name), signal.SIGTERM)
+        for row in self.runs.list_open():
+            if is_maintenance_run(row.name) and self.is_running(row):
+                self._processes.send_signal(self.run_folder(row.uid, row.name), signal.SIGTERM)
 
     def interrupt_all(self) -> None:
         """Send SIGTERM to every run. Each aborts its upload, and writes a result."""
-        for row in self.runs.open():
-            if self.is_under_way(row):
-                self._processes.send(self.folder_of(row.uid, row.name), signal.SIGTERM)
-        for orphan in self._orphans.under_way():
-            self._processes.send(orphan, signal.SIGTERM)
+        for row in self.runs.list_open():
+            if self.is_running(row):
+                self._processes.send_signal(self.run_folder(row.uid, row.name), signal.SIGTERM)
+        for orphan in self._orphans.running():
+            self._processes.send_signal(orphan, signal.SIGTERM)
 
 
 class OrphanedRuns:
@@ -169,17 +171,17 @@ class OrphanedRuns:
         tracked: the folders of the runs in the database.
     """
 
-    def __init__(self, runs: Path, known: Container[Path]) -> None:
-        orphans = [RunFolder(path) for path in runs.glob("*/*") if path not in known]
+    def __init__(self, runs_folder: Path, tracked: Container[Path]) -> None:
+        orphans = [RunFolder(path) for path in runs_folder.glob("*/*") if path not in tracked]
         self._folders = [folder for folder in orphans if not _remove_if_ended(folder)]
 
-    def under_way(self) -> list[RunFolder]:
+    def running(self) -> list[RunFolder]:
         """Return the orphaned runs that still have a process."""
         return [folder for folder in self._folders if folder.is_claimed()]
 
-    def of(self, cluster: Path) -> list[RunFolder]:
+    def running_in(self, cluster_folder: Path) -> list[RunFolder]:
         """Return the orphaned runs in a cluster's folder that still have a process."""
-        return [folder for folder in self.under_way() if folder.path.parent == cluster]
+        return [folder for folder in self.running() if folder.path.parent == cluster_folder]
 
     def remove_ended(self) -> set[Path]:
         """Delete the orphaned runs that ended since the last call. Return their clusters' folders."""

@@ -11,14 +11,14 @@ import time
 from pathlib import Path
 
 from bao_backup.core.errors.configuration import AnotherManagerError, ConfigurationError
-from bao_backup.ownership import open_file, why_of
+from bao_backup.ownership import describe_os_error, open_file
 
 #: Locking is retried, because other processes hold a lock briefly to test whether it is free.
-ATTEMPTS = 10
-PAUSE = 0.02
+MAX_LOCK_ATTEMPTS = 10
+LOCK_RETRY_SECONDS = 0.02
 
 
-def hold(folder: Path) -> int:
+def lock_state_directory(folder: Path) -> int:
     """Lock the state directory for this manager. Return a file descriptor; closing it releases the lock.
 
     Raises AnotherManagerError if it is already locked, and ConfigurationError if it cannot be used.
@@ -27,29 +27,29 @@ def hold(folder: Path) -> int:
     try:
         descriptor = open_file(folder / "manager.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, parents=True)
     except OSError as error:
-        why = why_of(error, folder / "manager.lock")
+        why = describe_os_error(error, folder / "manager.lock")
         hint = (
             "make sure that the path is a folder that this user can write to, or choose another with --state"
         )
         raise ConfigurationError(doing, why, hint=hint) from error
-    if wait_for_lock(descriptor):
+    if try_lock_with_retries(descriptor):
         return descriptor
     os.close(descriptor)
     raise AnotherManagerError(doing, "another manager is already using the directory")
 
 
-def hold_again(folder: Path, descriptor: int) -> None:
+def relock_if_deleted(folder: Path, descriptor: int) -> None:
     """If the lock file was deleted, create and lock a new one under the same descriptor.
 
     Raises the same errors as `lock_state_directory`.
     """
-    if inode_of(folder / "manager.lock") != os.fstat(descriptor).st_ino:
-        new_descriptor = hold(folder)
+    if get_inode(folder / "manager.lock") != os.fstat(descriptor).st_ino:
+        new_descriptor = lock_state_directory(folder)
         os.dup2(new_descriptor, descriptor, inheritable=False)
         os.close(new_descriptor)
 
 
-def inode_of(file: Path) -> int:
+def get_inode(file: Path) -> int:
     """Return the file's inode number, or 0 if `stat` fails."""
     try:
         return file.stat().st_ino
@@ -57,14 +57,14 @@ def inode_of(file: Path) -> int:
         return 0
 
 
-def manager_runs(folder: Path) -> bool:
+def is_manager_running(folder: Path) -> bool:
     """Return whether a manager currently holds the state directory's lock."""
     try:
         descriptor = open_file(folder / "manager.lock", os.O_RDWR | os.O_CLOEXEC)
     except FileNotFoundError:
         return False
     except OSError as error:
-        why = why_of(error, folder / "manager.lock")
+        why = describe_os_error(error, folder / "manager.lock")
         hint = "run this command as the manager's user"
         raise ConfigurationError(f"read the state directory {folder}", why, hint=hint) from error
     try:
@@ -73,7 +73,7 @@ def manager_runs(folder: Path) -> bool:
         os.close(descriptor)
 
 
-def take_lock(descriptor: int) -> bool:
+def try_lock(descriptor: int) -> bool:
     """Lock the file until all copies of `descriptor` are closed. Return False if it is already locked."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -92,11 +92,11 @@ def is_locked(descriptor: int) -> bool:
     return False
 
 
-def wait_for_lock(descriptor: int) -> bool:
+def try_lock_with_retries(descriptor: int) -> bool:
     """Like `try_lock`, but retry briefly to outlast processes that are only testing the lock."""
-    for attempt in range(ATTEMPTS):
+    for attempt in range(MAX_LOCK_ATTEMPTS):
         if attempt:
-            time.sleep(PAUSE)
-        if take_lock(descriptor):
+            time.sleep(LOCK_RETRY_SECONDS)
+        if try_lock(descriptor):
             return True
     return False

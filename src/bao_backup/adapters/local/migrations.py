@@ -6,7 +6,7 @@ memory. Commands that add a request or a lock use the tables as they are, so a m
 
 from __future__ import annotations
 
-_FIRST = """
+_MIGRATION_V1 = """
 CREATE TABLE cluster (
   uid TEXT PRIMARY KEY, namespace TEXT NOT NULL, name TEXT NOT NULL, state TEXT NOT NULL,
   document TEXT NOT NULL, generation INTEGER NOT NULL,
@@ -34,15 +34,15 @@ CREATE INDEX event_of ON event (uid, id);
 CREATE TABLE complaint (words TEXT NOT NULL) STRICT;
 """
 # A random salt for backup keys, so that they cannot be predicted from the cluster's name.
-_SECOND = """
+_MIGRATION_V2 = """
 CREATE TABLE secret (value TEXT NOT NULL) STRICT;
 INSERT INTO secret VALUES (lower(hex(randomblob(16))))
 """
-_MIGRATIONS = (_FIRST, _SECOND)
+_MIGRATIONS = (_MIGRATION_V1, _MIGRATION_V2)
 SCHEMA_VERSION = len(_MIGRATIONS)
 # The earliest builds wrote version 1 without these. Later builds migrated such a file to version 2 without
 # adding them.
-_COMPLETE_FIRST = """
+_REPAIR_INCOMPLETE_V1 = """
 ALTER TABLE cluster ADD COLUMN state TEXT NOT NULL DEFAULT 'configured';
 CREATE INDEX locked_cluster ON cluster (uid) WHERE lock IS NOT NULL;
 ALTER TABLE request ADD COLUMN cleared INTEGER NOT NULL DEFAULT 0;
@@ -52,14 +52,14 @@ CREATE INDEX request_of ON request (uid, id);
 CREATE TABLE complaint (words TEXT NOT NULL) STRICT
 """
 #: Returns a row if the file has that incomplete schema.
-IS_INCOMPLETE = """
+INCOMPLETE_SCHEMA_QUERY = """
 SELECT 1 FROM sqlite_schema WHERE name = 'cluster'
 AND NOT EXISTS (SELECT 1 FROM pragma_table_info('cluster') WHERE name = 'state')
 """
 
 
-def migration_from(version: int, *, incomplete: bool) -> list[str]:
+def migration_statements(version: int, *, incomplete: bool) -> list[str]:
     """Return the statements that bring a database up to date; none if it is. A new file has version 0."""
-    migrations = (_COMPLETE_FIRST, *_MIGRATIONS[version:]) if incomplete else _MIGRATIONS[version:]
+    migrations = (_REPAIR_INCOMPLETE_V1, *_MIGRATIONS[version:]) if incomplete else _MIGRATIONS[version:]
     statements = [statement for migration in migrations for statement in migration.split(";")]
     return [*statements, f"PRAGMA user_version = {SCHEMA_VERSION}"] if statements else []

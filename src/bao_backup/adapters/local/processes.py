@@ -11,15 +11,15 @@ from pathlib import Path
 
 from bao_backup.adapters.local.run_folder import CLAIM_VARIABLE, RunFolder
 from bao_backup.core.errors.base import InternalError
-from bao_backup.core.storage.settings import USER_LOGIN
+from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 from bao_backup.ownership import open_file
 
 #: A run does not inherit the manager's variables with these prefixes, because they select a document.
-OWN_VARIABLES = ("BACKUP_", "BAO_BACKUP_", "CLUSTER_")
-KEPT_VARIABLES = {"BAO_BACKUP_VERBOSE", USER_LOGIN}
+EXCLUDED_VARIABLE_PREFIXES = ("BACKUP_", "BAO_BACKUP_", "CLUSTER_")
+ALWAYS_INHERITED_VARIABLES = {"BAO_BACKUP_VERBOSE", USER_LOGIN_VARIABLE}
 
 #: Children that keep running after `close`. Python warns if a running `Popen` is garbage-collected.
-_continuing: list[subprocess.Popen[bytes]] = []
+_detached_children: list[subprocess.Popen[bytes]] = []
 
 
 class Processes:
@@ -41,7 +41,7 @@ class Processes:
         inherited = {
             name: value
             for name, value in os.environ.items()
-            if not name.startswith(OWN_VARIABLES) or name in KEPT_VARIABLES
+            if not name.startswith(EXCLUDED_VARIABLE_PREFIXES) or name in ALWAYS_INHERITED_VARIABLES
         }
         run_variables = {CLAIM_VARIABLE: str(claim), "BACKUP_RESULT_PATH": str(folder.result_file)}
         try:
@@ -65,22 +65,22 @@ class Processes:
         """Return whether this process started the run."""
         return folder.path in self._children
 
-    def is_under_way(self, folder: RunFolder) -> bool:
+    def is_running(self, folder: RunFolder) -> bool:
         """Return whether the run has a live process."""
         child = self._children.get(folder.path)
         return (child is not None and child.poll() is None) or folder.is_claimed()
 
-    def send(self, folder: RunFolder, number: signal.Signals) -> None:
+    def send_signal(self, folder: RunFolder, signum: signal.Signals) -> None:
         """Send a signal to the process of the run, if there is one."""
         child = self._children.get(folder.path)
-        pid = child.pid if child is not None and child.poll() is None else folder.claimed_by()
+        pid = child.pid if child is not None and child.poll() is None else folder.holder_pid()
         if pid is not None:
             try:
-                os.kill(pid, number)
+                os.kill(pid, signum)
             except ProcessLookupError:
                 return  # it has just exited
 
-    def describe_end(self, folder: RunFolder) -> str:
+    def describe_exit(self, folder: RunFolder) -> str:
         """Describe how the process exited."""
         child = self._children.get(folder.path)
         code = child.poll() if child is not None else None
@@ -92,7 +92,7 @@ class Processes:
 
     def close(self) -> None:
         """Detach from the child processes, which keep running."""
-        _continuing.extend(child for child in self._children.values() if child.poll() is None)
+        _detached_children.extend(child for child in self._children.values() if child.poll() is None)
         self._children.clear()
 
     def forget(self, folder: RunFolder) -> None:

@@ -15,11 +15,11 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.reconcile.backup.observed import Gate
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.request import WITH_GATE, has_gate, request_for, trigger_of_request
+from bao_backup.core.run.request import GATE_SUFFIX, build_request, is_gate_request, trigger_for_request
 from bao_backup.core.run.result import decode_result
 
 #: The number of completed requests that are kept for each cluster.
-KEPT_REQUESTS = 100
+MAX_COMPLETED_REQUESTS = 100
 
 
 class RequestRow(NamedTuple):
@@ -43,92 +43,94 @@ class TriggerRequests:
 
     def __init__(self, database: Database) -> None:
         self._database = database
-        self._gates = database.file.parent / "gates"
+        self._gates_folder = database.file.parent / "gates"
 
-    def ask(self, uid: str, trigger: Trigger = Trigger.MANUAL, gate: ExitStack | None = None) -> str:
+    def submit(self, uid: str, trigger: Trigger = Trigger.MANUAL, gate: ExitStack | None = None) -> str:
         """Request a manual run. Return the request's value, or "" if the cluster is not configured.
 
         With `gate`, the request is withdrawn when that stack is closed or this process exits.
         """
         with self._database.transaction():
-            asked = request_for(trigger, datetime.now(UTC).isoformat()) + (WITH_GATE if gate else "")
-            cursor = self._database.change(
+            asked = build_request(trigger, datetime.now(UTC).isoformat()) + (GATE_SUFFIX if gate else "")
+            cursor = self._database.execute(
                 "INSERT INTO request (uid, asked) SELECT uid, ? FROM cluster WHERE uid = ? AND state = ?",
                 (asked, uid, ClusterState.CONFIGURED.value),
             )
             if not cursor.rowcount:
                 return ""
             if gate:
-                self._claim(str(cursor.lastrowid), gate)
-            self._database.change(
+                self._claim_gate(str(cursor.lastrowid), gate)
+            self._database.execute(
                 "DELETE FROM request WHERE uid = ?1 AND (result IS NOT NULL OR cleared AND run IS NULL)"
                 " AND id <= (SELECT id FROM request WHERE uid = ?1 ORDER BY id DESC LIMIT 1 OFFSET ?2)",
-                (uid, KEPT_REQUESTS),
+                (uid, MAX_COMPLETED_REQUESTS),
             )
-        return request_for(trigger, f"request-{cursor.lastrowid}")
+        return build_request(trigger, f"request-{cursor.lastrowid}")
 
-    def _claim(self, number: str, gate: ExitStack) -> None:
+    def _claim_gate(self, request_id: str, gate: ExitStack) -> None:
         """Remove stale gate claims, and hold this request's claim until `gate` is closed.
 
         Call it inside the transaction, so that no other gate is about to take its claim.
         """
-        for existing in map(RunFolder, self._gates.glob("*")):
-            if _is_free(existing):
+        for existing in map(RunFolder, self._gates_folder.glob("*")):
+            if _is_unclaimed(existing):
                 existing.remove()
-        folder = RunFolder(self._gates / number)
+        folder = RunFolder(self._gates_folder / request_id)
         if (claim := folder.claim()) is None:
             raise InternalError(f"lock {folder.path}", "another process holds the lock")
         gate.callback(os.close, claim)
         gate.callback(folder.remove)
 
-    def gate_of(self, uid: str, value: str) -> Gate:
+    def gate_state(self, uid: str, value: str) -> Gate:
         """Return `Gate.ENDED` if the request has a gate that has ended, else `Gate.WAITS`."""
         request_id = value.rpartition("-")[2]
-        rows = self._database.rows(
+        rows = self._database.fetch_all(
             "SELECT id, asked FROM request WHERE uid = ? AND id = ?", (uid, request_id)
         )
-        return Gate.ENDED if rows and self._has_ended(*rows[0]) else Gate.WAITS
+        return Gate.ENDED if rows and self._has_gate_ended(*rows[0]) else Gate.WAITS
 
-    def abandoned(self) -> set[tuple[str, int, str]]:
+    def list_abandoned(self) -> set[tuple[str, int, str]]:
         """Return the cluster uid, id and run name (or "") of each open request whose gate has ended."""
-        rows = self._database.rows(
+        rows = self._database.fetch_all(
             "SELECT uid, id, run, asked FROM request"
             " WHERE result IS NULL AND (cleared = 0 OR run IS NOT NULL)"
         )
         return {
             (uid, request_id, run or "")
             for uid, request_id, run, asked in rows
-            if self._has_ended(request_id, asked)
+            if self._has_gate_ended(request_id, asked)
         }
 
-    def _has_ended(self, number: int, asked: str) -> bool:
-        return has_gate(asked) and _is_free(RunFolder(self._gates / str(number)))
+    def _has_gate_ended(self, request_id: int, asked: str) -> bool:
+        return is_gate_request(asked) and _is_unclaimed(RunFolder(self._gates_folder / str(request_id)))
 
-    def oldest(self, uid: str) -> str:
+    def oldest_pending(self, uid: str) -> str:
         """Return the value of the cluster's oldest pending request; empty if there is none."""
         query = "SELECT id, asked FROM request WHERE uid = ? AND cleared = 0 ORDER BY id LIMIT 1"
-        rows = self._database.rows(query, (uid,))
+        rows = self._database.fetch_all(query, (uid,))
         if not rows:
             return ""
         request_id, asked = rows[0]
-        return request_for(trigger_of_request(asked), f"request-{request_id}")
+        return build_request(trigger_for_request(asked), f"request-{request_id}")
 
-    def waiting(self) -> set[str]:
+    def pending_uids(self) -> set[str]:
         """Return the uids of the clusters with a pending request."""
-        return {uid for (uid,) in self._database.rows("SELECT DISTINCT uid FROM request WHERE cleared = 0")}
+        return {
+            uid for (uid,) in self._database.fetch_all("SELECT DISTINCT uid FROM request WHERE cleared = 0")
+        }
 
     def clear(self, uid: str, value: str) -> None:
         """Mark a request as no longer pending, because it was accepted or withdrawn."""
         with self._database.transaction():
             request_id = value.rpartition("-")[2]
-            self._database.change(
+            self._database.execute(
                 "UPDATE request SET cleared = 1 WHERE uid = ? AND id = ?", (uid, request_id)
             )
 
     def get(self, uid: str, value: str) -> RequestRow | None:
         """Return the request, or None if it was deleted because its cluster's document was removed."""
         request_id = value.rpartition("-")[2]
-        rows = self._database.rows(
+        rows = self._database.fetch_all(
             "SELECT run, result FROM request WHERE uid = ? AND id = ?", (uid, request_id)
         )
         if not rows:
@@ -137,7 +139,7 @@ class TriggerRequests:
         return RequestRow(run or "", decode_result(result.encode()) if result else None)
 
 
-def _is_free(gate: RunFolder) -> bool:
+def _is_unclaimed(gate: RunFolder) -> bool:
     """Return whether the gate's process has exited.
 
     Another user's claim cannot be tested, and counts as held.

@@ -15,23 +15,23 @@ from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from bao_backup.adapters.local.clusters import ClusterRow, Clusters
-from bao_backup.adapters.local.database import DATABASE, Access, Database
-from bao_backup.adapters.local.events import EventRow, Events
-from bao_backup.adapters.local.locks import manager_runs
-from bao_backup.adapters.local.run_folder import RunFolder, cluster_folder_name, hold_claim
+from bao_backup.adapters.local.clusters import ClusterRow, ClusterTable
+from bao_backup.adapters.local.database import DATABASE_FILE, Access, Database
+from bao_backup.adapters.local.events import EventRow, EventTable
+from bao_backup.adapters.local.locks import is_manager_running
+from bao_backup.adapters.local.run_folder import RunFolder, adopt_claim, cluster_folder_name
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.reconcile.backup.preflight import restore_holder, restore_holding
+from bao_backup.core.reconcile.backup.preflight import restore_lock_holder, restore_name_from_lock
 from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, command_warnings
-from bao_backup.core.resolve.run import addresses_of
-from bao_backup.core.run.outcome import NOT_CHECKED, Result
+from bao_backup.core.resolve.run import connection_addresses
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, Result
 from bao_backup.core.server.connection import parse_address
 
 #: The maximum number of attempts to write a cluster's row, which the manager may write concurrently.
-ATTEMPTS = 20
+MAX_WRITE_ATTEMPTS = 20
 
 
 class RestoreTarget(NamedTuple):
@@ -42,7 +42,7 @@ class RestoreTarget(NamedTuple):
     #: URLs of its servers.
     addresses: tuple[str, ...]
     #: Whether to match clusters by name as well as by servers. True if a document describes the cluster.
-    by_name: bool
+    match_by_name: bool
 
 
 def restore_claim(state: Path, uid: str) -> RunFolder:
@@ -50,9 +50,9 @@ def restore_claim(state: Path, uid: str) -> RunFolder:
     return RunFolder(state / "restores" / cluster_folder_name(uid))
 
 
-def is_abandoned(state: Path, uid: str, lock: OperationLock | None) -> bool:
+def is_lock_abandoned(state: Path, uid: str, lock: OperationLock | None) -> bool:
     """Return whether the lock is held by a restore command whose process has exited."""
-    return bool(restore_holding(lock)) and not restore_claim(state, uid).is_claimed()
+    return bool(restore_name_from_lock(lock)) and not restore_claim(state, uid).is_claimed()
 
 
 class RestoreLocks:
@@ -63,42 +63,42 @@ class RestoreLocks:
         target: the cluster that the restore overwrites.
     """
 
-    def __init__(self, state: Path, overwritten: RestoreTarget) -> None:
+    def __init__(self, state: Path, target: RestoreTarget) -> None:
         self._state = state
-        self._overwritten = overwritten
-        self._doing = f"restore {overwritten.namespace}/{overwritten.name}"
+        self._target = target
+        self._doing = f"restore {target.namespace}/{target.name}"
         #: The uids of the clusters whose locks were held.
-        self._held: list[str] = []
+        self._locked_uids: list[str] = []
 
     def check(self) -> int:
         """Check that the locks could be acquired now, and return how many there are.
 
         Raises ConfigurationError, which names the holder of a lock that is taken.
         """
-        if not self._is_there():
+        if not self._database_exists():
             return 0
-        with closing(Database(self._state / DATABASE, Access.READ)) as database:
-            rows = self._rows(Clusters(database))
+        with closing(Database(self._state / DATABASE_FILE, Access.READ)) as database:
+            rows = self._matching_clusters(ClusterTable(database))
         for row in rows:
             if restore_claim(self._state, row.uid).is_claimed():
-                raise self._already_restored(row.uid)
-            self._check(row)
+                raise self._concurrent_restore_error(row.uid)
+            self._check_lockable(row)
         return len(rows)
 
-    def under_way(self) -> str:
+    def describe_active_restore(self) -> str:
         """Name the process that is restoring a matching cluster, such as "process 12"; empty if none.
 
         Raises ConfigurationError if the manager's database cannot be read.
         """
-        if not self._is_there():
+        if not self._database_exists():
             return ""
-        with closing(Database(self._state / DATABASE, Access.READ)) as database:
-            rows = self._rows(Clusters(database))
+        with closing(Database(self._state / DATABASE_FILE, Access.READ)) as database:
+            rows = self._matching_clusters(ClusterTable(database))
         claims = (restore_claim(self._state, row.uid) for row in rows)
         claim = next((claim for claim in claims if claim.is_claimed()), None)
         if claim is None:
             return ""
-        pid = claim.claimed_by()
+        pid = claim.holder_pid()
         return f"process {pid}" if pid else "another process"
 
     @contextmanager
@@ -107,16 +107,16 @@ class RestoreLocks:
 
         They are released at the end. If that fails, they count as abandoned as soon as the claim is closed.
         """
-        if not self._is_there():
+        if not self._database_exists():
             yield
             return
-        with closing(Database(self._state / DATABASE, Access.WRITE)) as database:
-            clusters = Clusters(database)
+        with closing(Database(self._state / DATABASE_FILE, Access.WRITE)) as database:
+            clusters = ClusterTable(database)
             claims: dict[str, int] = {}
             try:
-                for row in self._rows(clusters):
-                    self._take(clusters, row.uid, claims, now)
-                self._held = list(claims)
+                for row in self._matching_clusters(clusters):
+                    self._acquire(clusters, row.uid, claims, now)
+                self._locked_uids = list(claims)
                 yield
             finally:
                 for uid, claim in claims.items():
@@ -130,16 +130,16 @@ class RestoreLocks:
         The manager notifies its receivers from there. A failure must not hide the restore's result, so it is
         returned as an additional warning.
         """
-        if not self._held:
+        if not self._locked_uids:
             return ()
         time = result.finished.isoformat(timespec="seconds")
         try:
-            with closing(Database(self._state / DATABASE, Access.WRITE)) as database:
-                for uid in self._held:
-                    Clusters(database).save_restore_warnings(uid, command_warnings(result))
+            with closing(Database(self._state / DATABASE_FILE, Access.WRITE)) as database:
+                for uid in self._locked_uids:
+                    ClusterTable(database).save_restore_warnings(uid, command_warnings(result))
                     for text in result.warnings:
-                        event = EventRow(time, RUN_WARNING, text, not text.startswith(NOT_CHECKED))
-                        Events(database).add(uid, event)
+                        event = EventRow(time, RUN_WARNING, text, not text.startswith(NOT_CHECKED_PREFIX))
+                        EventTable(database).add(uid, event)
         except BaoBackupError as error:
             if result.warnings:
                 return (f"the manager was not notified of this restore's warnings: {error}",)
@@ -147,70 +147,74 @@ class RestoreLocks:
 
     # --- a single lock --------------------------------------------------------------------------
 
-    def _take(self, clusters: Clusters, uid: str, claims: dict[str, int], now: datetime) -> None:
+    def _acquire(self, clusters: ClusterTable, uid: str, claims: dict[str, int], now: datetime) -> None:
         """Take the cluster's claim, add it to `claims`, and write the lock, retrying on conflicts."""
         claim = restore_claim(self._state, uid).claim()
         if claim is None:
-            raise self._already_restored(uid)
+            raise self._concurrent_restore_error(uid)
         claims[uid] = claim
-        hold_claim(claim)
+        adopt_claim(claim)
         lock = OperationLock(
             operation="Restore",
-            holder=_holder(),
+            holder=_holder_name(),
             message=f"bao-backup restore, process {os.getpid()}",
             acquired_at=now,
             renewed_at=now,
         )
-        for _ in range(ATTEMPTS):
+        for _ in range(MAX_WRITE_ATTEMPTS):
             row = clusters.get(uid)
             if row is None:
                 return
-            self._check(row)
+            self._check_lockable(row)
             if clusters.save_lock(uid, row.version, lock):
                 return
-        raise self._blocked("the manager keeps modifying its database", "try again")
+        raise self._blocked_error("the manager keeps modifying its database", "try again")
 
-    def _check(self, row: ClusterRow) -> None:
+    def _check_lockable(self, row: ClusterRow) -> None:
         """Raise ConfigurationError if a run or another program's lock blocks the restore.
 
         The caller has checked that no other restore has the claim, so a restore's lock in the row is stale.
         """
-        active_run = self._run_under_way(row.uid)
+        active_run = self._find_active_run(row.uid)
         if active_run:
             hint = "wait for the run to finish (bao-backup status shows its progress), then restore again"
-            raise self._blocked(f"the run {active_run} of {row.namespace}/{row.name} is in progress", hint)
+            raise self._blocked_error(
+                f"the run {active_run} of {row.namespace}/{row.name} is in progress", hint
+            )
         lock = row.lock
-        if lock is not None and lock.holder == LOCK_HOLDER and manager_runs(self._state):
+        if lock is not None and lock.holder == LOCK_HOLDER and is_manager_running(self._state):
             hint = "wait for the run to finish (bao-backup status shows its progress), then restore again"
-            raise self._blocked(f"the manager is starting or finishing the run {lock.message}", hint)
-        document = _document(row)
+            raise self._blocked_error(f"the manager is starting or finishing the run {lock.message}", hint)
+        document = _parse_document(row)
         document_lock = document.status.operation_lock if document is not None else None
         if document_lock is not None and document_lock.holder != LOCK_HOLDER:
             why = f"{document_lock.holder} holds the operation lock of {row.namespace}/{row.name}"
-            raise self._blocked(f"{why} for {document_lock.operation}", "wait until the lock is released")
+            raise self._blocked_error(
+                f"{why} for {document_lock.operation}", "wait until the lock is released"
+            )
 
-    def _run_under_way(self, uid: str) -> str:
+    def _find_active_run(self, uid: str) -> str:
         """Return the name of a run of the cluster that has a live process; empty if there is none."""
         runs = (
             RunFolder(path) for path in sorted((self._state / "runs" / cluster_folder_name(uid)).glob("*"))
         )
         return next((run.path.name for run in runs if run.is_claimed()), "")
 
-    def _already_restored(self, uid: str) -> ConfigurationError:
-        pid = restore_claim(self._state, uid).claimed_by()
+    def _concurrent_restore_error(self, uid: str) -> ConfigurationError:
+        pid = restore_claim(self._state, uid).holder_pid()
         process_note = f" (process {pid})" if pid else ""
-        return self._blocked(
+        return self._blocked_error(
             f"another restore into this cluster is in progress{process_note}",
             "wait for that restore to finish",
         )
 
-    def _blocked(self, why: str, hint: str) -> ConfigurationError:
+    def _blocked_error(self, why: str, hint: str) -> ConfigurationError:
         return ConfigurationError(self._doing, why, hint=hint)
 
     # --- the clusters --------------------------------------------------------------------------
 
-    def _is_there(self) -> bool:
-        file = self._state / DATABASE
+    def _database_exists(self) -> bool:
+        file = self._state / DATABASE_FILE
         try:
             return file.is_file()
         except OSError as error:
@@ -218,32 +222,32 @@ class RestoreLocks:
             hint = "run this command as the manager's user, or choose another folder with --state"
             raise ConfigurationError(f"open the manager's state {file}", why, hint=hint) from error
 
-    def _rows(self, clusters: Clusters) -> list[ClusterRow]:
+    def _matching_clusters(self, clusters: ClusterTable) -> list[ClusterRow]:
         """Return the clusters that match the target by name, or share a server with it."""
-        target = self._overwritten
-        servers = {parse_address(address).place for address in target.addresses}
+        target = self._target
+        servers = {parse_address(address).canonical for address in target.addresses}
         return [
             row
-            for row in clusters.present()
-            if (target.by_name and (row.namespace, row.name) == (target.namespace, target.name))
-            or servers & _servers(row)
+            for row in clusters.list_present()
+            if (target.match_by_name and (row.namespace, row.name) == (target.namespace, target.name))
+            or servers & _server_endpoints(row)
         ]
 
 
-def _release(clusters: Clusters, uid: str) -> None:
-    for _ in range(ATTEMPTS):
+def _release(clusters: ClusterTable, uid: str) -> None:
+    for _ in range(MAX_WRITE_ATTEMPTS):
         row = clusters.get(uid)
-        if row is None or row.lock is None or row.lock.holder != _holder():
+        if row is None or row.lock is None or row.lock.holder != _holder_name():
             return
         if clusters.save_lock(uid, row.version, None):
             return
 
 
-def _holder() -> str:
-    return restore_holder(f"cli-{os.getpid()}")
+def _holder_name() -> str:
+    return restore_lock_holder(f"cli-{os.getpid()}")
 
 
-def _document(row: ClusterRow) -> OpenBaoCluster | None:
+def _parse_document(row: ClusterRow) -> OpenBaoCluster | None:
     """Parse the row's last valid document. Return None if there is none, or this version rejects it."""
     try:
         return parse_cluster(json.loads(row.document), strict=False)
@@ -251,9 +255,9 @@ def _document(row: ClusterRow) -> OpenBaoCluster | None:
         return None
 
 
-def _servers(row: ClusterRow) -> set[tuple[str, int, str]]:
-    document = _document(row)
+def _server_endpoints(row: ClusterRow) -> set[tuple[str, int, str]]:
+    document = _parse_document(row)
     connection = document.spec.connection if document is not None else None
     if connection is None:
         return set()
-    return {parse_address(address).place for address in addresses_of(connection, row.namespace)}
+    return {parse_address(address).canonical for address in connection_addresses(connection, row.namespace)}

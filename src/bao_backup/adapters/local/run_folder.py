@@ -14,12 +14,12 @@ from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 
-from bao_backup.adapters.local.locks import is_locked, wait_for_lock
+from bao_backup.adapters.local.locks import is_locked, try_lock_with_retries
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import decode_result
-from bao_backup.ownership import open_file, opened_folder, why_of
+from bao_backup.ownership import describe_os_error, open_file, open_folder
 
 #: The environment variable that passes the claim's file descriptor to the executor.
 CLAIM_VARIABLE = "BAO_BACKUP_RUN_CLAIM"
@@ -54,9 +54,9 @@ class RunFolder:
         try:
             descriptor = open_file(self._claim_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, parents=True)
         except OSError as error:
-            why = why_of(error, self._claim_file)
+            why = describe_os_error(error, self._claim_file)
             raise InternalError(f"create the run folder {self.path}", why) from error
-        if wait_for_lock(descriptor):
+        if try_lock_with_retries(descriptor):
             os.ftruncate(descriptor, 0)  # clear the PID of the previous holder, which has exited
             return descriptor
         os.close(descriptor)
@@ -71,7 +71,7 @@ class RunFolder:
         except OSError as error:
             if error.errno not in {errno.EACCES, errno.ELOOP}:
                 raise
-            why = why_of(error, self._claim_file)
+            why = describe_os_error(error, self._claim_file)
             hint = "check the files in the state directory and their owners"
             raise ConfigurationError(f"read the run folder {self.path}", why, hint=hint) from error
         try:
@@ -79,7 +79,7 @@ class RunFolder:
         finally:
             os.close(descriptor)
 
-    def claimed_by(self) -> int | None:
+    def holder_pid(self) -> int | None:
         """Return the PID of the claim's holder; None if there is none, or it has not written its PID yet."""
         try:
             content = self._claim_file.read_bytes()
@@ -87,7 +87,7 @@ class RunFolder:
             return None
         return int(content) if content.isdigit() and self.is_claimed() else None
 
-    def result(self) -> Result | None:
+    def read_result(self) -> Result | None:
         """Read the run's result; None if there is none yet."""
         try:
             return decode_result(self.result_file.read_bytes())
@@ -107,7 +107,7 @@ class RunFolder:
 
     def remove(self) -> None:
         """Remove the run's files."""
-        with suppress(OSError), opened_folder(self.path.parent) as folder:
+        with suppress(OSError), open_folder(self.path.parent) as folder:
             shutil.rmtree(self.path.name, ignore_errors=True, dir_fd=folder)
 
 
@@ -116,7 +116,7 @@ def cluster_folder_name(uid: str) -> str:
     return sha256(uid.encode()).hexdigest()[:16]
 
 
-def hold_claim(descriptor: int) -> None:
+def adopt_claim(descriptor: int) -> None:
     """Write this process's PID into a claim that it holds, and keep children from inheriting the claim."""
     os.set_inheritable(descriptor, False)
     os.ftruncate(descriptor, 0)

@@ -11,31 +11,36 @@ from collections.abc import Mapping
 from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlencode, urlsplit
 
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
-from bao_backup.core.notify.message import Kind, Message
-from bao_backup.core.notify.receivers import CHECK_ID, Receiver
-from bao_backup.core.plain_http import is_exposed
-from bao_backup.net.client import Client, NoAnswerError
+from bao_backup.core.notify.message import Message, MessageKind
+from bao_backup.core.notify.receivers import CHECK_ID_PATTERN, Receiver
+from bao_backup.core.plain_http import is_remote_plain_http
+from bao_backup.net.client import Client, NoResponseError
 
 _KEY_PREFIX = "whsec_"
-_SHORTEST_KEY = 16
+_MIN_KEY_BYTES = 16
 #: What Healthchecks expects after the check's URL. A test only logs: it must not hide a missing ping.
-_ENDINGS = {Kind.START: "/start", Kind.SUCCESS: "", Kind.FAILURE: "/fail", Kind.TEST: "/log"}
-_ENDING = re.compile(rf"(/(?:{CHECK_ID}))/(?:start|fail|log|\d+)/*$", re.IGNORECASE)
+_PING_SUFFIXES = {
+    MessageKind.START: "/start",
+    MessageKind.SUCCESS: "",
+    MessageKind.FAILURE: "/fail",
+    MessageKind.TEST: "/log",
+}
+_PING_SUFFIX_PATTERN = re.compile(rf"(/(?:{CHECK_ID_PATTERN}))/(?:start|fail|log|\d+)/*$", re.IGNORECASE)
 #: Healthchecks responds to a ping that it ignores with status 200 and one of these bodies.
-_IGNORED = {
+_IGNORED_PING_REASONS = {
     b"OK (not found)": "the check was not found: it was deleted, or the URL is mistyped",
     b"OK (rate limited)": "the ping was ignored because the check is rate limited",
 }
-_LARGEST_ANSWER = 1 << 20
+_MAX_RESPONSE_BYTES = 1 << 20
 
 
 class Webhook:
     """Posts JSON, signed as Standard Webhooks if the URL ends in `#whsec_KEY`. Raises ConfigurationError."""
 
-    def __init__(self, receiver: Receiver, seconds: float) -> None:
-        self._endpoint = _Endpoint(receiver, seconds)
+    def __init__(self, receiver: Receiver, timeout: float) -> None:
+        self._endpoint = _Endpoint(receiver, timeout)
         fragment = self._endpoint.parts.fragment
-        self._key = _key_of(receiver.name, "" if fragment == "json" else fragment)
+        self._key = _parse_signing_key(receiver.name, "" if fragment == "json" else fragment)
 
     def send(self, message: Message) -> None:
         body = message.to_json()
@@ -48,55 +53,59 @@ class Webhook:
         if self._key:
             signature = hmac.digest(self._key, f"{message.id}.{timestamp}.".encode() + body, "sha256")
             headers["webhook-signature"] = f"v1,{b64encode(signature).decode()}"
-        self._endpoint.ask("POST", self._endpoint.parts, "", headers, body)
+        self._endpoint.request("POST", self._endpoint.parts, "", headers, body)
 
 
 class Ping:
     """Reports start, success and failure in the Healthchecks protocol. Raises ConfigurationError."""
 
-    def __init__(self, receiver: Receiver, seconds: float) -> None:
+    def __init__(self, receiver: Receiver, timeout: float) -> None:
         self._name = receiver.name
-        self._endpoint = _Endpoint(receiver, seconds)
-        self._check = self._endpoint.parts._replace(path=_ENDING.sub(r"\1", self._endpoint.parts.path))
+        self._endpoint = _Endpoint(receiver, timeout)
+        self._check_url = self._endpoint.parts._replace(
+            path=_PING_SUFFIX_PATTERN.sub(r"\1", self._endpoint.parts.path)
+        )
 
     def send(self, message: Message) -> None:
-        suffix = _ENDINGS.get(message.kind, "/log")
+        suffix = _PING_SUFFIXES.get(message.kind, "/log")
         headers = {"Content-Type": "text/plain; charset=utf-8"}
-        response_body = self._endpoint.ask(
-            "POST", self._check, suffix, headers, message.text.encode(), _LARGEST_ANSWER
+        response_body = self._endpoint.request(
+            "POST", self._check_url, suffix, headers, message.text.encode(), _MAX_RESPONSE_BYTES
         )
-        if why := _IGNORED.get(response_body.strip()):
+        if why := _IGNORED_PING_REASONS.get(response_body.strip()):
             raise NotificationError(f"notify {self._name}", why)
 
 
 class KumaPush:
     """Reports success and failure, the only states of a push monitor. Raises ConfigurationError."""
 
-    def __init__(self, receiver: Receiver, seconds: float) -> None:
-        self._endpoint = _Endpoint(receiver, seconds)
+    def __init__(self, receiver: Receiver, timeout: float) -> None:
+        self._endpoint = _Endpoint(receiver, timeout)
 
     def send(self, message: Message) -> None:
-        if message.kind not in {Kind.SUCCESS, Kind.FAILURE}:
+        if message.kind not in {MessageKind.SUCCESS, MessageKind.FAILURE}:
             return
         parts = self._endpoint.parts
-        is_up = message.kind is Kind.SUCCESS
+        is_up = message.kind is MessageKind.SUCCESS
         first_line = message.text.partition("\n")[0]
         state = {
             "status": "up" if is_up else "down",
             "msg": "OK" if is_up and not message.notices else first_line,
         }
         query = urlencode(dict(parse_qsl(parts.query)) | state)
-        self._endpoint.ask("GET", parts._replace(query=query), "", {}, None)  # older releases take no POST
+        self._endpoint.request(
+            "GET", parts._replace(query=query), "", {}, None
+        )  # older releases take no POST
 
 
-def _key_of(name: str, fragment: str) -> bytes:
+def _parse_signing_key(name: str, fragment: str) -> bytes:
     """Decode the `whsec_` key in a URL's fragment, or return b"" for none. Raises ConfigurationError."""
     try:
         key = b64decode(unquote(fragment).removeprefix(_KEY_PREFIX), validate=True)
     except ValueError:
         key = b""
-    if fragment and (len(key) < _SHORTEST_KEY or not fragment.startswith(_KEY_PREFIX)):
-        why = f"expected {_KEY_PREFIX} and a base64 key of at least {_SHORTEST_KEY} bytes after the #"
+    if fragment and (len(key) < _MIN_KEY_BYTES or not fragment.startswith(_KEY_PREFIX)):
+        why = f"expected {_KEY_PREFIX} and a base64 key of at least {_MIN_KEY_BYTES} bytes after the #"
         raise ConfigurationError(
             f"read the receiver {name}", why, hint="generate a key with openssl rand -base64 32"
         )
@@ -104,16 +113,16 @@ def _key_of(name: str, fragment: str) -> bytes:
 
 
 class _Endpoint:
-    def __init__(self, receiver: Receiver, seconds: float) -> None:
+    def __init__(self, receiver: Receiver, timeout: float) -> None:
         self._name = receiver.name
-        self._seconds = seconds
-        self.parts = _split(receiver)
+        self._timeout = timeout
+        self.parts = _parse_url(receiver)
 
-    def ask(
+    def request(
         self,
         method: str,
         parts: SplitResult,
-        ending: str,
+        path_suffix: str,
         headers: Mapping[str, str],
         body: bytes | None,
         limit: int = 0,
@@ -123,13 +132,13 @@ class _Endpoint:
         Credentials in the URL are sent as basic authentication. Raises NotificationError.
         """
         userinfo, _, host = parts.netloc.rpartition("@")
-        path = parts.path.rstrip("/") + ending if ending else parts.path
+        path = parts.path.rstrip("/") + path_suffix if path_suffix else parts.path
         url = quote(parts._replace(netloc=host, path=path, fragment="").geturl(), safe="%/:?=&~+!$,;'@()*[]")
         if userinfo:
             headers = {**headers, "Authorization": f"Basic {b64encode(unquote(userinfo).encode()).decode()}"}
         try:
-            response = Client().request(method, url, headers, body, timeout=self._seconds, limit=limit)
-        except NoAnswerError as error:
+            response = Client().request(method, url, headers, body, timeout=self._timeout, limit=limit)
+        except NoResponseError as error:
             untrusted = isinstance(error.cause, ssl.SSLCertVerificationError)
             why = f"{error} (set SSL_CERT_FILE to trust another CA)" if untrusted else str(error)
         except ConfigurationError as error:
@@ -141,7 +150,7 @@ class _Endpoint:
         raise NotificationError(f"notify {self._name}", why)
 
 
-def _split(receiver: Receiver) -> SplitResult:
+def _parse_url(receiver: Receiver) -> SplitResult:
     """Split and validate a receiver's HTTP URL. Raises ConfigurationError."""
     try:
         parts = urlsplit(receiver.url)
@@ -151,6 +160,6 @@ def _split(receiver: Receiver) -> SplitResult:
     doing = f"read the receiver {receiver.name}"
     if not valid:
         raise ConfigurationError(doing, "expected a URL such as https://HOST/PATH", hint="correct the URL")
-    if parts.password and is_exposed(receiver.url):
+    if parts.password and is_remote_plain_http(receiver.url):
         raise ConfigurationError(doing, "the password would be sent over plain HTTP", hint="use https")
     return parts

@@ -9,10 +9,10 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.errors.configuration import NotificationError
-from bao_backup.core.notify.message import Kind, Message, Notice
+from bao_backup.core.notify.message import Message, MessageKind, Notice
 
 #: After this many failed events, the service counts as down. One rejected event does not block the others.
-_MOST_FAILURES = 3
+_MAX_FAILURES = 3
 
 
 class Incidents:
@@ -22,34 +22,34 @@ class Incidents:
         self._name = name
         self._send = send
         #: The notices already delivered from a partly failed message, which its retry skips.
-        self._arrived: dict[str, Notice] = {}
+        self._delivered: dict[str, Notice] = {}
 
     def send(self, message: Message) -> None:
         """Send an event for each notice. A test message opens an incident and closes it again.
 
         Raises the first NotificationError.
         """
-        if message.kind is not Kind.FINDINGS:
-            key = self._key(message.id)
+        if message.kind is not MessageKind.FINDINGS:
+            key = self._incident_key(message.id)
             self._send(message, key)
-            self._send(replace(message, kind=Kind.FINDINGS, open=0), key)
+            self._send(replace(message, kind=MessageKind.FINDINGS, open_count=0), key)
             return
         errors: list[NotificationError] = []
         for notice in message.notices:
-            key = self._key(notice.cluster, notice.code, notice.subject)
-            if self._arrived.get(key) != notice and len(errors) < _MOST_FAILURES:
-                self._arrived.pop(key, None)
+            key = self._incident_key(notice.cluster, notice.code, notice.subject)
+            if self._delivered.get(key) != notice and len(errors) < _MAX_FAILURES:
+                self._delivered.pop(key, None)
                 try:
-                    self._send(replace(message, notices=(notice,), open=int(not notice.over)), key)
+                    self._send(replace(message, notices=(notice,), open_count=int(not notice.has_ended)), key)
                 except NotificationError as error:
                     errors.append(error)
                 else:
-                    self._arrived[key] = notice
+                    self._delivered[key] = notice
         if errors:
             raise errors[0]
-        self._arrived.clear()
+        self._delivered.clear()
 
-    def _key(self, *parts: str) -> str:
+    def _incident_key(self, *parts: str) -> str:
         """Return an incident key that is stable across processes and releases.
 
         It includes the receiver's name, which distinguishes installations.

@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from bao_backup.blocking import FILE_SECONDS, OneAtATime
+from bao_backup.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.ownership import open_file, why_of
+from bao_backup.ownership import describe_os_error, open_file
 
 
 class LedgerFile:
@@ -15,23 +15,23 @@ class LedgerFile:
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        self._disk = OneAtATime()
+        self._disk = TimeoutCaller()
 
     def load(self) -> bytes:
         try:
-            return self._disk.within(FILE_SECONDS, self._file.read_bytes)
+            return self._disk.call(SMALL_FILE_TIMEOUT, self._file.read_bytes)
         except FileNotFoundError:
             return b""
         except OSError as error:
-            raise self._error("read", error) from error
+            raise self._file_error("read", error) from error
 
     def save(self, content: bytes) -> None:
         try:
-            self._disk.within(FILE_SECONDS, lambda: self._write(content))
+            self._disk.call(SMALL_FILE_TIMEOUT, lambda: self._write_atomically(content))
         except OSError as error:
-            raise self._error("write", error) from error
+            raise self._file_error("write", error) from error
 
-    def _write(self, content: bytes) -> None:
+    def _write_atomically(self, content: bytes) -> None:
         partial = self._file.with_suffix(".partial")
         with open(open_file(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, parents=True), "wb") as out:
             out.write(content)
@@ -39,8 +39,8 @@ class LedgerFile:
             os.fsync(out.fileno())
         partial.replace(self._file)
 
-    def _error(self, verb: str, error: OSError) -> ConfigurationError:
-        why = why_of(error, self._file, self._file.with_suffix(".partial"))
+    def _file_error(self, verb: str, error: OSError) -> ConfigurationError:
+        why = describe_os_error(error, self._file, self._file.with_suffix(".partial"))
         return ConfigurationError(
             f"{verb} {self._file}", why, hint="check the permissions and the free space"
         )

@@ -19,12 +19,12 @@ from msgspec.structs import replace
 from bao_backup.adapters.notify.http import KumaPush, Ping, Webhook
 from bao_backup.adapters.notify.incidents import Incidents
 from bao_backup.adapters.notify.services import AppriseService
-from bao_backup.blocking import FILE_SECONDS, OneAtATime
+from bao_backup.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
-from bao_backup.core.notify.message import Kind, Message
+from bao_backup.core.notify.message import Message, MessageKind
 from bao_backup.core.notify.receivers import (
-    KUMA,
+    KUMA_URL_PATTERN,
     Receiver,
     Role,
     is_ping_name,
@@ -34,36 +34,36 @@ from bao_backup.core.notify.receivers import (
 )
 from bao_backup.core.notify.summary import PERIODS
 from bao_backup.ports.notifier import Notifier
-from bao_backup.user_input import LIST, read_text, unreadable
+from bao_backup.user_input import MAX_LIST_BYTES, read_text, unreadable_file_error
 
 #: How long one attempt may take, in seconds.
 TIMEOUT = 10.0
 #: The name under which an unreadable receivers file is reported. No receiver can have it.
-FILE = "(file)"
-_MOST_HANGING = 4
-_URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://\S+")
-_HTTP = re.compile(r"https?://", re.IGNORECASE)
+RECEIVERS_FILE_NAME = "(file)"
+_MAX_HUNG_ATTEMPTS = 4
+_URL_PATTERN = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://\S+")
+_HTTP_URL_PATTERN = re.compile(r"https?://", re.IGNORECASE)
 #: The native webhook URLs of chat services. They accept only their own JSON, so they need apprise.
-_CHAT = re.compile(
+_CHAT_WEBHOOK_PATTERN = re.compile(
     r"https://(hooks\.slack\.com/|discord(app)?\.com/api/|chat\.googleapis\.com/"
     r"|[^/?#]+\.(logic\.azure|powerplatform)\.com(:443)?/[^#]*workflows/[^#]*$)"
 )
 #: URLs that bypass apprise: a signed webhook, `#json`, a host without a domain, and ntfy's own options.
-_OURS = re.compile(
+_BUILTIN_WEBHOOK_PATTERN = re.compile(
     r"[^#]*#|https?://(?![^/?]*\.[a-z])|https?://ntfy\.sh/.*[?&](auth|tpl|template)=", re.IGNORECASE
 )
-_KUMA = "Uptime Kuma ping"
+_KUMA_KIND = "Uptime Kuma ping"
 
 
 def open_notifier(
-    receiver: Receiver, seconds: float = TIMEOUT, command: str = "backup", page: str = ""
+    receiver: Receiver, timeout: float = TIMEOUT, command: str = "backup", page: str = ""
 ) -> Notifier:
     """Create the notifier for a receiver's URL. Sends nothing. Raises ConfigurationError.
 
     `command` and `page` are as for `Receivers`.
     """
     doing = f"read the receiver {receiver.name}"
-    if not (_URL.fullmatch(receiver.url) and receiver.url.isprintable()):
+    if not (_URL_PATTERN.fullmatch(receiver.url) and receiver.url.isprintable()):
         why = "expected one URL without spaces, such as https://HOST/PATH"
         hint = "give URL or NAME=URL, with the URL's scheme; to read receivers from a file, use --notify-file"
         raise ConfigurationError(doing, why, hint=hint)
@@ -73,50 +73,52 @@ def open_notifier(
             doing, "expected #summary=daily or #summary=weekly at the end of the URL", hint="correct the URL"
         )
     receiver = Receiver(receiver.name, url)
-    call_with_timeout = _Limited(receiver.name, seconds).call
-    service = _service_of(receiver, seconds)
+    call_with_timeout = _TimeLimiter(receiver.name, timeout).call
+    service = _open_apprise_service(receiver, timeout)
     watches = "" if service else watched_command(receiver, command)
     send: Callable[[Message], None]
-    if service and service.has_keys:
+    if service and service.uses_incident_keys:
         kind = service.kind
         send = Incidents(receiver.name, partial(call_with_timeout, service.send)).send
     elif service:
         kind = service.kind
         send = partial(call_with_timeout, service.send)
-    elif KUMA.match(url):
-        kind = _KUMA
-        send = partial(call_with_timeout, KumaPush(receiver, seconds).send)
+    elif KUMA_URL_PATTERN.match(url):
+        kind = _KUMA_KIND
+        send = partial(call_with_timeout, KumaPush(receiver, timeout).send)
     elif watches:
         kind = "ping"
-        send = partial(call_with_timeout, Ping(receiver, seconds).send)
+        send = partial(call_with_timeout, Ping(receiver, timeout).send)
     else:
         kind = "webhook"
-        send = partial(call_with_timeout, Webhook(receiver, seconds).send)
-    if summary and (watches or (service and service.has_keys)):
+        send = partial(call_with_timeout, Webhook(receiver, timeout).send)
+    if summary and (watches or (service and service.uses_incident_keys)):
         why = "ping and paging services do not support summaries"
         hint = "request the summary on a chat, mail or webhook receiver"
         raise ConfigurationError(doing, why, hint=hint)
-    return _Opened(Role(kind, watches, summary), send, page)
+    return _ConfiguredNotifier(Role(kind, watches, summary), send, page)
 
 
-def _service_of(receiver: Receiver, seconds: float) -> AppriseService | None:
+def _open_apprise_service(receiver: Receiver, timeout: float) -> AppriseService | None:
     """Return the apprise service for the receiver's URL, or None for a built-in webhook or ping."""
     url = receiver.url
     if is_ping_name(receiver.name) or is_ping_url(url):
         return None
-    if (_CHAT.match(url) and not url.endswith("#json")) or not _HTTP.match(url):
-        return AppriseService(receiver, seconds)
+    if (_CHAT_WEBHOOK_PATTERN.match(url) and not url.endswith("#json")) or not _HTTP_URL_PATTERN.match(url):
+        return AppriseService(receiver, timeout)
     with suppress(ConfigurationError):  # apprise does not know it, or is not installed
-        return None if _OURS.match(url) else AppriseService(receiver, seconds)
+        return None if _BUILTIN_WEBHOOK_PATTERN.match(url) else AppriseService(receiver, timeout)
     return None
 
 
 def send_test(notifier: Notifier) -> str:
     """Send a test message. Returns "" if sent, or else why it was skipped. Raises NotificationError."""
-    if notifier.role.kind == _KUMA:
+    if notifier.role.kind == _KUMA_KIND:
         return "no test message was sent: any push would change the monitor's state"
     source = f"bao-backup on {socket.gethostname()}"
-    notifier.send(Message(id=f"msg_{uuid4().hex}", kind=Kind.TEST, time=datetime.now(UTC), source=source))
+    notifier.send(
+        Message(id=f"msg_{uuid4().hex}", kind=MessageKind.TEST, time=datetime.now(UTC), source=source)
+    )
     return ""
 
 
@@ -145,9 +147,9 @@ class Receivers:
         self._path = path
         self._optional = optional
         self._commands = dict.fromkeys(parse_receivers(lines), command)
-        self._of_path: list[str] = []
-        self._disk = OneAtATime()
-        self._opened: dict[Receiver, Notifier | BaoBackupError] = {}
+        self._path_lines: list[str] = []
+        self._disk = TimeoutCaller()
+        self._notifiers: dict[Receiver, Notifier | BaoBackupError] = {}
 
     def read(self) -> dict[str, Notifier | BaoBackupError]:
         """Reload the receivers, and return each one's notifier or configuration error by name.
@@ -156,12 +158,12 @@ class Receivers:
         """
         problems: dict[str, Notifier | BaoBackupError] = {}
         try:
-            self._of_path = self._read_path()
+            self._path_lines = self._read_path()
         except ConfigurationError as error:
-            problems[FILE] = error
-        receivers = dict.fromkeys(parse_receivers((*self._lines, *self._of_path)))
-        self._opened = {
-            receiver: self._opened.get(receiver) or self._open(receiver) for receiver in receivers
+            problems[RECEIVERS_FILE_NAME] = error
+        receivers = dict.fromkeys(parse_receivers((*self._lines, *self._path_lines)))
+        self._notifiers = {
+            receiver: self._notifiers.get(receiver) or self._open(receiver) for receiver in receivers
         }
         for name, count in Counter(receiver.name for receiver in receivers).items():
             if count > 1:
@@ -169,7 +171,7 @@ class Receivers:
                 problems[name] = ConfigurationError(
                     f"read the receiver {name}", why, hint="give each receiver a unique name"
                 )
-        return {receiver.name: notifier for receiver, notifier in self._opened.items()} | problems
+        return {receiver.name: notifier for receiver, notifier in self._notifiers.items()} | problems
 
     def _open(self, receiver: Receiver) -> Notifier | BaoBackupError:
         try:
@@ -181,10 +183,10 @@ class Receivers:
         """Return the receiver lines in the file or folder. Raises ConfigurationError."""
         path = self._path
         # Receivers that vanish may have been on a failed disk, and must be notified of that.
-        optional = self._optional and not parse_receivers(self._of_path)
+        optional = self._optional and not parse_receivers(self._path_lines)
         doing = f"read the receivers in {path}"
         hint = "check --notify-file, or the Secret"
-        read_file = partial(read_text, doing=doing, limit=LIST, hint=hint)
+        read_file = partial(read_text, doing=doing, limit=MAX_LIST_BYTES, hint=hint)
         if path is None:
             return []
 
@@ -197,18 +199,18 @@ class Receivers:
             return [f"{file.name}={' '.join(read_file(file).split())}" for file in files]
 
         try:
-            lines = self._disk.within(FILE_SECONDS, read)
+            lines = self._disk.call(SMALL_FILE_TIMEOUT, read)
         except OSError as error:
             if isinstance(error, TimeoutError):  # checking whether the path exists would hang too
                 raise ConfigurationError(doing, str(error.strerror), hint=hint) from None
-            raise unreadable(path, doing, error, hint=hint) from None
+            raise unreadable_file_error(path, doing, error, hint=hint) from None
         if optional or parse_receivers(lines):
             return lines
         raise ConfigurationError(doing, "no receivers were found", hint=hint)
 
 
 @dataclass
-class _Opened:
+class _ConfiguredNotifier:
     role: Role
     deliver: Callable[[Message], None]
     page: str
@@ -217,13 +219,13 @@ class _Opened:
         self.deliver(replace(message, page=self.page))
 
 
-class _Limited:
+class _TimeLimiter:
     """Limits the total time of an attempt. A socket timeout cannot, because each byte resets it."""
 
-    def __init__(self, name: str, seconds: float) -> None:
+    def __init__(self, name: str, timeout: float) -> None:
         self._doing = f"notify {name}"
-        self._seconds = seconds
-        self._attempts = threading.Semaphore(_MOST_HANGING)
+        self._timeout = timeout
+        self._attempts = threading.Semaphore(_MAX_HUNG_ATTEMPTS)
 
     def call(self, send: Callable[..., None], *arguments: object) -> None:
         """Run `send` in a thread. Raises NotificationError if it fails or times out."""
@@ -236,14 +238,14 @@ class _Limited:
             except NotificationError as error:
                 outcome.append(error)
             except Exception as error:  # noqa: BLE001 - a thread would print it, with the URL
-                outcome.append(InternalError.unforeseen(self._doing, error).why)
+                outcome.append(InternalError.from_exception(self._doing, error).why)
             finally:
                 self._attempts.release()
 
         if self._attempts.acquire(blocking=False):
             thread = threading.Thread(target=attempt, name="notify", daemon=True)
             thread.start()
-            thread.join(self._seconds)
+            thread.join(self._timeout)
         failure = outcome[0] if outcome else "the request timed out"
         if isinstance(failure, str):
             raise NotificationError(self._doing, failure)

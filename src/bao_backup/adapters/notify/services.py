@@ -16,20 +16,20 @@ from urllib.parse import parse_qs
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.errors.keys import ExtraMissingError
 from bao_backup.core.health.finding import Severity
-from bao_backup.core.notify.message import Kind, Message, as_markdown, as_text
+from bao_backup.core.notify.message import Message, MessageKind, escape_markdown, escape_text
 from bao_backup.core.notify.receivers import Receiver
-from bao_backup.net.client import HttpAnswer, NoAnswerError
+from bao_backup.net.client import HttpResponse, NoResponseError
 
 #: The log records of these libraries contain URLs, passwords and server responses.
-_LIBRARIES = ("apprise", "urllib3", "requests", "requests_oauthlib", "oauthlib")
-_TYPES = {Severity.CRITICAL: "failure", Severity.WARNING: "warning", None: "info"}
+_SILENCED_LOGGERS = ("apprise", "urllib3", "requests", "requests_oauthlib", "oauthlib")
+_NOTIFY_TYPES = {Severity.CRITICAL: "failure", Severity.WARNING: "warning", None: "info"}
 #: These services render Markdown, but apprise does not escape text for them.
-_MARKDOWN = {"Discord", "Fluxer", "Guilded", "Mattermost", "Revolt", "Ryver", "Stoat", "Zulip"}
+_MARKDOWN_SERVICES = {"Discord", "Fluxer", "Guilded", "Mattermost", "Revolt", "Ryver", "Stoat", "Zulip"}
 #: ntfy turns a longer message into an attachment, and an alert should be short anyway.
-_LONGEST = 4000
+_MAX_BODY_BYTES = 4000
 #: The attributes in which apprise plugins keep an incident's key.
 _KEY_FIELDS = ("dedup", "alias", "external_id", "thirdparty", "entity_id")
-_FAILURES = (
+_ERROR_MESSAGES = (
     (smtplib.SMTPAuthenticationError, "the mail server rejected the username or password ({})"),
     (smtplib.SMTPRecipientsRefused, "the mail server rejected the recipient"),
     (smtplib.SMTPNotSupportedError, "the mail server does not support STARTTLS or authentication"),
@@ -41,7 +41,7 @@ _FAILURES = (
     ),
 )
 
-_troubles: ContextVar[list[str] | None] = ContextVar("troubles", default=None)
+_captured_errors: ContextVar[list[str] | None] = ContextVar("troubles", default=None)
 
 
 class AppriseService:
@@ -52,10 +52,10 @@ class AppriseService:
         uses_incident_keys: whether it identifies incidents by key, and the URL sets no fixed key.
     """
 
-    def __init__(self, receiver: Receiver, seconds: float) -> None:
+    def __init__(self, receiver: Receiver, timeout: float) -> None:
         self._name = receiver.name
-        self._seconds = seconds
-        service = _instantiate(receiver)
+        self._timeout = timeout
+        service = _instantiate_plugin(receiver)
         self._service = service
         self._options = parse_qs(receiver.url.partition("?")[2].lower())
         self.kind = type(service).__name__.removeprefix("Notify")
@@ -63,30 +63,30 @@ class AppriseService:
         self._key_field = next(fields, "")
         # Splunk On-Call's plugin generates one default key for all messages.
         unset = (None, "", f"bao-backup/{getattr(service, 'routing_key', '')}")
-        self.has_keys = bool(self._key_field) and getattr(service, self._key_field) in unset
+        self.uses_incident_keys = bool(self._key_field) and getattr(service, self._key_field) in unset
         if self._key_field and "action" not in self._options:
             service.action = "map"  # otherwise a resolved finding also opens an incident
-        if self.has_keys:
+        if self.uses_incident_keys:
             service.request_rate_per_sec = 0  # the default would add a second between findings
 
     def send(self, message: Message, key: str = "") -> None:
         """Send the message. With `key`, open or update that incident, or close it if no finding is open."""
-        from bao_backup.net.libraries import guarded  # noqa: PLC0415 - it needs the extra
+        from bao_backup.net.libraries import enforce_network_rules  # noqa: PLC0415 - it needs the extra
 
         service = self._service
         if key:
             service = copy(service)  # an attempt that hangs keeps its own key
             setattr(service, self._key_field, key)
         # "success" closes a paging service's incident, so it is only sent once no finding is open.
-        all_clear = message.kind is Kind.FINDINGS and not message.open
+        all_clear = message.kind is MessageKind.FINDINGS and not message.open_count
         severity = message.severity
         if severity is None and key:
             severity = Severity.WARNING
-        notify_type = "success" if all_clear else _TYPES[severity]
+        notify_type = "success" if all_clear else _NOTIFY_TYPES[severity]
         title, text = self._render(message)
         errors: list[str] = []
-        context_token = _troubles.set(errors)
-        with guarded(self._seconds) as outcomes:
+        context_token = _captured_errors.set(errors)
+        with enforce_network_rules(self._timeout) as outcomes:
             try:
                 if all_clear and self._key_field == "alias" and service.alias and service.action == "map":
                     sent = _close_by_alias(service, text)
@@ -100,13 +100,13 @@ class AppriseService:
                     )
             except Exception as error:  # noqa: BLE001 - its text may repeat the URL
                 sent = False
-                errors.append(_why(error) or f"apprise failed with {type(error).__name__}")
+                errors.append(_describe_error(error) or f"apprise failed with {type(error).__name__}")
             finally:
-                _troubles.reset(context_token)
+                _captured_errors.reset(context_token)
         if not sent:
             request_errors = []
             for outcome in outcomes:
-                if not isinstance(outcome, HttpAnswer):
+                if not isinstance(outcome, HttpResponse):
                     request_errors.append(str(outcome))
                 elif outcome.status >= 300:
                     request_errors.append(f"the receiver returned {outcome.status}")
@@ -121,7 +121,7 @@ class AppriseService:
 
         service = self._service
         body_format = service.resolve_format("text")
-        escape = as_markdown if self.kind in _MARKDOWN and body_format == "text" else as_text
+        escape = escape_markdown if self.kind in _MARKDOWN_SERVICES and body_format == "text" else escape_text
         title_shares_limit = service.title_maxlen <= 0 or service.overflow_amalgamate_title
 
         def convert(text: str) -> str:
@@ -130,18 +130,19 @@ class AppriseService:
         def fits(title: str, text: str) -> bool:
             body = convert(f"<b>{title}</b>\r\n{text}" if title_shares_limit else text)
             return bool(
-                len(service.dialect_convert(body, body_format).encode()) <= min(service.body_maxlen, _LONGEST)
+                len(service.dialect_convert(body, body_format).encode())
+                <= min(service.body_maxlen, _MAX_BODY_BYTES)
             )
 
         title, text = message.render(escape) if "overflow" in self._options else message.render(escape, fits)
         if service.title_maxlen <= 0:  # the title becomes part of the text
             return convert(title), convert(text)
         if body_format == "markdown":
-            title = as_markdown(title)
+            title = escape_markdown(title)
         return title[: service.title_maxlen], convert(text)
 
 
-def _instantiate(receiver: Receiver) -> Any:
+def _instantiate_plugin(receiver: Receiver) -> Any:
     """Create the apprise plugin for a receiver, after silencing the loggers that could leak its URL."""
     doing = f"read the receiver {receiver.name}"
     try:
@@ -149,9 +150,9 @@ def _instantiate(receiver: Receiver) -> Any:
     except ModuleNotFoundError as error:
         hint = "install the extra: pip install '/path/to/bao-backup[notify]'"
         raise ExtraMissingError(doing, f"{error.name} is not installed", hint=hint) from error
-    for name in _LIBRARIES:
+    for name in _SILENCED_LOGGERS:
         logger = logging.getLogger(name)
-        logger.handlers = [_Troubles()]
+        logger.handlers = [_ErrorCaptureHandler()]
         logger.propagate = False
     logging.getLogger("apprise").setLevel(logging.DEBUG)
     warnings.filterwarnings("ignore", module="apprise|urllib3")
@@ -188,30 +189,34 @@ def _close_by_alias(service: Any, note: str) -> bool:
     return bool(service._fetch(plugin.requests.post, url, body, {"identifierType": "alias"})[0])  # noqa: SLF001
 
 
-class _Troubles(logging.Handler):
+class _ErrorCaptureHandler(logging.Handler):
     """Captures why sending failed, and discards the text of every log record.
 
     A plugin logs while it handles the exception, so the exception is available here.
     """
 
     def emit(self, record: logging.LogRecord) -> None:
-        errors = _troubles.get()
-        if errors is not None and record.name.startswith("apprise") and (why := _why(sys.exception())):
+        errors = _captured_errors.get()
+        if (
+            errors is not None
+            and record.name.startswith("apprise")
+            and (why := _describe_error(sys.exception()))
+        ):
             errors.append(why)
 
 
-def _why(error: BaseException | None) -> str:
+def _describe_error(error: BaseException | None) -> str:
     """Describe the deepest SMTP, TLS or OS error in an exception chain. Returns "" if there is none."""
-    for cause in reversed(list(_chain(error))):
-        for error_type, template in _FAILURES:
+    for cause in reversed(list(_exception_chain(error))):
+        for error_type, template in _ERROR_MESSAGES:
             if isinstance(cause, error_type):
                 return template.format(getattr(cause, "smtp_code", ""))
         if isinstance(cause, TimeoutError) or (isinstance(cause, OSError) and cause.strerror):
-            return str(NoAnswerError(cause, None, sent=False))
+            return str(NoResponseError(cause, None, sent=False))
     return ""
 
 
-def _chain(error: BaseException | None) -> Iterator[BaseException]:
+def _exception_chain(error: BaseException | None) -> Iterator[BaseException]:
     for _ in range(10):  # the chain may contain a cycle
         if error is None:
             return

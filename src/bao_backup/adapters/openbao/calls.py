@@ -10,78 +10,90 @@ import msgspec
 
 from bao_backup.adapters.openbao.connection import ServerConnection
 from bao_backup.adapters.openbao.errors import (
-    BALANCER,
-    Reply,
-    is_header_refused,
+    STANDBY_RESPONDED_HINT,
+    ApiResponse,
+    is_forwarding_header_rejected,
+    is_proxy_rejection,
     is_rate_limit,
-    is_turned_away,
     is_unknown_token,
     is_wrong_node,
-    retry_after,
+    parse_retry_after,
 )
 from bao_backup.core.errors.server import LeaderLostError
-from bao_backup.core.server.connection import BRIEF_WAIT, LONGEST_WAIT, pause_after_refusal
+from bao_backup.core.server.connection import MAX_PROXY_WAIT, MAX_RATE_LIMIT_WAIT, rate_limit_delay
 
-__all__ = ["Reply", "Retries", "ask_once", "call", "connect_to_leader", "exchange", "headers"]
+__all__ = [
+    "ApiResponse",
+    "RetryState",
+    "call",
+    "connect_to_leader",
+    "default_headers",
+    "send_once",
+    "send_with_retries",
+]
 
 #: The size limit of a small response, in bytes.
-_ANSWER_LIMIT = 1 << 20
+_MAX_RESPONSE_BYTES = 1 << 20
 
-HEALTH = "/v1/sys/health"
-LEADER = "/v1/sys/leader"
-SNAPSHOT = "/v1/sys/storage/raft/snapshot"
+HEALTH_PATH = "/v1/sys/health"
+LEADER_PATH = "/v1/sys/leader"
+SNAPSHOT_API_PATH = "/v1/sys/storage/raft/snapshot"
 #: These report a node's own state, so requests for them are never steered to the leader.
-_OWN_STATE = frozenset({HEALTH, LEADER, "/v1/sys/seal-status"})
+_NODE_LOCAL_PATHS = frozenset({HEALTH_PATH, LEADER_PATH, "/v1/sys/seal-status"})
 #: The number of attempts to reach the leader through an address that leads to several nodes. A random choice
 #: among three misses it twice in a million times, and among five once in a thousand.
-NODES_BEHIND_AN_ADDRESS = 32
+MAX_BALANCER_ATTEMPTS = 32
 #: The status codes of `sys/health` on a standby.
-_STANDBY = {429, 473, 474}
+_STANDBY_STATUSES = {429, 473, 474}
 
 
-class Retries:
+class RetryState:
     """Tracks the retries of one request. A request is retried only if it has changed nothing."""
 
     def __init__(self, connection: ServerConnection, method: str, path: str, token: str) -> None:
         self._connection = connection
-        self._health = path == HEALTH
-        self._reads = method == "GET"
-        self._snapshot = path == SNAPSHOT
+        self._is_health = path == HEALTH_PATH
+        self._is_read = method == "GET"
+        self._is_snapshot = path == SNAPSHOT_API_PATH
         self._has_token = bool(token)
         self._waited = 0.0
         self._attempts = 1
 
-    def wanted_after(self, reply: Reply) -> bool:
+    def prepare_retry(self, response: ApiResponse) -> bool:
         """Return whether to retry after `response`. If so, first close the connection and wait if needed."""
-        rate_limited = is_rate_limit(reply, health=self._health)
-        if rate_limited or is_turned_away(reply):
-            delay = pause_after_refusal(
-                self._waited, retry_after(reply), LONGEST_WAIT if rate_limited else BRIEF_WAIT
+        rate_limited = is_rate_limit(response, health=self._is_health)
+        if rate_limited or is_proxy_rejection(response):
+            delay = rate_limit_delay(
+                self._waited,
+                parse_retry_after(response),
+                MAX_RATE_LIMIT_WAIT if rate_limited else MAX_PROXY_WAIT,
             )
             if delay is None:
                 return False
             self._connection.close()
             cause = "a rate limit" if rate_limited else "a proxy"
-            self._connection.pause(delay, f"{cause} rejected a request to {self._connection.place}")
+            self._connection.on_rate_limit(delay, f"{cause} rejected a request to {self._connection.address}")
             self._waited += delay
             return True
-        if self._health or self._attempts >= NODES_BEHIND_AN_ADDRESS:
+        if self._is_health or self._attempts >= MAX_BALANCER_ATTEMPTS:
             return False
         self._attempts += 1
-        if self._connection.forwarding and is_header_refused(reply):
-            self._connection.forwarding.clear()
+        if self._connection.forwarding_headers and is_forwarding_header_rejected(response):
+            self._connection.forwarding_headers.clear()
             self._connection.close()
             return True
-        if is_wrong_node(reply) or (self._may_be_behind(reply) and self._connection.is_balanced()):
+        if is_wrong_node(response) or (
+            self._may_be_from_lagging_node(response) and self._connection.is_balanced()
+        ):
             self._connection.close()
             return True
         return False
 
-    def _may_be_behind(self, reply: Reply) -> bool:
+    def _may_be_from_lagging_node(self, response: ApiResponse) -> bool:
         """Whether the error may come from a node that has just started, or not seen a new token or policy."""
-        if reply.status == 403:
-            return self._snapshot or (self._has_token and is_unknown_token(reply))
-        return self._reads and reply.status in (500, 502, 503)
+        if response.status == 403:
+            return self._is_snapshot or (self._has_token and is_unknown_token(response))
+        return self._is_read and response.status in (500, 502, 503)
 
 
 def call(
@@ -91,14 +103,16 @@ def call(
     *,
     token: str = "",
     body: Mapping[str, object] | None = None,
-    more_headers: Mapping[str, str] | None = None,
-) -> Reply:
+    extra_headers: Mapping[str, str] | None = None,
+) -> ApiResponse:
     """Send one small request with retries, and close the connection.
 
     Raises what `ServerConnection` raises.
     """
     try:
-        return exchange(connection, method, path, token=token, body=body, more_headers=more_headers)
+        return send_with_retries(
+            connection, method, path, token=token, body=body, extra_headers=extra_headers
+        )
     finally:
         connection.close()
 
@@ -110,53 +124,53 @@ def connect_to_leader(connection: ServerConnection) -> None:
 
     Raises LeaderLostError if only standbys respond, and what `ServerConnection` raises.
     """
-    for _ in range(NODES_BEHIND_AN_ADDRESS):
+    for _ in range(MAX_BALANCER_ATTEMPTS):
         connection.connect()
-        response = exchange(connection, "GET", HEALTH)
-        if response.status not in _STANDBY:
+        response = send_with_retries(connection, "GET", HEALTH_PATH)
+        if response.status not in _STANDBY_STATUSES:
             if connection.sock is None:  # a proxy that closes each connection after one response
                 connection.connect()
             return
         connection.close()
-    doing = f"connect to the leader at {connection.place}"
-    raise LeaderLostError(doing, "only standbys respond at that address", hint=BALANCER)
+    doing = f"connect to the leader at {connection.address}"
+    raise LeaderLostError(doing, "only standbys respond at that address", hint=STANDBY_RESPONDED_HINT)
 
 
-def exchange(
+def send_with_retries(
     connection: ServerConnection,
     method: str,
     path: str,
     *,
     token: str = "",
     body: Mapping[str, object] | None = None,
-    more_headers: Mapping[str, str] | None = None,
-) -> Reply:
+    extra_headers: Mapping[str, str] | None = None,
+) -> ApiResponse:
     """Send one small request with retries. The connection stays open unless the server closes it.
 
     Raises the errors of `ServerConnection` and of its rate limit handler.
     """
-    retries = Retries(connection, method, path, token)
+    retries = RetryState(connection, method, path, token)
     content = msgspec.json.encode(body) if body is not None else None
     while True:
-        request_headers = {**headers(token), **(more_headers or {})}
-        if path not in _OWN_STATE:
-            request_headers |= connection.forwarding
-            if connection.to_leader and connection.sock is None:
+        request_headers = {**default_headers(token), **(extra_headers or {})}
+        if path not in _NODE_LOCAL_PATHS:
+            request_headers |= connection.forwarding_headers
+            if connection.must_reach_leader and connection.sock is None:
                 connect_to_leader(connection)
-        response = ask_once(connection, method, path, content, request_headers)
-        if not retries.wanted_after(response):
+        response = send_once(connection, method, path, content, request_headers)
+        if not retries.prepare_retry(response):
             return response
 
 
-def ask_once(
+def send_once(
     connection: ServerConnection,
     method: str,
     path: str,
     content: bytes | None,
-    sent: Mapping[str, str],
+    request_headers: Mapping[str, str],
     *,
-    limit: int = _ANSWER_LIMIT,
-) -> Reply:
+    limit: int = _MAX_RESPONSE_BYTES,
+) -> ApiResponse:
     """Send one request without retries, and read at most `limit` bytes of the response.
 
     Raises the errors of `ServerConnection`.
@@ -166,12 +180,12 @@ def ask_once(
     # A server that rejects the client certificate closes the connection while we write. Its reason can be
     # read.
     with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
-        connection.request(method, path, content, sent)
+        connection.request(method, path, content, request_headers)
     with connection.getresponse() as response:
-        return Reply(response.status, response.headers, response.read(limit))
+        return ApiResponse(response.status, response.headers, response.read(limit))
 
 
-def headers(token: str) -> dict[str, str]:
+def default_headers(token: str) -> dict[str, str]:
     """Return the headers that every request carries, including the token if there is one."""
     common = {"X-Vault-Request": "true", "Accept": "*/*"}
     return common | {"X-Vault-Token": token} if token else common

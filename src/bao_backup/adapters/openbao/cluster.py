@@ -12,30 +12,30 @@ from bao_backup.adapters.openbao.calls import call
 from bao_backup.adapters.openbao.connection import (
     ServerAddress,
     ServerConnection,
-    explain,
+    describe_connection_error,
     sleep,
     tls_context,
 )
-from bao_backup.adapters.openbao.leader import Resolve, count_leader_once, find_leader, find_nodes, resolve
-from bao_backup.adapters.openbao.lifetimes import TokenLifetime, expiries_of_chain, expiry_of_client
+from bao_backup.adapters.openbao.leader import Resolve, deduplicate_leader, find_leader, find_nodes, resolve
+from bao_backup.adapters.openbao.lifetimes import TokenLifetime, read_chain_expiries, read_client_cert_expiry
 from bao_backup.adapters.openbao.login import (
     LoginToken,
     ProveIdentity,
-    judge_login,
-    read_login,
+    build_login_request,
+    parse_login_response,
     read_token,
 )
 from bao_backup.adapters.openbao.queries import (
-    ask_capabilities,
-    ask_for_login,
-    ask_for_marker,
-    ask_members,
-    ask_own,
-    ask_seal,
-    ask_time,
+    fetch_capabilities,
+    fetch_members,
+    fetch_seal,
+    fetch_server_time,
+    fetch_token_info,
+    marker_exists,
+    read_without_forwarding,
     write_marker,
 )
-from bao_backup.adapters.openbao.route import SAMPLES
+from bao_backup.adapters.openbao.route import ROUTE_SAMPLES
 from bao_backup.adapters.openbao.session import LeaderSession
 from bao_backup.adapters.openbao.snapshot.freshness import LeaderSnapshot
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -43,14 +43,14 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderLostError, LoginError
 from bao_backup.core.schedule.credential_expiry import Expiry, Lifetimes
-from bao_backup.core.server.auth_methods import AuthMethod, LoginFacts
-from bao_backup.core.server.connection import usable_endpoints
-from bao_backup.core.server.nodes import Leader, Node, OwnAnswer
+from bao_backup.core.server.auth_methods import AuthMethod, TokenInfo
+from bao_backup.core.server.connection import parse_endpoints
+from bao_backup.core.server.nodes import Leader, Node, NodeResponse
 from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal
 
 
-def _prove_nothing(auth: Auth) -> NoReturn:
+def _no_cloud_identity(auth: Auth) -> NoReturn:
     raise InternalError(
         f"log in with {auth.method}", "no source for this machine's cloud identity is available"
     )
@@ -75,13 +75,13 @@ class HttpBao:
         settings: ServerAccess,
         resolve: Resolve = resolve,
         *,
-        answer_seconds: float = 900.0,
-        long_seconds: float | None = None,
-        prove_identity: ProveIdentity = _prove_nothing,
+        response_timeout: float = 900.0,
+        slow_upload_seconds: float | None = None,
+        prove_identity: ProveIdentity = _no_cloud_identity,
     ) -> None:
         self._settings = settings
-        self._answer_seconds = answer_seconds
-        self._long_seconds = long_seconds
+        self._response_timeout = response_timeout
+        self._slow_upload_seconds = slow_upload_seconds
         self._resolve = resolve
         self._prove_identity = prove_identity
         self._endpoints = settings.connection.endpoints
@@ -89,25 +89,25 @@ class HttpBao:
             raise ConfigurationError("read the server addresses", "no address is configured")
         self._token: LoginToken | None = None
         self._marker = ""
-        self._preferred = ""
+        self._preferred_address = ""
         self._interrupt: Callable[[], None] | None = None
-        self._pause: Callable[[float, str], None] = sleep
+        self._rate_limit_handler: Callable[[float, str], None] = sleep
         self._routes: dict[ServerAddress, Route] = {}
         self._token_lifetime = TokenLifetime()
-        self._chain: tuple[Expiry, ...] = ()
+        self._chain_expiries: tuple[Expiry, ...] = ()
 
-    def set_pause(self, pause: Callable[[float, str], None]) -> None:
+    def set_rate_limit_handler(self, handler: Callable[[float, str], None]) -> None:
         """Set the function that waits after a rate limit."""
-        self._pause = pause
+        self._rate_limit_handler = handler
 
     def route(self, leader: Leader) -> Route:
         """Detect and cache how the leader's address is routed. Raises LeaderLostError or LeaderError."""
         return self._session(leader).route()
 
-    def prefer(self, address: str) -> None:
+    def prefer_address(self, address: str) -> None:
         """Put this address first, and add it if necessary. Raises ConfigurationError."""
-        (first,) = usable_endpoints((address,), allow_insecure=self._settings.connection.allow_insecure)
-        self._preferred = address
+        (first,) = parse_endpoints((address,), allow_insecure=self._settings.connection.allow_insecure)
+        self._preferred_address = address
         self._endpoints = (first, *(endpoint for endpoint in self._endpoints if endpoint != first))
 
     def find_leader(self) -> Leader:
@@ -115,7 +115,7 @@ class HttpBao:
 
         Raises LeaderError, ServerUntrustedError, or ConfigurationError for an invalid CA file.
         """
-        return find_leader(self._endpoints, self._settings, self._trust(), self._resolve)
+        return find_leader(self._endpoints, self._settings, self._tls_context(), self._resolve)
 
     def login(self, leader: Leader) -> None:
         """Obtain a token as configured. It replaces an earlier one, so revoke that first.
@@ -126,14 +126,16 @@ class HttpBao:
         if auth.method is AuthMethod.TOKEN:
             self._token = read_token(self._settings)
             return
-        request = read_login(self._settings, self._prove_identity)
+        request = build_login_request(self._settings, self._prove_identity)
         connection = self._connection(leader)
-        doing = f"log in to {connection.place} with {auth.method} at auth/{auth.mount}"
+        doing = f"log in to {connection.address} with {auth.method} at auth/{auth.mount}"
         try:
             response = call(connection, "POST", request.path, body=request.body)
         except (OSError, http.client.HTTPException) as error:
-            raise LeaderLostError(doing, explain(error, self._settings.connect_seconds)) from error
-        self._token = judge_login(doing, response, request)
+            raise LeaderLostError(
+                doing, describe_connection_error(error, self._settings.connect_seconds)
+            ) from error
+        self._token = parse_login_response(doing, response, request)
 
     def snapshot(self, leader: Leader) -> LeaderSnapshot:
         """Request a snapshot of the leader's data, and return once the server has responded with 200.
@@ -169,20 +171,22 @@ class HttpBao:
         if token is None or not token.revocable:
             return
         connection = self._connection(leader)
-        doing = f"revoke the login token at {connection.place}"
+        doing = f"revoke the login token at {connection.address}"
         hint = "the token will expire on its own"
         try:
             response = call(connection, "POST", "/v1/auth/token/revoke-self", token=token.value, body={})
         except (OSError, http.client.HTTPException) as error:
-            raise LoginError(doing, explain(error, self._settings.connect_seconds), hint=hint) from error
+            raise LoginError(
+                doing, describe_connection_error(error, self._settings.connect_seconds), hint=hint
+            ) from error
         if response.status not in (200, 204):
             raise LoginError(doing, f"the server returned {response.describe((token.value,))}", hint=hint)
 
     def lifetimes(self) -> Lifetimes:
         """Return the expiry times of the certificates used so far and, after `revoke`, a configured token."""
-        token = self._token_lifetime.known
-        client = expiry_of_client(self._settings.client_certificate[0])
-        return Lifetimes(expiries=token.expiries + self._chain + client, warnings=token.warnings)
+        token = self._token_lifetime.lifetimes
+        client = read_client_cert_expiry(self._settings.client_certificate[0])
+        return Lifetimes(expiries=token.expiries + self._chain_expiries + client, warnings=token.warnings)
 
     def capabilities(self, leader: Leader, paths: Sequence[str]) -> Mapping[str, frozenset[str]] | None:
         """Fetch the token's capabilities on each path, or None if it may not look them up.
@@ -190,15 +194,15 @@ class HttpBao:
         Raises LeaderLostError, or ServerUntrustedError.
         """
         token = self._require_token(f"read the login's permissions from {leader.address}")
-        return ask_capabilities(self._connection(leader), token, paths)
+        return fetch_capabilities(self._connection(leader), token, paths)
 
     def seal(self, leader: Leader) -> Seal:
         """Fetch the seal's type and shares. Raises LeaderLostError, or ServerUntrustedError."""
-        return ask_seal(self._connection(leader))
+        return fetch_seal(self._connection(leader))
 
     def server_time(self, leader: Leader) -> datetime | None:
         """Fetch the leader's current time. Raises LeaderLostError, or ServerUntrustedError."""
-        return ask_time(self._connection(leader))
+        return fetch_server_time(self._connection(leader))
 
     def nodes(self) -> tuple[Node, ...]:
         """Fetch the state at each IP address of every configured address.
@@ -206,14 +210,14 @@ class HttpBao:
         A node that applies a snapshot does not respond: it counts as unreachable after `connect_seconds`.
         Raises ConfigurationError for an invalid CA file.
         """
-        nodes = find_nodes(self._endpoints, self._settings, self._trust(), self._resolve)
+        nodes = find_nodes(self._endpoints, self._settings, self._tls_context(), self._resolve)
         indirect = {server.endpoint.address for server, route in self._routes.items() if not route.direct}
-        return count_leader_once(nodes, indirect - {self._preferred})
+        return deduplicate_leader(nodes, indirect - {self._preferred_address})
 
-    def login_facts(self, leader: Leader) -> LoginFacts:
+    def look_up_token(self, leader: Leader) -> TokenInfo:
         """Look up the login token. Raises LeaderLostError, or ServerUntrustedError."""
         token = self._require_token(f"look up the login token at {leader.address}")
-        return ask_for_login(self._connection(leader), token)
+        return fetch_token_info(self._connection(leader), token)
 
     def write_marker(self, leader: Leader, seconds: float) -> float:
         """Write a marker into the server's data. Returns its lifetime in seconds, 0 if it was not written.
@@ -222,7 +226,7 @@ class HttpBao:
         """
         token = self._require_token(f"write a marker to {leader.address}")
         connection = self._connection(leader)
-        connection.to_leader = True  # a standby of OpenBao 2.7 responds with 500
+        connection.must_reach_leader = True  # a standby of OpenBao 2.7 responds with 500
         self._marker, ttl = write_marker(connection, token, seconds)
         return ttl
 
@@ -232,8 +236,8 @@ class HttpBao:
             raise InternalError(f"look for the marker at {leader.address}", "no marker was written")
         session = self._session(leader)
         # A lagging node may not have the marker yet, or may still have it. So all nodes must agree.
-        sample_count = SAMPLES if session.is_balanced() else 1
-        results = {ask_for_marker(session.connect(), self._marker) for _ in range(sample_count)}
+        sample_count = ROUTE_SAMPLES if session.is_balanced() else 1
+        results = {marker_exists(session.connect(), self._marker) for _ in range(sample_count)}
         if len(results) > 1:
             raise LeaderLostError(
                 f"look for the marker at {leader.address}", "the nodes behind that address disagree"
@@ -246,12 +250,12 @@ class HttpBao:
         Raises LeaderLostError, or ServerUntrustedError.
         """
         token = self._require_token(f"list the cluster members at {leader.address}")
-        return ask_members(self._connection(leader), token)
+        return fetch_members(self._connection(leader), token)
 
-    def read_own(self, node: Leader, path: str, *, login: bool = True) -> OwnAnswer:
+    def read_without_forwarding(self, node: Leader, path: str, *, login: bool = True) -> NodeResponse:
         """Read a path from `node` itself. Raises LeaderLostError, or ServerUntrustedError."""
         token = self._require_token(f"read {path} at {node.address}") if login else ""
-        return ask_own(self._connection(node), token, path)
+        return read_without_forwarding(self._connection(node), token, path)
 
     def restore(self, leader: Leader, chunks: Iterator[bytes], size: int, *, force: bool) -> None:
         """Send a snapshot, and return when the server has accepted it. Always closes `chunks`.
@@ -260,20 +264,22 @@ class HttpBao:
         ServerUntrustedError, RestoreUnknownError, or what `chunks` raises.
         """
         # Imported lazily, since only restores need it.
-        from bao_backup.adapters.openbao.restore import LONG_FOR_A_SERVER_SECONDS, send  # noqa: PLC0415
+        from bao_backup.adapters.openbao.restore import SLOW_UPLOAD_SECONDS, upload_snapshot  # noqa: PLC0415
 
         try:
             token = self._require_token(f"restore a snapshot to {leader.address}")
             connection = self._connection(leader)
             self._interrupt = connection.shut_down
-            send(
+            upload_snapshot(
                 connection,
                 token,
                 chunks,
                 size,
                 force=force,
-                answer_seconds=self._answer_seconds,
-                long_seconds=LONG_FOR_A_SERVER_SECONDS if self._long_seconds is None else self._long_seconds,
+                response_timeout=self._response_timeout,
+                slow_upload_seconds=SLOW_UPLOAD_SECONDS
+                if self._slow_upload_seconds is None
+                else self._slow_upload_seconds,
             )
         finally:
             self._interrupt = None
@@ -294,13 +300,18 @@ class HttpBao:
         if all(endpoint.address != leader.address for endpoint in self._endpoints):
             raise InternalError(f"connect to {leader.address}", "that address is not configured")
         return LeaderSession(
-            leader, self._settings, self._trust(), self._pause, self._note_chain, self._routes
+            leader,
+            self._settings,
+            self._tls_context(),
+            self._rate_limit_handler,
+            self._record_chain_expiries,
+            self._routes,
         )
 
-    def _note_chain(self, connection: ssl.SSLSocket) -> None:
-        self._chain = expiries_of_chain(connection)
+    def _record_chain_expiries(self, connection: ssl.SSLSocket) -> None:
+        self._chain_expiries = read_chain_expiries(connection)
 
-    def _trust(self) -> ssl.SSLContext:
+    def _tls_context(self) -> ssl.SSLContext:
         """Build the TLS context. The CA is reloaded for each call, because it may be replaced."""
         if self._settings.connection.ca_file or any(endpoint.tls for endpoint in self._endpoints):
             return tls_context(self._settings)

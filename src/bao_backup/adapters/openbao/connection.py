@@ -18,15 +18,15 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint
-from bao_backup.net.client import AnswerTooLargeError
-from bao_backup.net.proxy import SERVER_VARIABLES, Proxy, ProxyError
+from bao_backup.net.client import ResponseTooLargeError
+from bao_backup.net.proxy import SERVER_PROXY_VARIABLES, Proxy, ProxyError
 from bao_backup.net.timed_response import TimedResponse
-from bao_backup.net.tls import with_our_rules
+from bao_backup.net.tls import apply_tls_policy
 from bao_backup.pipes import as_pipe
-from bao_backup.user_input import LIST, read_bytes, read_text
+from bao_backup.user_input import MAX_LIST_BYTES, read_bytes, read_text
 
 #: OpenSSL's X509_V_ERR_* numbers (x509_vfy.h), which are part of its interface.
-_CERTIFICATE_FAULTS = {
+_CERTIFICATE_ERRORS = {
     9: "it is not valid yet",
     10: "it has expired",
     18: "it is self-signed",
@@ -35,23 +35,23 @@ _CERTIFICATE_FAULTS = {
     21: "it was not issued by the configured CA",
     26: "it is not a server certificate",
 }
-_WRONG_NAME = {62, 64}
-_UNKNOWN_ISSUER = {18, 19, 20, 21}
+_NAME_MISMATCH_CODES = {62, 64}
+_UNKNOWN_ISSUER_CODES = {18, 19, 20, 21}
 #: Permanent TLS failures, by OpenSSL's names of the reasons.
-NO_TLS = "the server does not use TLS: begin the address with http://, or enable TLS on the server"
+NO_TLS_MESSAGE = "the server does not use TLS: begin the address with http://, or enable TLS on the server"
 _NO_CERTIFICATE = (
     "the server requires a client certificate, but none is configured: set clientCertSecretRef, "
     "clientCertFile, or the variables BAO_CLIENT_CERT and BAO_CLIENT_KEY"
 )
-_REFUSED_CERTIFICATE = "the server rejected the client certificate"
-_TLS_FAULTS = {
-    "WRONG_VERSION_NUMBER": NO_TLS,
-    "RECORD_LAYER_FAILURE": NO_TLS,
-    "HTTP_REQUEST": NO_TLS,
+_REJECTED_CERTIFICATE = "the server rejected the client certificate"
+_PERMANENT_TLS_ERRORS = {
+    "WRONG_VERSION_NUMBER": NO_TLS_MESSAGE,
+    "RECORD_LAYER_FAILURE": NO_TLS_MESSAGE,
+    "HTTP_REQUEST": NO_TLS_MESSAGE,
     "TLSV13_ALERT_CERTIFICATE_REQUIRED": _NO_CERTIFICATE,
-    "SSLV3_ALERT_BAD_CERTIFICATE": _REFUSED_CERTIFICATE,
-    "SSLV3_ALERT_CERTIFICATE_EXPIRED": f"{_REFUSED_CERTIFICATE}: it has expired",
-    "TLSV1_ALERT_UNKNOWN_CA": f"{_REFUSED_CERTIFICATE}: it was not issued by the server's client CA",
+    "SSLV3_ALERT_BAD_CERTIFICATE": _REJECTED_CERTIFICATE,
+    "SSLV3_ALERT_CERTIFICATE_EXPIRED": f"{_REJECTED_CERTIFICATE}: it has expired",
+    "TLSV1_ALERT_UNKNOWN_CA": f"{_REJECTED_CERTIFICATE}: it was not issued by the server's client CA",
 }
 
 
@@ -85,33 +85,33 @@ class ServerConnection(http.client.HTTPConnection):
 
     response_class: type[http.client.HTTPResponse] = TimedResponse
 
-    def __init__(self, place: ServerAddress, settings: ServerAccess, context: ssl.SSLContext) -> None:
-        super().__init__(place.endpoint.host, place.endpoint.port, timeout=settings.connect_seconds)
-        self.place = place
+    def __init__(self, address: ServerAddress, settings: ServerAccess, context: ssl.SSLContext) -> None:
+        super().__init__(address.endpoint.host, address.endpoint.port, timeout=settings.connect_seconds)
+        self.address = address
         self.settings = settings
-        self.server_name = settings.connection.server_name or place.endpoint.host
+        self.server_name = settings.connection.server_name or address.endpoint.host
         self.context = context
         #: Whether `call` must reach the leader. The address may lead to several nodes.
-        self.to_leader = False
+        self.must_reach_leader = False
         #: The headers that make a standby forward a call. They are dropped if the server rejects them.
-        self.forwarding: dict[str, str] = {}
+        self.forwarding_headers: dict[str, str] = {}
         #: Whether `shut_down` was called, possibly before the connection existed.
-        self.ended = False
+        self.aborted = False
         #: Waits after a rate limit. Receives the seconds and the reason, and may raise to abort the call.
-        self.pause: Callable[[float, str], None] = sleep
+        self.on_rate_limit: Callable[[float, str], None] = sleep
         #: Detects whether the address routes to several nodes.
         self.is_balanced: Callable[[], bool] = lambda: False
         #: Called with the socket after each TLS handshake.
         self.on_handshake: Callable[[ssl.SSLSocket], None] = lambda _: None
         #: The proxy, if requests are sent to it and not through a tunnel.
-        self._forwarder: Proxy | None = None
+        self._forward_proxy: Proxy | None = None
 
     def putrequest(
         self, method: str, url: str, skip_host: bool = False, skip_accept_encoding: bool = False
     ) -> None:
         """Begin a request, adding the address's path prefix and any proxy headers. Call `connect` first."""
-        endpoint = self.place.endpoint
-        proxy = self._forwarder
+        endpoint = self.address.endpoint
+        proxy = self._forward_proxy
         origin = f"http://{endpoint.authority}" if proxy else ""
         super().putrequest(method, origin + endpoint.prefix + url, skip_host, skip_accept_encoding)
         for name, value in (proxy.headers if proxy else {}).items():
@@ -119,14 +119,14 @@ class ServerConnection(http.client.HTTPConnection):
 
     def connect(self) -> None:
         """Connect, with a TLS handshake for https."""
-        self.sock = self._reach()
-        if not self.place.endpoint.tls:
+        self.sock = self._open_transport()
+        if not self.address.endpoint.tls:
             return
         try:
             self.sock = self.context.wrap_socket(self.sock, server_hostname=self.server_name)
         except ssl.SSLCertVerificationError as error:
             self.close()
-            raise self._untrusted(error) from error
+            raise self._untrusted_error(error) from error
         except OSError:
             self.close()
             raise
@@ -140,70 +140,74 @@ class ServerConnection(http.client.HTTPConnection):
         if self.sock is None:
             self.connect()
         stream, self.sock = self.sock, None
-        return stream, self._forwarder
+        return stream, self._forward_proxy
 
     def shut_down(self) -> None:
         """Abort the connection from any thread. A blocked read or write returns immediately."""
-        self.ended = True
+        self.aborted = True
         if self.sock is not None:
             shut_down(self.sock)
 
-    def _reach(self) -> socket.socket:
-        if self.place.endpoint.socket:
-            return _open_socket(self.place.endpoint.socket, self.settings.connect_seconds)
-        self._forwarder = None
-        proxy = proxy_for(self.place.endpoint, self.settings)
-        sock = self._reach_directly() if proxy is None else self._reach_through(proxy)
+    def _open_transport(self) -> socket.socket:
+        if self.address.endpoint.socket:
+            return _open_unix_socket(self.address.endpoint.socket, self.settings.connect_seconds)
+        self._forward_proxy = None
+        proxy = proxy_for(self.address.endpoint, self.settings)
+        sock = self._connect_directly() if proxy is None else self._connect_via_proxy(proxy)
         if sock.family != socket.AF_UNIX:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return sock
 
-    def _reach_directly(self) -> socket.socket:
-        return socket.create_connection((self.place.ip or self.host, self.port), self.timeout)
+    def _connect_directly(self) -> socket.socket:
+        return socket.create_connection((self.address.ip or self.host, self.port), self.timeout)
 
-    def _reach_through(self, proxy: Proxy) -> socket.socket:
+    def _connect_via_proxy(self, proxy: Proxy) -> socket.socket:
         """Connect through `proxy`. If a general-purpose proxy fails, fall back to a direct connection."""
         try:
             sock = connect_through(
-                proxy, self.place.endpoint, self.settings.connect_seconds, self._trust_proxy
+                proxy, self.address.endpoint, self.settings.connect_seconds, self._proxy_tls_context
             )
         except ProxyError:
-            if proxy.source not in SERVER_VARIABLES:  # general proxies are often meant for the store only
+            if (
+                proxy.source not in SERVER_PROXY_VARIABLES
+            ):  # general proxies are often meant for the store only
                 with suppress(OSError, UnicodeError):  # the proxy's error is the one to report
-                    return self._reach_directly()
+                    return self._connect_directly()
             raise
-        self._forwarder = None if proxy.socks or self.place.endpoint.tls else proxy
+        self._forward_proxy = None if proxy.is_socks or self.address.endpoint.tls else proxy
         return sock
 
-    def _trust_proxy(self) -> ssl.SSLContext:
+    def _proxy_tls_context(self) -> ssl.SSLContext:
         """Build the TLS context for the proxy, which trusts the server's CAs and the system's.
 
         Verification is never skipped, since the proxy may receive a password.
         """
-        context = trust(self.settings.connection.ca_file)
+        context = create_ca_context(self.settings.connection.ca_file)
         context.load_default_certs()
         return context
 
-    def _untrusted(self, error: ssl.SSLCertVerificationError) -> ServerUntrustedError:
-        why = _CERTIFICATE_FAULTS.get(error.verify_code, error.verify_message)
-        if error.verify_code in _UNKNOWN_ISSUER and not self.settings.connection.ca_file:
+    def _untrusted_error(self, error: ssl.SSLCertVerificationError) -> ServerUntrustedError:
+        why = _CERTIFICATE_ERRORS.get(error.verify_code, error.verify_message)
+        if error.verify_code in _UNKNOWN_ISSUER_CODES and not self.settings.connection.ca_file:
             why = (
                 "it was not issued by a CA that this machine trusts: configure the private CA (caFile, "
                 "caSecretRef)"
             )
-        if error.verify_code in _WRONG_NAME:
-            why = f"it is valid for {self._names() or 'no name'}, not for {self.server_name}"
+        if error.verify_code in _NAME_MISMATCH_CODES:
+            why = (
+                f"it is valid for {self._fetch_certificate_names() or 'no name'}, not for {self.server_name}"
+            )
         return ServerUntrustedError(
-            f"connect to {self.place}", f"the server's certificate is not trusted: {why}"
+            f"connect to {self.address}", f"the server's certificate is not trusted: {why}"
         )
 
-    def _names(self) -> str:
+    def _fetch_certificate_names(self) -> str:
         """Return the names in the server's certificate, from a second handshake without the name check."""
         context = tls_context(self.settings)
         context.check_hostname = False
         try:
             with (
-                self._reach() as plain_socket,
+                self._open_transport() as plain_socket,
                 context.wrap_socket(plain_socket, server_hostname=self.server_name) as tls_socket,
             ):
                 certificate = tls_socket.getpeercert() or {}
@@ -213,10 +217,10 @@ class ServerConnection(http.client.HTTPConnection):
         return ", ".join(str(name[1]) for name in names if len(name) == 2)
 
 
-def _open_socket(path: str, seconds: float) -> socket.socket:
+def _open_unix_socket(path: str, timeout: float) -> socket.socket:
     sock = socket.socket(socket.AF_UNIX)
     try:
-        sock.settimeout(seconds)
+        sock.settimeout(timeout)
         sock.connect(path)
     except OSError:
         sock.close()
@@ -238,7 +242,7 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
 
     Raises ConfigurationError if a file cannot be read or is invalid.
     """
-    context = trust(settings.connection.ca_file, unverified=settings.skip_verify)
+    context = create_ca_context(settings.connection.ca_file, unverified=settings.skip_verify)
     certificate, key = settings.client_certificate
     if not certificate:
         return context
@@ -262,53 +266,57 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
     except OSError as error:
         # OpenSSL tries to seek in a pipe, and Python then reports that in place of the real cause.
         why = "expected a PEM certificate and its unencrypted key"
-        raise ConfigurationError(doing, why if error.errno == errno.ESPIPE else explain(error, 0)) from error
+        raise ConfigurationError(
+            doing, why if error.errno == errno.ESPIPE else describe_connection_error(error, 0)
+        ) from error
     return context
 
 
-def trust(ca_file: str, *, unverified: bool = False) -> ssl.SSLContext:
+def create_ca_context(ca_file: str, *, unverified: bool = False) -> ssl.SSLContext:
     """Build a TLS context that trusts only `ca_file` (a file or folder), or if empty the system's CAs.
 
     Raises ConfigurationError when the file cannot be read or holds no certificate.
     """
     doing = f"read the CA file {ca_file}"
     try:
-        context = _trust_files(ca_file, doing) if ca_file else ssl.create_default_context()
+        context = _load_ca_context(ca_file, doing) if ca_file else ssl.create_default_context()
     except ssl.SSLError as error:
         raise ConfigurationError(doing, "the file contains no PEM certificate") from error
     except OSError as error:
-        raise ConfigurationError(doing, explain(error, 0)) from error
-    return with_our_rules(context, unverified=unverified)
+        raise ConfigurationError(doing, describe_connection_error(error, 0)) from error
+    return apply_tls_policy(context, unverified=unverified)
 
 
-def _trust_files(name: str, doing: str) -> ssl.SSLContext:
-    certificates = read_authorities(name, doing)
+def _load_ca_context(name: str, doing: str) -> ssl.SSLContext:
+    certificates = read_ca_certificates(name, doing)
     if Path(name).is_file():
         with suppress(ssl.SSLError):  # OpenSSL reads more kinds of PEM from a file, but no UTF-16
             return ssl.create_default_context(cafile=name)
     return ssl.create_default_context(cadata=certificates)
 
 
-def read_authorities(name: str, doing: str) -> str:
+def read_ca_certificates(name: str, doing: str) -> str:
     """Read the PEM text of a CA file, a pipe, or all files in a folder (as with BAO_CAPATH)."""
     path = Path(name)
     files = sorted(file for file in path.iterdir() if file.is_file()) if os.path.isdir(path) else [name]
-    texts = [read_text(file, doing, limit=LIST).encode("ascii", "ignore").decode() for file in files]
+    texts = [
+        read_text(file, doing, limit=MAX_LIST_BYTES).encode("ascii", "ignore").decode() for file in files
+    ]
     return "\n".join(["", *texts, ""])
 
 
-def explain(error: OSError | http.client.HTTPException, seconds: float) -> str:  # noqa: PLR0911 - a table
+def describe_connection_error(error: OSError | http.client.HTTPException, timeout: float) -> str:  # noqa: PLR0911 - a table
     """Describe why a request got no response. `timeout` is the request's, in seconds."""
     match error:
-        case ProxyError() | AnswerTooLargeError():
+        case ProxyError() | ResponseTooLargeError():
             return str(error)
         case TimeoutError():
-            return f"no response within {seconds:g} s"
+            return f"no response within {timeout:g} s"
         case socket.gaierror():
             return "the host name does not resolve"
         case ssl.SSLError():
             reason = error.reason or "handshake failed"
-            return _TLS_FAULTS.get(reason, f"the TLS handshake failed ({reason})")
+            return _PERMANENT_TLS_ERRORS.get(reason, f"the TLS handshake failed ({reason})")
         case http.client.RemoteDisconnected():
             return "the server closed the connection without a response"
         case http.client.HTTPException():
@@ -317,8 +325,8 @@ def explain(error: OSError | http.client.HTTPException, seconds: float) -> str: 
             return os.strerror(error.errno).lower() if error.errno else type(error).__name__
 
 
-def is_lasting(error: OSError | http.client.HTTPException) -> bool:
+def is_permanent_error(error: OSError | http.client.HTTPException) -> bool:
     """Whether the failure will persist until the configuration changes."""
     if isinstance(error, ssl.SSLError):
-        return error.reason in _TLS_FAULTS
+        return error.reason in _PERMANENT_TLS_ERRORS
     return isinstance(error, socket.gaierror)

@@ -13,27 +13,27 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.calls import NODES_BEHIND_AN_ADDRESS
-from bao_backup.adapters.openbao.connection import NO_TLS, ServerAddress
-from bao_backup.adapters.openbao.health import HealthAnswer, probe_health
+from bao_backup.adapters.openbao.calls import MAX_BALANCER_ATTEMPTS
+from bao_backup.adapters.openbao.connection import NO_TLS_MESSAGE, ServerAddress
+from bao_backup.adapters.openbao.health import ProbeResult, probe_health
 from bao_backup.adapters.openbao.proxy import proxy_for
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError, ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint, parse_address, plain_http_hint
 from bao_backup.core.server.nodes import (
-    LOST_QUORUM,
+    LOST_QUORUM_HINT,
     Leader,
     Node,
     NodeState,
     are_uninitialized,
-    required_action,
-    suggest_cause,
+    no_leader_hint,
+    user_action_hint,
 )
 
 _DOING = "find the active node of the cluster"
 #: How often to probe an address at which only sealed or removed nodes, or a proxy, respond.
-_UNFIT_IN_A_ROW = 6
+_MAX_UNHEALTHY_PROBES = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,11 +41,11 @@ class _ResolvedAddresses:
     """An address, and the IP addresses that its host resolves to."""
 
     address: ServerAddress
-    found: tuple[ServerAddress, ...]
+    resolved: tuple[ServerAddress, ...]
 
 
-_Reports = queue.SimpleQueue[_ResolvedAddresses | HealthAnswer]
-_Ask = Callable[[ServerAddress], HealthAnswer]
+_Reports = queue.SimpleQueue[_ResolvedAddresses | ProbeResult]
+_Probe = Callable[[ServerAddress], ProbeResult]
 #: Host and port -> the IP addresses, as text; raises OSError or UnicodeError.
 Resolve = Callable[[str, int], Sequence[str]]
 
@@ -67,17 +67,17 @@ def find_leader(
     ServerAddressError if only another configuration helps, else LeaderError. Each error has the results of
     all addresses.
     """
-    results: list[HealthAnswer] = []
-    search = _Search(endpoints, settings, context, {NodeState.STANDBY})
-    for result in ask_all(endpoints, settings, resolve, search.ask, 3 * settings.connect_seconds):
+    results: list[ProbeResult] = []
+    search = _LeaderSearch(endpoints, settings, context, {NodeState.STANDBY})
+    for result in probe_all(endpoints, settings, resolve, search.probe_address, 3 * settings.connect_seconds):
         if result.leader is not None:
             return result.leader
         results.append(result)
     results.sort(key=lambda result: endpoints.index(result.address.endpoint))
-    raise _judge(results, endpoints)
+    raise _no_leader_error(results, endpoints)
 
 
-class _Search:
+class _LeaderSearch:
     """One round of probes of all addresses. `probe_address` runs in a separate thread for each."""
 
     def __init__(
@@ -85,91 +85,93 @@ class _Search:
         endpoints: Sequence[Endpoint],
         settings: ServerAccess,
         context: ssl.SSLContext,
-        details_of: set[NodeState],
+        detail_states: set[NodeState],
     ) -> None:
         self._endpoints = endpoints
         self._probe = partial(probe_health, settings=settings, context=context)
-        self._details_of = details_of
-        self._end = time.monotonic() + settings.connect_seconds
-        self._found = threading.Event()
+        self._detail_states = detail_states
+        self._deadline = time.monotonic() + settings.connect_seconds
+        self._leader_found = threading.Event()
 
-    def ask(self, address: ServerAddress) -> HealthAnswer:
+    def probe_address(self, address: ServerAddress) -> ProbeResult:
         """Probe `address` until the leader responds there, or else return the most informative result."""
-        best = result = self._probe(address, details_of=self._details_of)
+        best = result = self._probe(address, detail_states=self._detail_states)
         attempts = 1
-        while result.leader is None and attempts < self._attempts(best, address):
-            if self._found.is_set():
+        while result.leader is None and attempts < self._max_attempts(best, address):
+            if self._leader_found.is_set():
                 break
-            if time.monotonic() > self._end:
+            if time.monotonic() > self._deadline:
                 # A node that hangs used up the time, so the leader may be behind this address after all.
                 return best if result.state is NodeState.STANDBY else result
             # One request for each standby from now on: with two, round robin may skip the leader every time.
             seen_states = {NodeState.STANDBY} if best.state is NodeState.STANDBY else set()
-            result = self._probe(address, details_of=self._details_of - seen_states)
+            result = self._probe(address, detail_states=self._detail_states - seen_states)
             attempts += 1
             if result.state in {NodeState.ACTIVE, NodeState.STANDBY} - seen_states:
                 best = result
         if best.leader is not None:
-            self._found.set()
+            self._leader_found.set()
         return best
 
-    def _attempts(self, answer: HealthAnswer, address: ServerAddress) -> int:
+    def _max_attempts(self, result: ProbeResult, address: ServerAddress) -> int:
         """Return how often to probe `address`, which may be a load balancer, given its best result so far."""
-        if answer.state in (NodeState.SEALED, NodeState.OTHER) and not answer.lasting:
-            return _UNFIT_IN_A_ROW
+        if result.state in (NodeState.SEALED, NodeState.OTHER) and not result.permanent:
+            return _MAX_UNHEALTHY_PROBES
         others = [endpoint for endpoint in self._endpoints if endpoint != address.endpoint]
-        if answer.state is NodeState.STANDBY and (
-            not answer.leader_address or _leads_elsewhere(answer, others)
+        if result.state is NodeState.STANDBY and (
+            not result.leader_address or _reports_unlisted_leader(result, others)
         ):
-            return NODES_BEHIND_AN_ADDRESS
+            return MAX_BALANCER_ATTEMPTS
         return 1
 
 
-def _judge(answers: Sequence[HealthAnswer], endpoints: Sequence[Endpoint]) -> LeaderError:
+def _no_leader_error(results: Sequence[ProbeResult], endpoints: Sequence[Endpoint]) -> LeaderError:
     """Build the most specific error for probe results that include no active node."""
-    why = ", ".join(f"{result.address}: {result.description}" for result in answers)
-    if any(result.untrusted for result in answers) and not any(result.answered for result in answers):
+    why = ", ".join(f"{result.address}: {result.description}" for result in results)
+    if any(result.untrusted for result in results) and not any(result.responded for result in results):
         return ServerUntrustedError(_DOING, why)
-    if answers and all(_leads_elsewhere(result, endpoints) for result in answers):
-        leader = answers[0].leader_address
+    if results and all(_reports_unlisted_leader(result, endpoints) for result in results):
+        leader = results[0].leader_address
         hint = (
             f"add the leader's address, {leader}, to spec.connection.addresses; if that server is down,"
-            f" {LOST_QUORUM}"
+            f" {LOST_QUORUM_HINT}"
         )
         return ServerAddressError(_DOING, f"{why}: the leader is {leader}", hint=hint)
-    if answers and all(result.description == NO_TLS for result in answers):
+    if results and all(result.description == NO_TLS_MESSAGE for result in results):
         addresses = ", ".join(endpoint.address for endpoint in endpoints)
-        return ServerAddressError(_DOING, f"{addresses}: {NO_TLS}", hint=plain_http_hint(endpoints))
-    if answers and all(result.lasting for result in answers):
+        return ServerAddressError(_DOING, f"{addresses}: {NO_TLS_MESSAGE}", hint=plain_http_hint(endpoints))
+    if results and all(result.permanent for result in results):
         return ServerAddressError(_DOING, why)
-    standbys = [result for result in answers if result.state is NodeState.STANDBY]
-    action = required_action([result.state for result in answers])
-    cause = suggest_cause([standby.leader_address for standby in standbys], len(answers))
+    standbys = [result for result in results if result.state is NodeState.STANDBY]
+    action = user_action_hint([result.state for result in results])
+    cause = no_leader_hint([standby.leader_address for standby in standbys], len(results))
     error = LeaderError(_DOING, why, hint=action or cause)
     error.raft_index = max((standby.applied_index for standby in standbys), default=0)
-    error.refused = bool(answers) and all(result.refused for result in answers)
-    error.uninitialized = are_uninitialized(result.state for result in answers)
+    error.refused = bool(results) and all(result.refused for result in results)
+    error.uninitialized = are_uninitialized(result.state for result in results)
     return error
 
 
-def _leads_elsewhere(answer: HealthAnswer, endpoints: Sequence[Endpoint]) -> bool:
+def _reports_unlisted_leader(result: ProbeResult, endpoints: Sequence[Endpoint]) -> bool:
     """Whether a standby names a leader with an address that is not configured."""
-    if answer.state is not NodeState.STANDBY or not answer.leader_address:
+    if result.state is not NodeState.STANDBY or not result.leader_address:
         return False
     try:
-        leader = parse_address(answer.leader_address)
+        leader = parse_address(result.leader_address)
     except ConfigurationError:
         return False
-    return leader.place not in {endpoint.place for endpoint in endpoints}
+    return leader.canonical not in {endpoint.canonical for endpoint in endpoints}
 
 
 def find_nodes(
     endpoints: Sequence[Endpoint], settings: ServerAccess, context: ssl.SSLContext, resolve: Resolve
 ) -> tuple[Node, ...]:
     """Return the state at each IP address of every endpoint, in the order of `endpoints`."""
-    search = _Search(endpoints, settings, context, {NodeState.ACTIVE, NodeState.STANDBY})
+    search = _LeaderSearch(endpoints, settings, context, {NodeState.ACTIVE, NodeState.STANDBY})
     # Two calls for each node. `find_leader` usually needs only one.
-    results = list(ask_all(endpoints, settings, resolve, search.ask, 5 * settings.connect_seconds))
+    results = list(
+        probe_all(endpoints, settings, resolve, search.probe_address, 5 * settings.connect_seconds)
+    )
     results.sort(key=lambda result: (endpoints.index(result.address.endpoint), result.address.ip))
     return tuple(
         Node(
@@ -186,7 +188,7 @@ def find_nodes(
     )
 
 
-def count_leader_once(nodes: Sequence[Node], balancers: Container[str]) -> tuple[Node, ...]:
+def deduplicate_leader(nodes: Sequence[Node], balancers: Container[str]) -> tuple[Node, ...]:
     """Report load balancers as standbys if the leader also responds at a direct address.
 
     Otherwise a balancer that reaches the leader would count as a second leader.
@@ -202,9 +204,9 @@ def count_leader_once(nodes: Sequence[Node], balancers: Container[str]) -> tuple
     )
 
 
-def ask_all(
-    endpoints: Sequence[Endpoint], settings: ServerAccess, resolve: Resolve, ask: _Ask, timeout: float
-) -> Iterator[HealthAnswer]:
+def probe_all(
+    endpoints: Sequence[Endpoint], settings: ServerAccess, resolve: Resolve, probe: _Probe, timeout: float
+) -> Iterator[ProbeResult]:
     """Resolve and probe all endpoints concurrently, and yield the results as they arrive.
 
     Addresses without a result after `timeout` seconds are unreachable. The threads are daemons, so that a
@@ -216,7 +218,7 @@ def ask_all(
         if address.endpoint.socket or proxy_for(address.endpoint, settings):  # a proxy resolves the name
             reports.put(_ResolvedAddresses(address, (address,)))
         else:
-            threading.Thread(target=_look_up, args=(address, resolve, reports), daemon=True).start()
+            threading.Thread(target=_resolve_worker, args=(address, resolve, reports), daemon=True).start()
     deadline = time.monotonic() + timeout
     while pending:
         try:
@@ -224,25 +226,25 @@ def ask_all(
         except queue.Empty:
             break
         pending.discard(report.address)
-        if isinstance(report, HealthAnswer):
+        if isinstance(report, ProbeResult):
             yield report
             continue
-        pending.update(report.found)
-        for address in report.found:
-            threading.Thread(target=_report, args=(address, ask, reports), daemon=True).start()
+        pending.update(report.resolved)
+        for address in report.resolved:
+            threading.Thread(target=_probe_worker, args=(address, probe, reports), daemon=True).start()
     for address in pending:
-        yield HealthAnswer(address, f"no response within {timeout:g} s")
+        yield ProbeResult(address, f"no response within {timeout:g} s")
 
 
-def _report(address: ServerAddress, ask: _Ask, reports: _Reports) -> None:
-    reports.put(ask(address))
+def _probe_worker(address: ServerAddress, probe: _Probe, reports: _Reports) -> None:
+    reports.put(probe(address))
 
 
-def _look_up(address: ServerAddress, resolve: Resolve, reports: _Reports) -> None:
+def _resolve_worker(address: ServerAddress, resolve: Resolve, reports: _Reports) -> None:
     endpoint = address.endpoint
     try:
         ips = resolve(endpoint.host, endpoint.port)
     except (OSError, UnicodeError):  # UnicodeError: not a valid DNS name
-        reports.put(HealthAnswer(address, "the host name does not resolve", lasting=True))
+        reports.put(ProbeResult(address, "the host name does not resolve", permanent=True))
         return
     reports.put(_ResolvedAddresses(address, tuple(ServerAddress(endpoint, ip) for ip in ips)))

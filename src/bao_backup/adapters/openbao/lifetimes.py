@@ -18,9 +18,9 @@ from bao_backup.adapters.openbao.connection import ServerConnection
 from bao_backup.adapters.openbao.errors import is_unknown_token
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
-from bao_backup.core.schedule.credential_expiry import Credential, Expiry, Lifetimes, expiry_of
-from bao_backup.core.server.auth_methods import ALLOW_LOOKUP, END_UNKNOWN
-from bao_backup.net.tls import validities, validities_of_chain
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, Lifetimes, build_expiry
+from bao_backup.core.server.auth_methods import ALLOW_LOOKUP_HINT, EXPIRY_UNKNOWN_WARNING
+from bao_backup.net.tls import chain_validity_periods, parse_validity_periods
 from bao_backup.user_input import read_text
 
 
@@ -28,7 +28,7 @@ class TokenLifetime:
     """The expiry of a configured token, as the server last reported it."""
 
     def __init__(self) -> None:
-        self.known = Lifetimes()
+        self.lifetimes = Lifetimes()
 
     def look_up_and_renew(self, connect: Callable[[], ServerConnection], token: str) -> None:
         """Look up the token's expiry, and renew it if it is periodic. Raises LoginError if that is denied."""
@@ -36,10 +36,10 @@ class TokenLifetime:
             response = call(connect(), "GET", "/v1/auth/token/lookup-self", token=token)
             data = response.decode().get("data")
             if response.status == 403 and not is_unknown_token(response):
-                self.known = Lifetimes(warnings=(f"{END_UNKNOWN}: {ALLOW_LOOKUP}",))
+                self.lifetimes = Lifetimes(warnings=(f"{EXPIRY_UNKNOWN_WARNING}: {ALLOW_LOOKUP_HINT}",))
             if not isinstance(data, dict):
                 return
-            self.known = Lifetimes(expiries=_present_end(data))
+            self.lifetimes = Lifetimes(expiries=_parse_token_expiry(data))
             if not data.get("period"):
                 return
             response = call(connect(), "POST", "/v1/auth/token/renew-self", token=token, body={})
@@ -52,10 +52,10 @@ class TokenLifetime:
                 f"{response.describe((token,))}"
             )
             raise LoginError("renew the configured token", why, hint=hint)
-        self.known = Lifetimes(expiries=_end_after_renewal(data))
+        self.lifetimes = Lifetimes(expiries=_expiry_after_renewal(data))
 
 
-def _present_end(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
+def _parse_token_expiry(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
     """Return the expiry in a token's `lookup-self` data, or () if it never expires."""
     try:
         end = datetime.fromisoformat(token["expire_time"]).astimezone(UTC).replace(microsecond=0)
@@ -64,43 +64,45 @@ def _present_end(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
         start = end - timedelta(seconds=token["creation_ttl"]) if from_login else None
     except (KeyError, TypeError, ValueError, OverflowError):
         return ()  # null: it never expires
-    return expiry_of(Credential.TOKEN, end, start)
+    return build_expiry(Credential.TOKEN, end, start)
 
 
-def _end_after_renewal(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
+def _expiry_after_renewal(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
     """Return a renewed token's expiry: its `explicit_max_ttl` if set, or else the end of the new period."""
     now = datetime.now(UTC).replace(microsecond=0)
     try:
         if max_ttl := token.get("explicit_max_ttl"):
-            return expiry_of(Credential.TOKEN, datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC))
-        expiries = expiry_of(Credential.TOKEN, now + timedelta(seconds=token["period"]))
+            return build_expiry(
+                Credential.TOKEN, datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC)
+            )
+        expiries = build_expiry(Credential.TOKEN, now + timedelta(seconds=token["period"]))
     except (KeyError, TypeError, ValueError, OverflowError, OSError):
         return ()
     return tuple(replace(expiry, renewed=now) for expiry in expiries)
 
 
-def expiries_of_chain(connection: ssl.SSLSocket) -> tuple[Expiry, ...]:
+def read_chain_expiries(connection: ssl.SSLSocket) -> tuple[Expiry, ...]:
     """Return the expiry of the server's certificate, and the earliest expiry of the CAs in its chain.
 
     Other CAs in a bundle do not matter.
     """
     if connection.context.verify_mode == ssl.CERT_NONE:
         return ()
-    chain = validities_of_chain(connection)
+    chain = chain_validity_periods(connection)
     if not chain:
         return ()
     leaf, *ca_validities = chain
     ca_expiry = min((ca.end for ca in ca_validities), default=None)
-    return expiry_of(Credential.SERVER_CERTIFICATE, leaf.end, leaf.start) + expiry_of(
+    return build_expiry(Credential.SERVER_CERTIFICATE, leaf.end, leaf.start) + build_expiry(
         Credential.CA, ca_expiry
     )
 
 
-def expiry_of_client(file: str) -> tuple[Expiry, ...]:
+def read_client_cert_expiry(file: str) -> tuple[Expiry, ...]:
     """Return the earliest expiry among the client certificate in `file` and any CAs that follow it."""
     try:
         text = read_text(file, f"read the client certificate {file}") if file else ""
     except ConfigurationError:
         return ()  # a connection has reported it, or it is being replaced
-    earliest = min(validities(text), key=lambda validity: validity.end, default=None)
-    return expiry_of(Credential.CLIENT_CERTIFICATE, earliest.end, earliest.start) if earliest else ()
+    earliest = min(parse_validity_periods(text), key=lambda validity: validity.end, default=None)
+    return build_expiry(Credential.CLIENT_CERTIFICATE, earliest.end, earliest.start) if earliest else ()

@@ -10,21 +10,21 @@ from pathlib import Path
 from typing import NoReturn, TypeAlias
 from urllib.parse import quote
 
-from bao_backup.adapters.openbao.calls import Reply
-from bao_backup.adapters.openbao.errors import read_refusal
+from bao_backup.adapters.openbao.calls import ApiResponse
+from bao_backup.adapters.openbao.errors import classify_error_response
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.server import LoginError, ServerFailedError
-from bao_backup.core.server.auth_methods import AuthMethod, Proof
-from bao_backup.pipes import once
+from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind
+from bao_backup.pipes import read_once_per_command
 from bao_backup.user_input import read_text
 
 #: The prefixes of tokens. A secret id with such a prefix is still wrapped.
 _TOKEN_PREFIXES = ("s.", "b.", "hvs.", "hvb.")
 #: How long a token helper may take, in seconds. Some prompt the user.
-_HELPER_SECONDS = 60
-_LOG_IN = "run bao login, or pass --token-file FILE"
+_HELPER_TIMEOUT = 60
+_LOG_IN_HINT = "run bao login, or pass --token-file FILE"
 #: The login fields that are not secret, and may appear in an error.
-_PUBLIC = {"role", "name", "iam_http_request_method"}
+_PUBLIC_FIELDS = {"role", "name", "iam_http_request_method"}
 
 #: Returns the fields that prove the identity of this machine or pod, for a method of its cloud.
 ProveIdentity: TypeAlias = Callable[[Auth], Mapping[str, str]]
@@ -39,7 +39,7 @@ class LoginToken:
 
 
 @dataclass(frozen=True, slots=True)
-class LoginCall:
+class LoginRequest:
     """The request of a login."""
 
     method: AuthMethod
@@ -53,22 +53,24 @@ def read_token(server: ServerAccess) -> LoginToken:
     Raises LoginError naming the file, the variable or the program.
     """
     if server.token_helper:
-        value = once(server.token_helper, lambda: _ask_helper(server).encode()).decode()
+        value = read_once_per_command(
+            server.token_helper, lambda: _run_token_helper(server).encode()
+        ).decode()
     elif server.token_variable:
-        value = os.environ.get(server.token_variable, "").strip() or _no_variable(server)
+        value = os.environ.get(server.token_variable, "").strip() or _raise_empty_variable(server)
     else:
-        value = _read(server, Path(server.auth.file), "the token")
+        value = _read_credential(server, Path(server.auth.file), "the token")
     name, separator, _ = value.partition("=")
     if value[0] in "'\"" or (separator and name.strip().isidentifier()):
-        raise _not_one_token(server, "the value contains quotes, or a name before the token")
+        raise _malformed_token_error(server, "the value contains quotes, or a name before the token")
     if not value.isascii() or not value.isprintable() or " " in value:
-        raise _not_one_token(
+        raise _malformed_token_error(
             server, "the value contains white space or characters other than printable ASCII"
         )
     return LoginToken(value, revocable=False)
 
 
-def _no_variable(server: ServerAccess) -> NoReturn:
+def _raise_empty_variable(server: ServerAccess) -> NoReturn:
     raise LoginError(
         f"read the token from {server.token_variable}",
         "the variable is empty",
@@ -76,7 +78,7 @@ def _no_variable(server: ServerAccess) -> NoReturn:
     )
 
 
-def _ask_helper(server: ServerAccess) -> str:
+def _run_token_helper(server: ServerAccess) -> str:
     """Run the token helper, and return the token that it prints. Its standard error goes to the user."""
     helper = server.token_helper
     address = server.connection.addresses[0]
@@ -87,31 +89,33 @@ def _ask_helper(server: ServerAccess) -> str:
             env={**os.environ, "BAO_ADDR": address, "VAULT_ADDR": address},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
-            timeout=_HELPER_SECONDS,
+            timeout=_HELPER_TIMEOUT,
             check=False,
         )
     except subprocess.TimeoutExpired:
         # The cause would quote what it printed so far.
-        raise LoginError(doing, f"the token helper timed out after {_HELPER_SECONDS} s") from None
+        raise LoginError(doing, f"the token helper timed out after {_HELPER_TIMEOUT} s") from None
     except OSError as error:
         why = (error.strerror or "the token helper could not be started").lower()
         raise LoginError(doing, why, hint=f"correct {server.login_source}") from error
     if process.returncode:
-        raise LoginError(doing, f"the token helper failed with exit code {process.returncode}", hint=_LOG_IN)
+        raise LoginError(
+            doing, f"the token helper failed with exit code {process.returncode}", hint=_LOG_IN_HINT
+        )
     value = process.stdout.decode(errors="replace").strip()
     if not value:
-        raise LoginError(doing, "the token helper printed nothing", hint=_LOG_IN)
+        raise LoginError(doing, "the token helper printed nothing", hint=_LOG_IN_HINT)
     return value
 
 
-def _not_one_token(server: ServerAccess, why: str) -> LoginError:
+def _malformed_token_error(server: ServerAccess, why: str) -> LoginError:
     source = server.token_helper or server.token_variable or server.auth.file
     remedy = "make the helper print only the token" if server.token_helper else "store only the token there"
-    hint = f"{remedy}, or {_correct(server)}"
+    hint = f"{remedy}, or {_correct_source_hint(server)}"
     return LoginError(f"read the token from {source}", why, hint=hint)
 
 
-def read_login(server: ServerAccess, prove_identity: ProveIdentity) -> LoginCall:
+def build_login_request(server: ServerAccess, prove_identity: ProveIdentity) -> LoginRequest:
     """Read the credentials, and build the request that exchanges them for a token.
 
     Raises LoginError, which names the missing, empty or invalid file. The secret id of an AppRole is
@@ -120,38 +124,42 @@ def read_login(server: ServerAccess, prove_identity: ProveIdentity) -> LoginCall
     auth = server.auth
     file = Path(auth.file)
     path = f"/v1/auth/{quote(auth.mount)}/login"
-    credential_kind = auth.method.facts.proof
-    if credential_kind is Proof.POD_TOKEN:
-        body = {"role": auth.role, "jwt": _read(server, file, "the JWT")}
-    elif credential_kind is Proof.CLOUD:
+    credential_kind = auth.method.facts.credential_kind
+    if credential_kind is CredentialKind.POD_TOKEN:
+        body = {"role": auth.role, "jwt": _read_credential(server, file, "the JWT")}
+    elif credential_kind is CredentialKind.CLOUD:
         body = {"role": auth.role, **prove_identity(auth)}
     elif auth.method is AuthMethod.APPROLE:
-        body = {"role_id": _read(server, file / "role_id", "the AppRole's role_id")}
+        body = {"role_id": _read_credential(server, file / "role_id", "the AppRole's role_id")}
         if (file / "secret_id").exists():
-            body["secret_id"] = _read(server, file / "secret_id", "the AppRole's secret_id")
+            body["secret_id"] = _read_credential(server, file / "secret_id", "the AppRole's secret_id")
     elif auth.method is AuthMethod.CERT:
         # The TLS handshake presents the certificate. Without a role, the server tries all roles.
         body = {"name": auth.role} if auth.role else {}
     else:
-        user = quote(_read(server, file / "username", "the user name"), safe="")
+        user = quote(_read_credential(server, file / "username", "the user name"), safe="")
         path = f"{path}/{user}"
-        body = {"password": _read(server, file / "password", "the password")}
-    return LoginCall(auth.method, path, body)
+        body = {"password": _read_credential(server, file / "password", "the password")}
+    return LoginRequest(auth.method, path, body)
 
 
-def judge_login(doing: str, reply: Reply, sent: LoginCall) -> LoginToken:
+def parse_login_response(doing: str, response: ApiResponse, request: LoginRequest) -> LoginToken:
     """Read the token from the response.
 
     Raises LoginError if the login is refused, LeaderLostError if this node does not serve logins now.
     """
-    secrets = tuple(value for name, value in sent.body.items() if name not in _PUBLIC)
+    secrets = tuple(value for name, value in request.body.items() if name not in _PUBLIC_FIELDS)
     # The request had no token, so a 403 is about the credentials.
-    error = read_refusal(doing, reply, secrets) if reply.status not in (200, 403) else None
-    if error and not (isinstance(error, ServerFailedError) and sent.method.facts.refuses_with_500):
+    error = classify_error_response(doing, response, secrets) if response.status not in (200, 403) else None
+    if error and not (isinstance(error, ServerFailedError) and request.method.facts.denies_with_500):
         raise error
-    if reply.status != 200:
-        raise LoginError(doing, f"the server returned {reply.describe(secrets)}", hint=_advise(reply, sent))
-    auth = reply.decode().get("auth")
+    if response.status != 200:
+        raise LoginError(
+            doing,
+            f"the server returned {response.describe(secrets)}",
+            hint=_denied_login_hint(response, request),
+        )
+    auth = response.decode().get("auth")
     if not isinstance(auth, dict) or not auth.get("client_token"):
         needs_mfa = isinstance(auth, dict) and auth.get("mfa_requirement")
         raise LoginError(
@@ -162,13 +170,13 @@ def judge_login(doing: str, reply: Reply, sent: LoginCall) -> LoginToken:
     return LoginToken(str(auth["client_token"]), revocable=auth.get("token_type") != "batch")
 
 
-def _advise(reply: Reply, sent: LoginCall) -> str | None:
+def _denied_login_hint(response: ApiResponse, request: LoginRequest) -> str | None:
     """Return a hint for a denied login, or None to use the general one.
 
     The server distinguishes few causes.
     """
-    if sent.method is AuthMethod.APPROLE:
-        secret_id = sent.body.get("secret_id")
+    if request.method is AuthMethod.APPROLE:
+        secret_id = request.body.get("secret_id")
         if secret_id is None:
             return "the AppRole requires a secret id: put it in the file secret_id, next to role_id"
         if secret_id.startswith(_TOKEN_PREFIXES):
@@ -177,22 +185,22 @@ def _advise(reply: Reply, sent: LoginCall) -> str | None:
             "create a new secret id (bao write -f auth/MOUNT/role/ROLE/secret-id): this one may be expired, "
             "used up or bound to other addresses; otherwise check role_id"
         )
-    if reply.status == 403 and sent.method is AuthMethod.USERPASS:
+    if response.status == 403 and request.method is AuthMethod.USERPASS:
         return (
             "if several wrong passwords have locked the user out, wait 15 minutes; otherwise check that "
             "userpass is mounted at that path"
         )
-    return sent.method.facts.hint
+    return request.method.facts.hint
 
 
-def _read(server: ServerAccess, path: Path, what: str) -> str:
-    doing = f"read {what} from {path}"
-    hint = f"create the file and make it readable, or {_correct(server)}"
-    content = read_text(path, doing, hint=hint, kind=LoginError, strict=True).strip()
+def _read_credential(server: ServerAccess, path: Path, label: str) -> str:
+    doing = f"read {label} from {path}"
+    hint = f"create the file and make it readable, or {_correct_source_hint(server)}"
+    content = read_text(path, doing, hint=hint, error_type=LoginError, strict=True).strip()
     if not content:
         raise LoginError(doing, "the file is empty", hint=hint)
     return content
 
 
-def _correct(server: ServerAccess) -> str:
+def _correct_source_hint(server: ServerAccess) -> str:
     return f"correct {server.login_source}"

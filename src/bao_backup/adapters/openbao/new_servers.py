@@ -13,38 +13,38 @@ from functools import partial
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.calls import HEALTH, LEADER, Reply, call
+from bao_backup.adapters.openbao.calls import HEALTH_PATH, LEADER_PATH, ApiResponse, call
 from bao_backup.adapters.openbao.connection import (
     ServerAddress,
     ServerConnection,
-    explain,
-    read_authorities,
+    describe_connection_error,
+    read_ca_certificates,
     tls_context,
 )
 from bao_backup.adapters.openbao.errors import is_unknown_token
-from bao_backup.adapters.openbao.health import HealthAnswer, probe_health
-from bao_backup.adapters.openbao.leader import Resolve, ask_all, resolve
-from bao_backup.adapters.openbao.restore import send
-from bao_backup.adapters.openbao.route import SAMPLES, sample_health
+from bao_backup.adapters.openbao.health import ProbeResult, probe_health
+from bao_backup.adapters.openbao.leader import Resolve, probe_all, resolve
+from bao_backup.adapters.openbao.restore import upload_snapshot
+from bao_backup.adapters.openbao.route import ROUTE_SAMPLES, sample_health
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.keys import KeysRefusedError
 from bao_backup.core.errors.restore import RestoreRefusedError
 from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
-from bao_backup.core.products import product_of_server
+from bao_backup.core.products import detect_server_product
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState, Standby
 from bao_backup.core.snapshot.contents import Seal
 
 #: A server responds to `sys/init` after its first election, and to the last key after it has read its data.
-_SETUP_SECONDS = 120.0
+_SETUP_TIMEOUT = 120.0
 #: A server responds to a restore after it has checked the whole snapshot.
-_RESTORE_SECONDS = 3600.0
-_SEAL_STATUS = "/v1/sys/seal-status"
-_UNSEAL = "/v1/sys/unseal"
+_RESTORE_TIMEOUT = 3600.0
+_SEAL_STATUS_PATH = "/v1/sys/seal-status"
+_UNSEAL_PATH = "/v1/sys/unseal"
 #: How both products say that a key does not decrypt the root key. The text is that of Go's AES-GCM.
-_WRONG_KEY = "message authentication failed"
-_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
+_WRONG_KEY_ERROR = "message authentication failed"
+_CERTIFICATE_PATTERN = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
 
 
 class _InitResponse(msgspec.Struct):
@@ -80,25 +80,27 @@ class HttpNewServers:
         self._settings = settings
         self._resolve = resolve
         self._endpoints = settings.connection.endpoints
-        self._trust = tls_context(settings)
+        self._tls_context = tls_context(settings)
 
-    def survey(self) -> tuple[NodeStatus, ...]:
+    def fetch_statuses(self) -> tuple[NodeStatus, ...]:
         settings = self._settings
-        probe = partial(probe_health, settings=settings, context=self._trust)
-        results = list(ask_all(self._endpoints, settings, self._resolve, probe, 3 * settings.connect_seconds))
+        probe = partial(probe_health, settings=settings, context=self._tls_context)
+        results = list(
+            probe_all(self._endpoints, settings, self._resolve, probe, 3 * settings.connect_seconds)
+        )
         results.sort(key=lambda result: (self._endpoints.index(result.address.endpoint), result.address.ip))
         with ThreadPoolExecutor() as pool:
-            return tuple(pool.map(self._examine, results))
+            return tuple(pool.map(self._detailed_status, results))
 
     def node(self, status: NodeStatus) -> HttpNewNode:
         address = ServerAddress(parse_address(status.address), status.ip)
-        return HttpNewNode(address, self._settings, self._trust)
+        return HttpNewNode(address, self._settings, self._tls_context)
 
-    def _examine(self, answer: HealthAnswer) -> NodeStatus:
-        status = _status_of(answer)
-        if not answer.answered or status.tls_mismatch or status.initialized:
+    def _detailed_status(self, result: ProbeResult) -> NodeStatus:
+        status = _to_node_status(result)
+        if not result.responded or status.tls_mismatch or status.initialized:
             return status
-        return HttpNewNode(answer.address, self._settings, self._trust).examine(status)
+        return HttpNewNode(result.address, self._settings, self._tls_context).add_details(status)
 
 
 class HttpNewNode:
@@ -108,47 +110,47 @@ class HttpNewNode:
         token: the token that its calls send.
     """
 
-    def __init__(self, place: ServerAddress, settings: ServerAccess, trust: ssl.SSLContext) -> None:
+    def __init__(self, address: ServerAddress, settings: ServerAccess, context: ssl.SSLContext) -> None:
         self.token = ""
-        self._place = place
+        self._address = address
         self._settings = settings
-        self._trust = trust
+        self._tls_context = context
         self._connection: ServerConnection | None = None
 
     def status(self) -> NodeStatus:
-        return _status_of(probe_health(self._place, self._settings, self._trust))
+        return _to_node_status(probe_health(self._address, self._settings, self._tls_context))
 
-    def examine(self, first: NodeStatus) -> NodeStatus:
+    def add_details(self, status: NodeStatus) -> NodeStatus:
         """Add version, seal and storage type to the status of a node that is not known to be initialised.
 
         Queries the address many times: behind a load balancer, an initialised node may respond next.
         """
-        doing = f"read the status of {self._place}"
+        doing = f"read the status of {self._address}"
         try:
-            for _ in range(SAMPLES):
-                health = self._call(doing, "GET", HEALTH).decode()
+            for _ in range(ROUTE_SAMPLES):
+                health = self._call(doing, "GET", HEALTH_PATH).decode()
                 if health.get("initialized") is True:
-                    description = first.description
-                    if first.state is NodeState.NOT_INITIALISED:
+                    description = status.description
+                    if status.state is NodeState.NOT_INITIALISED:
                         description = "according to one of the nodes behind this load balancer"
-                    return replace(first, state=NodeState.OTHER, description=description, initialized=True)
-            if first.state is not NodeState.NOT_INITIALISED:
-                return first
-            seal = self._ask(doing, "GET", _SEAL_STATUS).decode()
+                    return replace(status, state=NodeState.OTHER, description=description, initialized=True)
+            if status.state is not NodeState.NOT_INITIALISED:
+                return status
+            seal = self._call_checked(doing, "GET", _SEAL_STATUS_PATH).decode()
         except (LeaderLostError, RestoreRefusedError, ServerUntrustedError) as error:
-            return replace(first, state=NodeState.OTHER, description=error.why, initialized=None)
+            return replace(status, state=NodeState.OTHER, description=error.why, initialized=None)
         version = str(health.get("version") or "")
         return replace(
-            first,
+            status,
             initialized=seal.get("initialized") is not False,
             version=version,
-            product=product_of_server(version, health),
+            product=detect_server_product(version, health),
             seal_type=str(seal.get("type") or ""),
             storage_type=str(seal.get("storage_type") or ""),
         )
 
-    def is_alone(self) -> bool:
-        responses = sample_health(self._connect, SAMPLES, {})
+    def is_only_node_at_address(self) -> bool:
+        responses = sample_health(self._connect, ROUTE_SAMPLES, {})
         return all(response.decode().get("initialized") is not False for response in responses)
 
     def initialize(self, seal: Seal) -> tuple[bytes, ...]:
@@ -156,11 +158,11 @@ class HttpNewNode:
 
         https://openbao.org/api-docs/system/init/
         """
-        doing = f"initialise {self._place}"
+        doing = f"initialise {self._address}"
         shares = {"secret_shares": seal.shares, "secret_threshold": seal.threshold}
         if seal.automatic:
             shares = {"recovery_shares": 1, "recovery_threshold": 1}
-        response = self._ask(doing, "PUT", "/v1/sys/init", shares, slow=True)
+        response = self._call_checked(doing, "PUT", "/v1/sys/init", shares, slow=True)
         try:
             body = msgspec.json.decode(response.body, type=_InitResponse)
             keys = tuple(b64decode(key) for key in body.keys_base64 or ())
@@ -174,16 +176,16 @@ class HttpNewNode:
 
         https://openbao.org/api-docs/system/unseal/
         """
-        doing = f"unseal {self._place}"
-        if self._ask(doing, "GET", _SEAL_STATUS).decode().get("progress"):
-            self._ask(doing, "PUT", _UNSEAL, {"reset": True})
+        doing = f"unseal {self._address}"
+        if self._call_checked(doing, "GET", _SEAL_STATUS_PATH).decode().get("progress"):
+            self._call_checked(doing, "PUT", _UNSEAL_PATH, {"reset": True})
         encoded = tuple(b64encode(key).decode() for key in keys)
         is_unsealed = False
         for key in encoded:
-            response = self._call(doing, "PUT", _UNSEAL, {"key": key}, slow=True)
+            response = self._call(doing, "PUT", _UNSEAL_PATH, {"key": key}, slow=True)
             if response.status != 200:
                 error_class = (
-                    KeysRefusedError if _WRONG_KEY.encode() in response.body else RestoreRefusedError
+                    KeysRefusedError if _WRONG_KEY_ERROR.encode() in response.body else RestoreRefusedError
                 )
                 raise error_class(doing, f"the server returned {response.describe(encoded)}")
             is_unsealed = response.decode().get("sealed") is False
@@ -194,8 +196,8 @@ class HttpNewNode:
 
         https://openbao.org/api-docs/system/storage/raft/
         """
-        doing = f"read the Raft configuration of {self._place}"
-        response = self._ask(doing, "GET", "/v1/sys/storage/raft/configuration", login=True)
+        doing = f"read the Raft configuration of {self._address}"
+        response = self._call_checked(doing, "GET", "/v1/sys/storage/raft/configuration", login=True)
         try:
             servers = msgspec.json.decode(response.body, type=_RaftResponse).data.config.servers
         except msgspec.DecodeError:
@@ -203,14 +205,16 @@ class HttpNewNode:
         leader = next((server for server in servers if server.leader), None)
         if leader is None:
             raise LeaderLostError(doing, "the configuration lists no leader")
-        advertised = str(self._ask(doing, "GET", LEADER).decode().get("leader_address") or "")
+        advertised = str(self._call_checked(doing, "GET", LEADER_PATH).decode().get("leader_address") or "")
         return Standby(name=leader.node_id, address=advertised, raft_address=leader.address)
 
-    def load(self, chunks: Iterator[bytes], size: int) -> None:
-        send(self._connect(), self.token, chunks, size, force=True, answer_seconds=_RESTORE_SECONDS)
+    def force_restore(self, chunks: Iterator[bytes], size: int) -> None:
+        upload_snapshot(
+            self._connect(), self.token, chunks, size, force=True, response_timeout=_RESTORE_TIMEOUT
+        )
 
-    def knows_token(self) -> bool:
-        doing = f"look up the throwaway token at {self._place}"
+    def is_token_valid(self) -> bool:
+        doing = f"look up the throwaway token at {self._address}"
         response = self._call(doing, "GET", "/v1/auth/token/lookup-self", login=True)
         if response.status != 200 and not is_unknown_token(response):
             raise LeaderLostError(doing, f"the server returned {response.describe((self.token,))}")
@@ -218,16 +222,16 @@ class HttpNewNode:
 
     def join(self, leader_address: str) -> None:
         """Ask the node to join the leader. It gets our CA certificates, but never our client key."""
-        doing = f"join {self._place} to {leader_address}"
+        doing = f"join {self._address} to {leader_address}"
         connection = self._settings.connection
         request = {"leader_api_addr": leader_address}
         if leader_address.startswith("https://"):
             request["leader_tls_servername"] = connection.server_name
             if connection.ca_file:
                 # A CA file may hold a private key, too.
-                certificates = _CERTIFICATE.findall(read_authorities(connection.ca_file, doing))
+                certificates = _CERTIFICATE_PATTERN.findall(read_ca_certificates(connection.ca_file, doing))
                 request["leader_ca_cert"] = "\n".join(certificates)
-        response = self._ask(doing, "POST", "/v1/sys/storage/raft/join", request, slow=True)
+        response = self._call_checked(doing, "POST", "/v1/sys/storage/raft/join", request, slow=True)
         if response.decode().get("joined") is not True:
             raise RestoreRefusedError(doing, "the server reported that it did not join")
 
@@ -235,7 +239,7 @@ class HttpNewNode:
         if (connection := self._connection) is not None:
             connection.shut_down()
 
-    def _ask(
+    def _call_checked(
         self,
         doing: str,
         method: str,
@@ -244,7 +248,7 @@ class HttpNewNode:
         *,
         login: bool = False,
         slow: bool = False,
-    ) -> Reply:
+    ) -> ApiResponse:
         """Send a request with `_call`, and raise RestoreRefusedError unless the status is 200."""
         response = self._call(doing, method, path, body, login=login, slow=slow)
         if response.status != 200:
@@ -261,23 +265,23 @@ class HttpNewNode:
         *,
         login: bool = False,
         slow: bool = False,
-    ) -> Reply:
+    ) -> ApiResponse:
         connection = self._connect(slow=slow)
         try:
             return call(connection, method, path, token=self.token if login else "", body=body)
         except (OSError, http.client.HTTPException) as error:
-            why = explain(error, connection.settings.connect_seconds)
+            why = describe_connection_error(error, connection.settings.connect_seconds)
             raise LeaderLostError(doing, why, hint="check that the server is running") from error
 
     def _connect(self, *, slow: bool = False) -> ServerConnection:
-        settings = replace(self._settings, connect_seconds=_SETUP_SECONDS) if slow else self._settings
-        self._connection = ServerConnection(self._place, settings, self._trust)
+        settings = replace(self._settings, connect_seconds=_SETUP_TIMEOUT) if slow else self._settings
+        self._connection = ServerConnection(self._address, settings, self._tls_context)
         return self._connection
 
 
-def _status_of(answer: HealthAnswer) -> NodeStatus:
-    address = answer.address
-    leader = answer.leader
+def _to_node_status(result: ProbeResult) -> NodeStatus:
+    address = result.address
+    leader = result.leader
     initialized_by_state = {
         NodeState.ACTIVE: True,
         NodeState.STANDBY: True,
@@ -287,12 +291,12 @@ def _status_of(answer: HealthAnswer) -> NodeStatus:
     return NodeStatus(
         address=address.endpoint.address,
         ip=address.ip,
-        state=answer.state,
-        description=answer.description,
-        initialized=initialized_by_state.get(answer.state),
+        state=result.state,
+        description=result.description,
+        initialized=initialized_by_state.get(result.state),
         # A name that does not resolve also fails permanently, but has neither an IP address nor a response.
-        tls_mismatch=answer.untrusted or (answer.lasting and bool(address.ip or answer.answered)),
-        untrusted=answer.untrusted,
+        tls_mismatch=result.untrusted or (result.permanent and bool(address.ip or result.responded)),
+        untrusted=result.untrusted,
         version=leader.version if leader else "",
         product=leader.product if leader else "",
         cluster_id=leader.cluster_id if leader else "",

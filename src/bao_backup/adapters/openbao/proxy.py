@@ -12,14 +12,14 @@ from contextlib import ExitStack, suppress
 
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.plain_http import is_exposed
+from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.core.server.connection import Endpoint
 from bao_backup.net import proxy as rules
 from bao_backup.net.proxy import Proxy, ProxyError
 from bao_backup.net.timed_response import TimedResponse
 
 #: The timeout in seconds for a proxy that accepts no more data. Callers have shorter timeouts.
-_STALLED = 3600
+_STALL_TIMEOUT = 3600
 
 
 def proxy_for(endpoint: Endpoint, settings: ServerAccess) -> Proxy | None:
@@ -29,39 +29,45 @@ def proxy_for(endpoint: Endpoint, settings: ServerAccess) -> Proxy | None:
     """
     if endpoint.socket:
         return None
-    if proxy := rules.proxy_of_servers():
+    if proxy := rules.find_server_proxy():
         doing = f"use the proxy from {proxy.source}"
-        exposed = not endpoint.tls and proxy.scheme != "https" and is_exposed(f"http://{proxy}")
+        exposed = not endpoint.tls and proxy.scheme != "https" and is_remote_plain_http(f"http://{proxy}")
         if exposed and not settings.connection.allow_insecure:
             why = "plain HTTP would expose the token to anyone on the network path to the proxy"
             raise ConfigurationError(doing, why, hint="use https for the server, or unset the variable")
-    elif settings.from_shell and is_exposed(f"http://{endpoint.authority}"):
+    elif settings.from_shell and is_remote_plain_http(f"http://{endpoint.authority}"):
         with suppress(ConfigurationError):  # it may be meant for other programs
             proxy = rules.proxy_for(endpoint.address, all_proxy=False)
     return proxy
 
 
 def connect_through(
-    proxy: Proxy, endpoint: Endpoint, seconds: float, trust: Callable[[], ssl.SSLContext]
+    proxy: Proxy, endpoint: Endpoint, timeout: float, get_tls_context: Callable[[], ssl.SSLContext]
 ) -> socket.socket:
     """Open a tunnel to the server through `proxy`. Raises ProxyError.
 
     For plain HTTP through an HTTP proxy there is no tunnel, and the socket is connected to the proxy itself.
     """
     try:
-        if proxy.socks:
-            return proxy.open_socks(endpoint.host, endpoint.port, seconds)
+        if proxy.is_socks:
+            return proxy.open_socks(endpoint.host, endpoint.port, timeout)
         with ExitStack() as cleanup:
-            stream = cleanup.enter_context(socket.create_connection((proxy.host, proxy.port), seconds))
+            stream = cleanup.enter_context(socket.create_connection((proxy.host, proxy.port), timeout))
             stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if proxy.scheme == "https":
-                stream = cleanup.enter_context(trust().wrap_socket(stream, server_hostname=proxy.host))
+                stream = cleanup.enter_context(
+                    get_tls_context().wrap_socket(stream, server_hostname=proxy.host)
+                )
             if endpoint.tls:
                 _open_tunnel(stream, proxy, endpoint)
             cleanup.pop_all()
-            return _as_plain(stream) if endpoint.tls and isinstance(stream, ssl.SSLSocket) else stream
+            return (
+                _relay_to_plain_socket(stream)
+                if endpoint.tls and isinstance(stream, ssl.SSLSocket)
+                else stream
+            )
     except (OSError, UnicodeError, http.client.HTTPException) as error:
-        raise ProxyError(f"the proxy {proxy} from {proxy.source} {_describe(error)}") from error
+        raise ProxyError(f"the proxy {proxy} from {proxy.source} {_describe_proxy_error(error)}") from error
 
 
 def _open_tunnel(stream: socket.socket, proxy: Proxy, endpoint: Endpoint) -> None:
@@ -74,7 +80,7 @@ def _open_tunnel(stream: socket.socket, proxy: Proxy, endpoint: Endpoint) -> Non
         raise ProxyError(f"returned {response.status} {http.client.responses.get(response.status, '')}")
 
 
-def _as_plain(tunnel: ssl.SSLSocket) -> socket.socket:
+def _relay_to_plain_socket(tunnel: ssl.SSLSocket) -> socket.socket:
     """Return a plain socket whose data a thread relays through the TLS connection to the proxy.
 
     The server's own TLS layer and the snapshot stream need a real socket.
@@ -95,14 +101,14 @@ def _as_plain(tunnel: ssl.SSLSocket) -> socket.socket:
                         source.setblocking(False)
                         if not (data := source.recv(1 << 16)):
                             return
-                        sink.settimeout(None if sink is relay_end else _STALLED)
+                        sink.settimeout(None if sink is relay_end else _STALL_TIMEOUT)
                         sink.sendall(data)
 
     threading.Thread(target=relay, name="proxy", daemon=True).start()
     return client_end
 
 
-def _describe(error: Exception) -> str:
+def _describe_proxy_error(error: Exception) -> str:
     if isinstance(error, ProxyError):
         return str(error)
     if isinstance(error, ssl.SSLCertVerificationError):

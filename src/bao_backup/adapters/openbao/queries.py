@@ -8,30 +8,30 @@ from contextlib import closing
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
-from bao_backup.adapters.openbao.calls import Reply, ask_once, call, headers
-from bao_backup.adapters.openbao.connection import ServerConnection, explain
-from bao_backup.adapters.openbao.errors import is_unknown_token, read_refusal
+from bao_backup.adapters.openbao.calls import ApiResponse, call, default_headers, send_once
+from bao_backup.adapters.openbao.connection import ServerConnection, describe_connection_error
+from bao_backup.adapters.openbao.errors import classify_error_response, is_unknown_token
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
-from bao_backup.core.server.auth_methods import LoginFacts
-from bao_backup.core.server.nodes import OwnAnswer
+from bao_backup.core.server.auth_methods import TokenInfo
+from bao_backup.core.server.nodes import NodeResponse
 from bao_backup.core.snapshot.contents import Seal
 
 #: The error of OpenBao and Vault for an unknown wrapping token.
-_NO_MARKER = "wrapping token is not valid or does not exist"
+_NO_MARKER_ERROR = "wrapping token is not valid or does not exist"
 #: Generous, since the list of all entities of a namespace may be long.
-_LONGEST_READ = 32 << 20
+_MAX_READ_BYTES = 32 << 20
 
 
-def ask_capabilities(
+def fetch_capabilities(
     connection: ServerConnection, token: str, paths: Sequence[str]
 ) -> Mapping[str, frozenset[str]] | None:
     """Fetch the token's capabilities on each path. Returns None if that is denied or unsupported.
 
     https://openbao.org/api-docs/system/capabilities-self/ ; raises UnknownTokenError or LeaderLostError.
     """
-    doing = f"read the login's permissions from {connection.place}"
-    response = _ask(doing, connection, "POST", "/v1/sys/capabilities-self", token, {"paths": list(paths)})
+    doing = f"read the login's permissions from {connection.address}"
+    response = _request(doing, connection, "POST", "/v1/sys/capabilities-self", token, {"paths": list(paths)})
     if is_unknown_token(response):
         raise UnknownTokenError(doing, f"the server does not know the token ({response.describe((token,))})")
     if response.status != 200:
@@ -39,16 +39,16 @@ def ask_capabilities(
     body = response.decode()
     data = body.get("data")
     by_path = data if isinstance(data, dict) else body
-    return {path: _words(by_path.get(path)) for path in paths}
+    return {path: _parse_capabilities(by_path.get(path)) for path in paths}
 
 
-def ask_seal(connection: ServerConnection) -> Seal:
+def fetch_seal(connection: ServerConnection) -> Seal:
     """Fetch the seal's type and shares. Works on a sealed node. Raises LeaderLostError.
 
     https://openbao.org/api-docs/system/seal-status/
     """
-    doing = f"read the seal status of {connection.place}"
-    response = _ask(doing, connection, "GET", "/v1/sys/seal-status")
+    doing = f"read the seal status of {connection.address}"
+    response = _request(doing, connection, "GET", "/v1/sys/seal-status")
     status = response.decode()
     shares = status.get("n")
     threshold = status.get("t")
@@ -59,14 +59,14 @@ def ask_seal(connection: ServerConnection) -> Seal:
     return Seal(type=str(status.get("type", "")), shares=shares, threshold=threshold)
 
 
-def ask_time(connection: ServerConnection) -> datetime | None:
+def fetch_server_time(connection: ServerConnection) -> datetime | None:
     """Fetch the node's time from the health response's body or Date header. None if it has neither.
 
     https://openbao.org/api-docs/system/health/ (`server_time_utc`); raises LeaderLostError.
     """
-    doing = f"read the clock of {connection.place}"
+    doing = f"read the clock of {connection.address}"
     # A standby's clock is as good: one address may lead to several nodes.
-    response = _ask(doing, connection, "GET", "/v1/sys/health", any_status=True)
+    response = _request(doing, connection, "GET", "/v1/sys/health", any_status=True)
     seconds = response.decode().get("server_time_utc")
     try:
         if isinstance(seconds, int) and seconds > 0:
@@ -77,22 +77,22 @@ def ask_time(connection: ServerConnection) -> datetime | None:
         return None
 
 
-def ask_for_login(connection: ServerConnection, token: str) -> LoginFacts:
+def fetch_token_info(connection: ServerConnection, token: str) -> TokenInfo:
     """Look up the token's validity, remaining uses and TTL. The default policy allows this.
 
     https://openbao.org/api-docs/auth/token/ ; raises LeaderLostError.
     """
-    doing = f"look up the login token at {connection.place}"
-    response = _ask(doing, connection, "GET", "/v1/auth/token/lookup-self", token)
+    doing = f"look up the login token at {connection.address}"
+    response = _request(doing, connection, "GET", "/v1/auth/token/lookup-self", token)
     if response.status == 403:
-        return LoginFacts(known=False if is_unknown_token(response) else None)
+        return TokenInfo(valid=False if is_unknown_token(response) else None)
     data = response.decode().get("data")
     if response.status != 200 or not isinstance(data, dict):
         raise LeaderLostError(doing, f"the server returned {response.describe((token,))}")
     uses = data.get("num_uses")
     ttl = data.get("ttl")
-    return LoginFacts(
-        known=True,
+    return TokenInfo(
+        valid=True,
         uses_left=uses if isinstance(uses, int) and uses > 0 else None,
         seconds_left=ttl if isinstance(ttl, int) and ttl > 0 else None,
         periodic=bool(data.get("period")),
@@ -107,9 +107,9 @@ def write_marker(connection: ServerConnection, token: str, seconds: float) -> tu
 
     https://openbao.org/api-docs/system/wrapping-wrap/ ; raises LeaderLostError.
     """
-    doing = f"write a marker to {connection.place}"
+    doing = f"write a marker to {connection.address}"
     ttl_header = {"X-Vault-Wrap-TTL": f"{seconds:.0f}s"}
-    response = _ask(
+    response = _request(
         doing, connection, "POST", "/v1/sys/wrapping/wrap", token, {"for": "bao-backup"}, ttl_header
     )
     wrap_info = response.decode().get("wrap_info")
@@ -120,29 +120,29 @@ def write_marker(connection: ServerConnection, token: str, seconds: float) -> tu
     return (marker, float(ttl)) if isinstance(marker, str) and isinstance(ttl, int) else ("", 0.0)
 
 
-def ask_for_marker(connection: ServerConnection, marker: str) -> bool:
+def marker_exists(connection: ServerConnection, marker: str) -> bool:
     """Whether the server's data has the marker; no login is needed.
 
     https://openbao.org/api-docs/system/wrapping-lookup/ ; raises LeaderLostError on an unclear response.
     """
-    doing = f"look for the marker at {connection.place}"
-    response = _ask(
+    doing = f"look for the marker at {connection.address}"
+    response = _request(
         doing, connection, "POST", "/v1/sys/wrapping/lookup", body={"token": marker}, any_status=True
     )
     if response.status == 200 and isinstance(response.decode().get("data"), dict):
         return True
-    if response.status == 400 and response.decode().get("errors") == [_NO_MARKER]:
+    if response.status == 400 and response.decode().get("errors") == [_NO_MARKER_ERROR]:
         return False
     raise LeaderLostError(doing, f"the server returned {response.describe((marker,))}")
 
 
-def ask_members(connection: ServerConnection, token: str) -> tuple[str, ...] | None:
+def fetch_members(connection: ServerConnection, token: str) -> tuple[str, ...] | None:
     """Fetch the addresses of the Raft members, or None if the token may not list them.
 
     https://openbao.org/api-docs/system/storage/raft/ ; raises LeaderLostError.
     """
-    doing = f"list the cluster members at {connection.place}"
-    response = _ask(doing, connection, "GET", "/v1/sys/storage/raft/configuration", token)
+    doing = f"list the cluster members at {connection.address}"
+    response = _request(doing, connection, "GET", "/v1/sys/storage/raft/configuration", token)
     data = response.decode().get("data")
     config = data.get("config") if isinstance(data, dict) else None
     servers = config.get("servers") if isinstance(config, dict) else None
@@ -151,54 +151,60 @@ def ask_members(connection: ServerConnection, token: str) -> tuple[str, ...] | N
     return tuple(str(server.get("address", "")) for server in servers if isinstance(server, dict))
 
 
-def ask_own(connection: ServerConnection, token: str, path: str) -> OwnAnswer:
+def read_without_forwarding(connection: ServerConnection, token: str, path: str) -> NodeResponse:
     """Read `path` with forwarding disabled: the node serves it itself, or redirects.
 
     Never retries, since the response of this particular node is what matters.
 
     https://openbao.org/docs/concepts/ha/ ; raises LeaderLostError.
     """
-    doing = f"read {path} at {connection.place}"
-    request_headers = headers(token) | {"X-Vault-No-Request-Forwarding": "true"}
+    doing = f"read {path} at {connection.address}"
+    request_headers = default_headers(token) | {"X-Vault-No-Request-Forwarding": "true"}
     try:
         with closing(connection):
-            response = ask_once(connection, "GET", f"/v1/{path}", None, request_headers, limit=_LONGEST_READ)
+            response = send_once(
+                connection, "GET", f"/v1/{path}", None, request_headers, limit=_MAX_READ_BYTES
+            )
     except (OSError, http.client.HTTPException) as error:
-        raise LeaderLostError(doing, explain(error, connection.settings.connect_seconds)) from error
+        raise LeaderLostError(
+            doing, describe_connection_error(error, connection.settings.connect_seconds)
+        ) from error
     if response.status != 200:
-        return OwnAnswer(response.status, {})
+        return NodeResponse(response.status, {})
     if not (body := response.decode()):
         raise LeaderLostError(doing, "the server returned 200, but not an OpenBao response")
     data = body.get("data", body)
-    return OwnAnswer(200, data if isinstance(data, dict) else {})
+    return NodeResponse(200, data if isinstance(data, dict) else {})
 
 
-def _ask(
+def _request(
     doing: str,
     connection: ServerConnection,
     method: str,
     path: str,
     token: str = "",
     body: Mapping[str, object] | None = None,
-    more_headers: Mapping[str, str] | None = None,
+    extra_headers: Mapping[str, str] | None = None,
     *,
     any_status: bool = False,
-) -> Reply:
+) -> ApiResponse:
     """Send one request. Raises LeaderLostError if there is no response.
 
     Unless `any_status` is set, also raises it for temporary failures, such as the response of a standby.
     """
     try:
-        response = call(connection, method, path, token=token, body=body, more_headers=more_headers)
+        response = call(connection, method, path, token=token, body=body, extra_headers=extra_headers)
     except (OSError, http.client.HTTPException) as error:
-        raise LeaderLostError(doing, explain(error, connection.settings.connect_seconds)) from error
+        raise LeaderLostError(
+            doing, describe_connection_error(error, connection.settings.connect_seconds)
+        ) from error
     if any_status or response.status == 403:
         return response
-    if failure := read_refusal(doing, response, (token,) if token else ()):
+    if failure := classify_error_response(doing, response, (token,) if token else ()):
         raise failure
     return response
 
 
-def _words(given: object) -> frozenset[str]:
+def _parse_capabilities(value: object) -> frozenset[str]:
     """Parse the capabilities of one path. A path that is missing from the response is denied."""
-    return frozenset(str(name) for name in given) if isinstance(given, list) else frozenset({"deny"})
+    return frozenset(str(name) for name in value) if isinstance(value, list) else frozenset({"deny"})

@@ -17,9 +17,9 @@ import time
 from collections.abc import Iterator
 from typing import cast
 
-from bao_backup.adapters.openbao.calls import Reply, connect_to_leader, headers
-from bao_backup.adapters.openbao.connection import ServerConnection, explain
-from bao_backup.adapters.openbao.errors import is_turned_away, listener_hint, read_refusal
+from bao_backup.adapters.openbao.calls import ApiResponse, connect_to_leader, default_headers
+from bao_backup.adapters.openbao.connection import ServerConnection, describe_connection_error
+from bao_backup.adapters.openbao.errors import classify_error_response, is_proxy_rejection, listener_hint
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.restore import (
     RestoreCutOffError,
@@ -33,30 +33,30 @@ PATH = "sys/storage/raft/snapshot"
 FORCE_PATH = "sys/storage/raft/snapshot-force"
 #: How much to hold back until the source has ended. Even without compression, this covers the archive's last
 #: member and the longest tar trailer (20 blocks).
-HELD_BACK = 64 << 10
-_ANSWER_LIMIT = 1 << 16
+HOLD_BACK_BYTES = 64 << 10
+_MAX_RESPONSE_BYTES = 1 << 16
 _TOO_LARGE = 413
-_UNREADABLE = "nothing was applied; check the server's log for why it could not read the snapshot"
-_OURS = "bao-backup closed the connection"
+_UNREADABLE_HINT = "nothing was applied; check the server's log for why it could not read the snapshot"
+_ABORTED_MESSAGE = "bao-backup closed the connection"
 #: By default, a server stops reading a request after 30 s (the listener's `http_read_timeout`), with or
 #: without an error message. If a restore is cut off after nearly this time, the hint explains the remedy.
-LONG_FOR_A_SERVER_SECONDS = 25.0
-_TOO_SLOW = (
+SLOW_UPLOAD_SECONDS = 25.0
+_TOO_SLOW_HINT = (
     "nothing was applied; by default a server stops reading a request after 30 s: raise its listener's "
     "http_read_timeout for the restore, or restore from a machine near the server (bao-backup download, then "
     "restore --from FILE)"
 )
 
 
-def send(
+def upload_snapshot(
     connection: ServerConnection,
     token: str,
     chunks: Iterator[bytes],
     size: int,
     *,
     force: bool,
-    answer_seconds: float,
-    long_seconds: float = LONG_FOR_A_SERVER_SECONDS,
+    response_timeout: float,
+    slow_upload_seconds: float = SLOW_UPLOAD_SECONDS,
 ) -> None:
     """Upload `size` bytes from `chunks`, and return when the server has accepted them.
 
@@ -65,26 +65,26 @@ def send(
     and `connection.shut_down` aborts it from any thread. Raises the errors of `Bao.restore`.
     """
     path = FORCE_PATH if force else PATH
-    upload = _RestoreRequest(connection, token, size, path, answer_seconds, long_seconds)
+    upload = _SnapshotUpload(connection, token, size, path, response_timeout, slow_upload_seconds)
     try:
         upload.connect()
-        upload.send(chunks)
-        response = upload.wait()
-    except _AnsweredError as early:
-        response = early.reply
+        upload.send_body(chunks)
+        response = upload.wait_for_response()
+    except _EarlyResponseError as early:
+        response = early.response
     finally:
         upload.close()
-    upload.judge(response)
+    upload.raise_unless_accepted(response)
 
 
-class _AnsweredError(Exception):
+class _EarlyResponseError(Exception):
     """The server responded before the end of the body."""
 
-    def __init__(self, reply: Reply) -> None:
-        self.reply = reply
+    def __init__(self, response: ApiResponse) -> None:
+        self.response = response
 
 
-class _RestoreRequest:
+class _SnapshotUpload:
     """One restore request in progress."""
 
     def __init__(
@@ -93,23 +93,23 @@ class _RestoreRequest:
         token: str,
         size: int,
         path: str,
-        answer_seconds: float,
-        long_seconds: float,
+        response_timeout: float,
+        slow_upload_seconds: float,
     ) -> None:
         self._connection = connection
-        self._doing = f"restore a snapshot to {connection.place}"
+        self._doing = f"restore a snapshot to {connection.address}"
         self._token = token
         self._size = size
         self._path = path
-        self._answer_seconds = answer_seconds
-        self._long_seconds = long_seconds
+        self._response_timeout = response_timeout
+        self._slow_upload_seconds = slow_upload_seconds
         self._stall_seconds = connection.settings.stall_seconds
-        self._sent = 0
-        self._begun = time.monotonic()
+        self._bytes_sent = 0
+        self._started = time.monotonic()
         #: Whether the server may have received enough to apply the snapshot.
-        self._ending = not size
+        self._tail_started = not size
         self._selector = selectors.DefaultSelector()
-        self._answer: io.BufferedReader | None = None
+        self._reader_to_close: io.BufferedReader | None = None
 
     def connect(self) -> None:
         """Connect, and send the request's headers. Raises LeaderLostError."""
@@ -117,30 +117,30 @@ class _RestoreRequest:
         content_headers = {"Content-Type": "application/gzip", "Content-Length": str(self._size)}
         try:
             connect_to_leader(connection)
-            if connection.ended:
+            if connection.aborted:
                 raise ConnectionAbortedError
             self._socket: socket.socket = connection.sock
             self._socket.settimeout(self._stall_seconds)
             connection.putrequest("POST", f"/v1/{self._path}", skip_accept_encoding=True)
-            for name, value in (headers(self._token) | content_headers).items():
+            for name, value in (default_headers(self._token) | content_headers).items():
                 connection.putheader(name, value)
             connection.endheaders()
-            self._begun = time.monotonic()
+            self._started = time.monotonic()
         except (OSError, http.client.HTTPException) as error:
-            why = self._why(error, connection.settings.connect_seconds)
+            why = self._describe_error(error, connection.settings.connect_seconds)
             raise LeaderLostError(self._doing, why) from error
-        self._answer = self._reader = self._socket.makefile("rb")
+        self._reader_to_close = self._reader = self._socket.makefile("rb")
         self._socket.settimeout(0)  # non-blocking: `_wait_until_writable` waits
         self._selector.register(self._socket, selectors.EVENT_READ | selectors.EVENT_WRITE)
 
     def close(self) -> None:
         """Close the connection, starting with the reader, which would keep the socket open."""
-        if self._answer is not None:
-            self._answer.close()
+        if self._reader_to_close is not None:
+            self._reader_to_close.close()
         self._selector.close()
         self._connection.close()
 
-    def send(self, chunks: Iterator[bytes]) -> None:
+    def send_body(self, chunks: Iterator[bytes]) -> None:
         """Send the body, holding back its tail until `chunks` has ended at the announced size."""
         held: list[bytes] = []
         held_bytes = 0
@@ -149,88 +149,92 @@ class _RestoreRequest:
             total += len(chunk)
             if total > self._size:
                 why = f"the snapshot is longer than the announced {self._size} bytes"
-                raise self._cut_off(why)
+                raise self._cut_off_error(why)
             held.append(chunk)
             held_bytes += len(chunk)
             # Send the oldest chunks, as long as the remaining ones are enough to hold back.
-            while len(held) > 1 and held_bytes - len(held[0]) >= HELD_BACK:
+            while len(held) > 1 and held_bytes - len(held[0]) >= HOLD_BACK_BYTES:
                 held_bytes -= len(held[0])
-                self._send_early(held.pop(0))
+                self._send_chunk(held.pop(0))
         if total != self._size:
-            raise self._cut_off(f"the snapshot ended at {total} of {self._size} bytes")
+            raise self._cut_off_error(f"the snapshot ended at {total} of {self._size} bytes")
         rest = b"".join(held)
-        tail_start = max(len(rest) - HELD_BACK, 0)
+        tail_start = max(len(rest) - HOLD_BACK_BYTES, 0)
         if tail_start:
-            self._send_early(rest[:tail_start])
-        self._send_end(rest[tail_start:])
+            self._send_chunk(rest[:tail_start])
+        self._send_tail(rest[tail_start:])
 
-    def wait(self) -> Reply:
+    def wait_for_response(self) -> ApiResponse:
         """Wait for the response after the last byte. Raises RestoreUnknownError if there is none."""
         try:
-            self._socket.settimeout(self._answer_seconds)
-            return self._read_answer()
+            self._socket.settimeout(self._response_timeout)
+            return self._read_response()
         except (OSError, http.client.HTTPException) as error:
-            raise self._unknown(self._why(error, self._answer_seconds)) from error
+            raise self._unknown_outcome_error(self._describe_error(error, self._response_timeout)) from error
 
-    def judge(self, reply: Reply) -> None:
+    def raise_unless_accepted(self, response: ApiResponse) -> None:
         """Raise unless the response means that the snapshot was accepted."""
-        why = f"the server returned {reply.describe((self._token,))}"
-        if reply.status in (200, 204) and self._ending:
+        why = f"the server returned {response.describe((self._token,))}"
+        if response.status in (200, 204) and self._tail_started:
             return
-        if reply.status < 300:
-            raise self._unknown(f"{why}, which is not a valid response to a restore")
-        if is_turned_away(reply):
+        if response.status < 300:
+            raise self._unknown_outcome_error(f"{why}, which is not a valid response to a restore")
+        if is_proxy_rejection(response):
             raise ServerThrottledError(self._doing, why, retry_after=0.0)
-        if reply.status >= 500 and self._ending and not isinstance(reply.decode().get("errors"), list):
+        if (
+            response.status >= 500
+            and self._tail_started
+            and not isinstance(response.decode().get("errors"), list)
+        ):
             # Not a response of the server: a proxy replaced it, so the outcome is unknown.
-            raise self._unknown(why)
-        raise self._verdict(reply, why)
+            raise self._unknown_outcome_error(why)
+        raise self._rejection_error(response, why)
 
-    def _verdict(self, reply: Reply, why: str) -> BaoBackupError:
+    def _rejection_error(self, response: ApiResponse, why: str) -> BaoBackupError:
         """Build the error for a response that means that nothing was applied."""
-        error = read_refusal(self._doing, reply, (self._token,))
-        if reply.status == 403 and error is None:
+        error = classify_error_response(self._doing, response, (self._token,))
+        if response.status == 403 and error is None:
             policy = f'the policy needs: path "{self._path}" {{ capabilities = ["update"] }}'
             hint = f"{policy}, and the token must belong to the root namespace"
             return RestoreDeniedError(self._doing, why, hint=hint)
-        if limit_hint := listener_hint(reply):
+        if limit_hint := listener_hint(response):
             return RestoreRefusedError(self._doing, why, hint=f"nothing was applied; {limit_hint}")
-        if reply.status == _TOO_LARGE:
+        if response.status == _TOO_LARGE:
             hint = (
                 "raise the body size limit of any proxy (client_max_body_size), or the server's "
                 "max_request_size"
             )
             return RestoreRefusedError(self._doing, why, hint=hint)
         # A server also responds with 500 to a body that it cannot read.
-        if error is not None and reply.status != 500:
+        if error is not None and response.status != 500:
             return error
-        if reply.status == 500:
+        if response.status == 500:
             # The server could not read a snapshot that was verified before. Other unseal keys would give a
             # 400.
-            return RestoreRefusedError(self._doing, why, hint=self._hint() or _UNREADABLE)
+            return RestoreRefusedError(self._doing, why, hint=self._slow_upload_hint() or _UNREADABLE_HINT)
         return RestoreRefusedError(self._doing, why)
 
-    def _send_early(self, content: bytes) -> None:
+    def _send_chunk(self, content: bytes) -> None:
         """Send data that precedes the held-back tail. Raises RestoreCutOffError."""
-        self._check_for_answer()
+        self._check_for_early_response()
         try:
             self._write(content)
         except OSError as error:
-            self._raise_answer(self._connection.settings.connect_seconds)
-            raise self._cut_off(self._why_not_sent(error), self._hint()) from error
+            self._raise_if_response_arrives(self._connection.settings.connect_seconds)
+            raise self._cut_off_error(self._describe_send_error(error), self._slow_upload_hint()) from error
 
-    def _send_end(self, content: bytes) -> None:
+    def _send_tail(self, content: bytes) -> None:
         """Send the held-back tail, with which the server can apply the snapshot.
 
         Raises RestoreUnknownError.
         """
-        self._check_for_answer()
-        self._ending = True
+        self._check_for_early_response()
+        self._tail_started = True
         try:
             self._write(content)
         except OSError as error:
-            self._raise_answer(self._connection.settings.connect_seconds)
-            raise self._unknown(self._why_not_sent(error)) from error
+            self._raise_if_response_arrives(self._connection.settings.connect_seconds)
+            raise self._unknown_outcome_error(self._describe_send_error(error)) from error
 
     def _write(self, content: bytes) -> None:
         view = memoryview(content)
@@ -240,7 +244,7 @@ class _RestoreRequest:
             except (BlockingIOError, ssl.SSLWantWriteError, ssl.SSLWantReadError):
                 self._wait_until_writable()
                 continue
-            self._sent += count
+            self._bytes_sent += count
             view = view[count:]
 
     def _wait_until_writable(self) -> None:
@@ -254,57 +258,61 @@ class _RestoreRequest:
                 raise TimeoutError
             if ready[0][1] & selectors.EVENT_WRITE:
                 return
-            self._check_for_answer()
+            self._check_for_early_response()
             interest = selectors.EVENT_WRITE  # the readable data was TLS-internal, or the connection's end
 
-    def _check_for_answer(self) -> None:
+    def _check_for_early_response(self) -> None:
         """Raise _EarlyResponseError if the server has responded before the end of the body."""
-        if self._connection.ended:
-            raise self._unknown(_OURS) if self._ending else self._cut_off(_OURS)
+        if self._connection.aborted:
+            raise (
+                self._unknown_outcome_error(_ABORTED_MESSAGE)
+                if self._tail_started
+                else self._cut_off_error(_ABORTED_MESSAGE)
+            )
         try:
             has_data = bool(self._reader.peek(1))
         except (OSError, ValueError):
             return  # nothing yet, or the end of the connection, which the next write reports
         if has_data:
-            self._raise_answer(self._stall_seconds)
+            self._raise_if_response_arrives(self._stall_seconds)
 
-    def _raise_answer(self, seconds: float) -> None:
+    def _raise_if_response_arrives(self, timeout: float) -> None:
         """Raise _EarlyResponseError if a response arrives within `timeout` seconds."""
-        if self._connection.ended:
+        if self._connection.aborted:
             return
         try:
-            self._socket.settimeout(seconds)
-            response = self._read_answer()
+            self._socket.settimeout(timeout)
+            response = self._read_response()
         except (OSError, ValueError, http.client.HTTPException):
             return
-        raise _AnsweredError(response)
+        raise _EarlyResponseError(response)
 
-    def _read_answer(self) -> Reply:
-        sock = cast("socket.socket", _Answering(self._reader))
+    def _read_response(self) -> ApiResponse:
+        sock = cast("socket.socket", _ReaderAsSocket(self._reader))
         with http.client.HTTPResponse(sock, method="POST") as response:
             response.begin()
-            return Reply(response.status, response.headers, response.read(_ANSWER_LIMIT))
+            return ApiResponse(response.status, response.headers, response.read(_MAX_RESPONSE_BYTES))
 
-    def _why(self, error: OSError | http.client.HTTPException, seconds: float) -> str:
-        return _OURS if self._connection.ended else explain(error, seconds)
+    def _describe_error(self, error: OSError | http.client.HTTPException, timeout: float) -> str:
+        return _ABORTED_MESSAGE if self._connection.aborted else describe_connection_error(error, timeout)
 
-    def _why_not_sent(self, error: OSError) -> str:
-        if isinstance(error, TimeoutError) and not self._connection.ended:
+    def _describe_send_error(self, error: OSError) -> str:
+        if isinstance(error, TimeoutError) and not self._connection.aborted:
             return f"the server accepted no data for {self._stall_seconds:g} s"
-        return self._why(error, self._stall_seconds)
+        return self._describe_error(error, self._stall_seconds)
 
-    def _cut_off(self, why: str, hint: str | None = None) -> RestoreCutOffError:
-        return RestoreCutOffError(self._doing, f"{why} after {self._sent} bytes", hint=hint)
+    def _cut_off_error(self, why: str, hint: str | None = None) -> RestoreCutOffError:
+        return RestoreCutOffError(self._doing, f"{why} after {self._bytes_sent} bytes", hint=hint)
 
-    def _hint(self) -> str | None:
+    def _slow_upload_hint(self) -> str | None:
         """Return a hint about the server's read timeout if the upload was slow, or else None."""
-        return _TOO_SLOW if time.monotonic() - self._begun >= self._long_seconds else None
+        return _TOO_SLOW_HINT if time.monotonic() - self._started >= self._slow_upload_seconds else None
 
-    def _unknown(self, why: str) -> RestoreUnknownError:
+    def _unknown_outcome_error(self, why: str) -> RestoreUnknownError:
         return RestoreUnknownError(self._doing, f"{why}, after all or nearly all of the snapshot was sent")
 
 
-class _Answering:
+class _ReaderAsSocket:
     """Gives http.client the existing reader, which may already have the first byte of the response."""
 
     def __init__(self, reader: io.BufferedReader) -> None:

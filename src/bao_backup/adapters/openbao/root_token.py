@@ -12,8 +12,8 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable
 from contextlib import suppress
 
-from bao_backup.adapters.openbao.calls import Reply, call
-from bao_backup.adapters.openbao.connection import explain, tls_context
+from bao_backup.adapters.openbao.calls import ApiResponse, call
+from bao_backup.adapters.openbao.connection import describe_connection_error, tls_context
 from bao_backup.adapters.openbao.session import LeaderSession
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError
@@ -23,12 +23,12 @@ from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.server.nodes import Leader
 
 _PATH = "/v1/sys/generate-root"
-_IN_OPENBAO = "disable_unauthed_generate_root_endpoints = false in the listener"
-_IN_VAULT = 'enable_unauthenticated_access = ["generate-root"] at the top level'
-_OPEN = "wait for that attempt to finish, or cancel it by rerunning with --cancel-open"
+_OPENBAO_SETTING = "disable_unauthed_generate_root_endpoints = false in the listener"
+_VAULT_SETTING = 'enable_unauthenticated_access = ["generate-root"] at the top level'
+_IN_PROGRESS_HINT = "wait for that attempt to finish, or cancel it by rerunning with --cancel-open"
 
 
-class RootTokenMaker:
+class RootTokenGenerator:
     """One attempt to generate a root token. A server allows one attempt at a time.
 
     `cancel_open` cancels an attempt that is already in progress, which discards the keys entered for it.
@@ -41,7 +41,7 @@ class RootTokenMaker:
         self._settings = settings
         self._doing = f"generate a root token at {leader.address}"
 
-    def make(self, ask_share: Callable[[int, int], bytes]) -> str:
+    def generate(self, get_share: Callable[[int, int], bytes]) -> str:
         """Start an attempt, send as many key shares as the server requires, and return the token.
 
         Args:
@@ -52,12 +52,12 @@ class RootTokenMaker:
         """
         if self._call("GET", "attempt", None).get("started") is True:
             if not self._cancel_open:
-                raise LoginError(self._doing, "another attempt is in progress", hint=_OPEN)
+                raise LoginError(self._doing, "another attempt is in progress", hint=_IN_PROGRESS_HINT)
             self._call("DELETE", "attempt", None)
         attempt = self._call("POST", "attempt", {})
         nonce = str(attempt.get("nonce", ""))
         try:
-            return self._send_shares(attempt, nonce, ask_share)
+            return self._send_shares(attempt, nonce, get_share)
         except BaseException:
             with suppress(BaoBackupError):  # the first error counts
                 if self._call("GET", "attempt", None).get("nonce") == nonce:
@@ -65,16 +65,16 @@ class RootTokenMaker:
             raise
 
     def _send_shares(
-        self, begun: dict[str, object], nonce: str, ask_share: Callable[[int, int], bytes]
+        self, attempt: dict[str, object], nonce: str, get_share: Callable[[int, int], bytes]
     ) -> str:
-        one_time_pad = str(begun.get("otp", ""))
-        required = begun.get("required")
+        one_time_pad = str(attempt.get("otp", ""))
+        required = attempt.get("required")
         share_count = required if isinstance(required, int) else 1
         for number in range(1, share_count + 1):
-            share = b64encode(ask_share(number, share_count)).decode()
+            share = b64encode(get_share(number, share_count)).decode()
             progress = self._call("POST", "update", {"nonce": nonce, "key": share}, share)
             if progress.get("complete") is True:
-                return self._decode(str(progress.get("encoded_token", "")), one_time_pad)
+                return self._decode_token(str(progress.get("encoded_token", "")), one_time_pad)
         raise LoginError(
             self._doing, "the server requires more keys than it announced", hint="check the server's log"
         )
@@ -85,22 +85,24 @@ class RootTokenMaker:
         try:
             response = call(self._session.connect(), method, f"{_PATH}/{path}", body=body)
         except (OSError, http.client.HTTPException) as error:
-            raise LeaderLostError(self._doing, explain(error, self._settings.connect_seconds)) from error
+            raise LeaderLostError(
+                self._doing, describe_connection_error(error, self._settings.connect_seconds)
+            ) from error
         if response.status not in (200, 204):
-            raise self._refusal(response, share)
+            raise self._response_error(response, share)
         return response.decode()
 
-    def _refusal(self, reply: Reply, share: str) -> Exception:
-        why = f"the server returned {reply.describe((share,) if share else ())}"
-        if reply.status in (403, 405):
-            return ConfigurationError(self._doing, why, hint=_how_to_allow(self._leader))
+    def _response_error(self, response: ApiResponse, share: str) -> Exception:
+        why = f"the server returned {response.describe((share,) if share else ())}"
+        if response.status in (403, 405):
+            return ConfigurationError(self._doing, why, hint=_enable_endpoint_hint(self._leader))
         hint = (
             "enter the server's current unseal keys (or recovery keys, with an automatic seal), each only "
             "once"
         )
         return LoginError(self._doing, why, hint=hint)
 
-    def _decode(self, encoded: str, one_time_pad: str) -> str:
+    def _decode_token(self, encoded: str, one_time_pad: str) -> str:
         """Decode the token by XORing the server's value with the attempt's one-time pad."""
         # The error is not chained: it would hold a part of the token.
         with suppress(ValueError):
@@ -112,15 +114,15 @@ class RootTokenMaker:
         raise LoginError(self._doing, "the response has no token for this attempt", hint=hint)
 
 
-def _how_to_allow(server: Leader) -> str:
+def _enable_endpoint_hint(server: Leader) -> str:
     """Return a hint on how to allow unauthenticated generate-root calls in this product and version."""
     if server.product == VAULT and server.version.startswith(("0.", "1.")):
         return (
             f"Vault {server.version} needs no token for this: use the server's own address, bypassing any "
             "proxy"
         )
-    both = f"{_IN_OPENBAO} (OpenBao), or {_IN_VAULT} (Vault)"
-    setting = {OPENBAO: _IN_OPENBAO, VAULT: _IN_VAULT}.get(server.product, both)
+    both = f"{_OPENBAO_SETTING} (OpenBao), or {_VAULT_SETTING} (Vault)"
+    setting = {OPENBAO: _OPENBAO_SETTING, VAULT: _VAULT_SETTING}.get(server.product, both)
     return (
         f"set {setting} of the server's configuration, restart and unseal the server, and remove the line "
         "afterwards"

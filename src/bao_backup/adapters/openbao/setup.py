@@ -9,11 +9,16 @@ from contextlib import closing, contextmanager
 from typing import Any
 from urllib.parse import quote
 
-from bao_backup.adapters.openbao.calls import Reply, call
-from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, trust
+from bao_backup.adapters.openbao.calls import ApiResponse, call
+from bao_backup.adapters.openbao.connection import (
+    ServerAddress,
+    ServerConnection,
+    create_ca_context,
+    describe_connection_error,
+)
 from bao_backup.adapters.openbao.new_servers import HttpNewNode
-from bao_backup.adapters.openbao.root_token import RootTokenMaker
-from bao_backup.adapters.openbao.snapshot.stream import begin
+from bao_backup.adapters.openbao.root_token import RootTokenGenerator
+from bao_backup.adapters.openbao.snapshot.stream import request_snapshot
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -40,8 +45,8 @@ class HttpServerSetup:
             auth=Auth(method=AuthMethod.TOKEN),
             connect_seconds=30.0,
         )
-        self._trust = trust("")  # slow to build, and unused on a Unix socket
-        self._node = HttpNewNode(self._address, self._settings, self._trust)
+        self._tls_context = create_ca_context("")  # slow to build, and unused on a Unix socket
+        self._node = HttpNewNode(self._address, self._settings, self._tls_context)
 
     @property
     def token(self) -> str:
@@ -52,47 +57,53 @@ class HttpServerSetup:
         return self._node.status().state
 
     def initialise(self) -> bytes:
-        with _as_failure("initialise the drill's server"):
+        with _as_drill_error("initialise the drill's server"):
             (key,) = self._node.initialize(Seal(type="shamir", shares=1, threshold=1))
         self.unseal(key)
         return key
 
     def unseal(self, key: bytes) -> None:
         doing = "unseal the drill's server"
-        with _as_failure(doing):
+        with _as_drill_error(doing):
             if not self._node.unseal([key]):
                 raise DrillFailedError(doing, _STILL_SEALED)
 
     def unseal_namespace(self, path: str, key: bytes) -> None:
         doing = f"unseal the namespace {path} in the drill's server"
-        status = self._ask(doing, "PUT", _in_parent(path, "{}/unseal"), {"key": b64encode(key).decode()})
+        status = self._call_json(
+            doing, "PUT", _namespace_api_path(path, "{}/unseal"), {"key": b64encode(key).decode()}
+        )
         if status.get("data", status).get("sealed") is not False:
             raise DrillFailedError(doing, _STILL_SEALED)
 
     def unlock_namespace(self, path: str) -> None:
         """Lift the namespace's API lock. A root token needs no unlock key."""
         doing = f"unlock the namespace {path} in the drill's server"
-        self._ask(doing, "PUT", _in_parent(path, "api-lock/unlock/{}"), {})
+        self._call_json(doing, "PUT", _namespace_api_path(path, "api-lock/unlock/{}"), {})
 
     def log_in(self, key: bytes) -> None:
         leader = Leader(address=self._address.endpoint.address)
         try:
-            self._node.token = RootTokenMaker(leader, self._settings).make(lambda _number, _required: key)
+            self._node.token = RootTokenGenerator(leader, self._settings).generate(
+                lambda _number, _required: key
+            )
         except (LeaderError, LoginError, ConfigurationError) as error:
             raise DrillInconclusiveError("log in to the drill's server", error.why) from error
 
     def load(self, chunks: Iterator[bytes], size: int) -> None:
-        with _as_failure("load the backup into the drill's server"):
-            self._node.load(chunks, size)
+        with _as_drill_error("load the backup into the drill's server"):
+            self._node.force_restore(chunks, size)
 
     def snapshot(self) -> Generator[bytes, None, None]:
         with (
-            _as_failure("read the data of the drill's server"),
-            closing(begin(self._connection(), self._node.token, self._settings.stall_seconds)) as stream,
+            _as_drill_error("read the data of the drill's server"),
+            closing(
+                request_snapshot(self._connection(), self._node.token, self._settings.stall_seconds)
+            ) as stream,
         ):
             yield from stream
 
-    def ask_mount(self, mount: Mount) -> str:
+    def probe_mount(self, mount: Mount) -> str:
         """Request the mount's `path-help`. Returns "" on success, or else a description of the response.
 
         Every plugin serves `path-help` itself, whatever its type, without contacting an external system.
@@ -120,31 +131,35 @@ class HttpServerSetup:
         fields: dict[str, Any] = body["data"]["data"] if mount.version == 2 else body["data"]
         return fields
 
-    def _ask(self, doing: str, method: str, path: str, body: Mapping[str, object]) -> dict[str, Any]:
+    def _call_json(self, doing: str, method: str, path: str, body: Mapping[str, object]) -> dict[str, Any]:
         """Send a request, and return the decoded response. Raises DrillFailedError on an error status."""
         response = self._call(doing, method, path, body)
         if response.status not in (200, 204):
             raise DrillFailedError(doing, f"the server returned {response.describe()}")
         return response.decode()
 
-    def _call(self, doing: str, method: str, path: str, body: Mapping[str, object] | None = None) -> Reply:
+    def _call(
+        self, doing: str, method: str, path: str, body: Mapping[str, object] | None = None
+    ) -> ApiResponse:
         try:
             return call(self._connection(), method, path, token=self._node.token, body=body)
         except (OSError, http.client.HTTPException) as error:
-            raise DrillInconclusiveError(doing, explain(error, self._settings.connect_seconds)) from error
+            raise DrillInconclusiveError(
+                doing, describe_connection_error(error, self._settings.connect_seconds)
+            ) from error
 
     def _connection(self) -> ServerConnection:
-        return ServerConnection(self._address, self._settings, self._trust)
+        return ServerConnection(self._address, self._settings, self._tls_context)
 
 
-def _in_parent(namespace: str, form: str) -> str:
+def _namespace_api_path(namespace: str, template: str) -> str:
     """Build the API path, in its parent, of a request about `namespace`. `template` takes its name."""
     parent, slash, name = namespace.rstrip("/").rpartition("/")
-    return quote(f"/v1/{parent}{slash}sys/namespaces/{form.format(name)}")
+    return quote(f"/v1/{parent}{slash}sys/namespaces/{template.format(name)}")
 
 
 @contextmanager
-def _as_failure(doing: str) -> Iterator[None]:
+def _as_drill_error(doing: str) -> Iterator[None]:
     """Convert server errors to drill errors. Errors of the backup's store pass through unchanged."""
     try:
         yield

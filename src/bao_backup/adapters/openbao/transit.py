@@ -8,8 +8,13 @@ from binascii import Error as Base64Error
 from collections.abc import Sequence
 from urllib.parse import quote
 
-from bao_backup.adapters.openbao.calls import Reply, call
-from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, trust
+from bao_backup.adapters.openbao.calls import ApiResponse, call
+from bao_backup.adapters.openbao.connection import (
+    ServerAddress,
+    ServerConnection,
+    create_ca_context,
+    describe_connection_error,
+)
 from bao_backup.core.barrier.seal_key import TransitKey
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -30,7 +35,7 @@ class TransitSealKey:
         self._settings = ServerAccess(
             connection=ConnectionSpec(addresses=(key.address,), ca_file=ca_file), auth=auth
         )
-        self._context = trust(ca_file)
+        self._context = create_ca_context(ca_file)
 
     def decrypt(self, blobs: Sequence[SealBlob]) -> bytes | None:
         """Return the plaintext of the first blob that the key decrypts, or None.
@@ -41,9 +46,9 @@ class TransitSealKey:
             ciphertext = blob.ciphertext.decode("ascii", "replace")
             if not ciphertext.startswith("vault:v"):
                 continue
-            response = self._ask(ciphertext)
+            response = self._request_decryption(ciphertext)
             if response.status == 200:
-                return self._read(response)
+                return self._parse_plaintext(response)
             if response.status != 400:  # 400: the key exists, but is not the right one
                 raise KeyServiceError(
                     self._doing, f"the server returned {response.describe((self._token, ciphertext))}"
@@ -54,7 +59,7 @@ class TransitSealKey:
     def _doing(self) -> str:
         return f"decrypt with {self._key.mount}/{self._key.name} of {self._key.address}"
 
-    def _ask(self, ciphertext: str) -> Reply:
+    def _request_decryption(self, ciphertext: str) -> ApiResponse:
         address = ServerAddress(parse_address(self._key.address))
         connection = ServerConnection(address, self._settings, self._context)
         path = f"/v1/{quote(self._key.mount)}/decrypt/{quote(self._key.name, safe='')}"
@@ -63,10 +68,12 @@ class TransitSealKey:
         except ServerUntrustedError as error:
             raise KeyServiceError(self._doing, error.why, hint="pass its CA with --transit-ca") from None
         except (OSError, http.client.HTTPException) as error:
-            raise KeyServiceError(self._doing, explain(error, self._settings.connect_seconds)) from None
+            raise KeyServiceError(
+                self._doing, describe_connection_error(error, self._settings.connect_seconds)
+            ) from None
 
-    def _read(self, reply: Reply) -> bytes:
-        data = reply.decode().get("data")
+    def _parse_plaintext(self, response: ApiResponse) -> bytes:
+        data = response.decode().get("data")
         text = data.get("plaintext") if isinstance(data, dict) else None
         try:
             return b64decode(text if isinstance(text, str) else "?", validate=True)

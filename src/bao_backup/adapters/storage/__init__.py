@@ -10,17 +10,17 @@ from collections.abc import Mapping
 from importlib import import_module
 
 from bao_backup.adapters.storage.adapter import StoreAdapter
-from bao_backup.adapters.storage.credentials.reload import Again
+from bao_backup.adapters.storage.credentials.reload import CredentialReloader
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.schedule.credential_expiry import Credential, Expiry, expiry_of
-from bao_backup.core.storage.credential_files import NAMES_ENDPOINT
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, build_expiry
+from bao_backup.core.storage.credential_files import ENDPOINT_ENTRY
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import find_credentials
-from bao_backup.net.tls import validities
+from bao_backup.net.tls import parse_validity_periods
 from bao_backup.ports import Store
 
-__all__ = ["expiries_of_credentials", "load_adapter", "login_in_words", "open_store"]
+__all__ = ["describe_login", "find_credential_expiries", "load_adapter", "open_store"]
 
 
 def load_adapter(provider: Provider) -> StoreAdapter:
@@ -29,29 +29,31 @@ def load_adapter(provider: Provider) -> StoreAdapter:
     return adapter
 
 
-def login_in_words(target: Target, credentials: Mapping[str, str]) -> str:
+def describe_login(target: Target, credentials: Mapping[str, str]) -> str:
     """Describe the identity that `open_store` would use: "the AWS profile team-a". Empty for a folder.
 
     Raises ConfigurationError as `open_store` does.
     """
     doing = f"log in to {target.provider} for {target.bucket}"
-    return load_adapter(target.provider).login_in_words(target, find_credentials(credentials), doing)
+    return load_adapter(target.provider).describe_login(target, find_credentials(credentials), doing)
 
 
-def expiries_of_credentials(target: Target, credentials: Mapping[str, str]) -> tuple[Expiry, ...]:
+def find_credential_expiries(target: Target, credentials: Mapping[str, str]) -> tuple[Expiry, ...]:
     """Return the expiries of the storage credentials and CA. Raises ConfigurationError like `open_store`."""
     recognized = find_credentials(credentials)
     # It is unknown which of several CAs the store uses, so report when the last one expires.
     last_ca_expiry = max(
-        (validity.end for validity in validities(recognized.get("caCert", ""))), default=None
+        (validity.end for validity in parse_validity_periods(recognized.get("caCert", ""))), default=None
     )
     provider_expiries = load_adapter(target.provider).expiries(target, recognized)
-    return provider_expiries + expiry_of(
+    return provider_expiries + build_expiry(
         Credential.STORE_CA, None if target.insecure_skip_verify else last_ca_expiry
     )
 
 
-def open_store(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> Store:
+def open_store(
+    target: Target, credentials: Mapping[str, str], reload: CredentialReloader | None = None
+) -> Store:
     """Open the store of this target; nothing is read, written or sent yet.
 
     Args:
@@ -63,10 +65,10 @@ def open_store(target: Target, credentials: Mapping[str, str], again: Again | No
         ConfigurationError: the target or the credentials are invalid.
     """
     if (
-        credentials.get(NAMES_ENDPOINT)
+        credentials.get(ENDPOINT_ENTRY)
         and "accessKeyId" in target.provider.facts.credentials
         and not target.endpoint
     ):
         why = "the credentials file sets an endpoint, but the target does not"
         raise ConfigurationError(f"open {target.bucket}", why, hint="add ?endpoint=URL to --target")
-    return load_adapter(target.provider).open(target, find_credentials(credentials), again)
+    return load_adapter(target.provider).open(target, find_credentials(credentials), reload)

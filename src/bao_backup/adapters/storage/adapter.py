@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from bao_backup.adapters.storage.credentials.reload import Again
+from bao_backup.adapters.storage.credentials.reload import CredentialReloader
 from bao_backup.core.documents.target import Target
 from bao_backup.core.schedule.credential_expiry import Expiry
 from bao_backup.ports import Store
@@ -18,8 +18,8 @@ class StoreAdapter(NamedTuple):
     """
 
     #: Opens the store without sending anything. The last argument reloads the credentials.
-    open: Callable[[Target, Mapping[str, str], Again | None], Store]
+    open: Callable[[Target, Mapping[str, str], CredentialReloader | None], Store]
     #: Names the identity that `open` would use. The last argument is the action, for errors.
-    login_in_words: Callable[[Target, Mapping[str, str], str], str] = lambda *_: ""
+    describe_login: Callable[[Target, Mapping[str, str], str], str] = lambda *_: ""
     #: Returns when the credentials expire, if they contain that information.
     expiries: Callable[[Target, Mapping[str, str]], tuple[Expiry, ...]] = lambda *_: ()

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import click
 
-from bao_backup.cli.selection.drill import binary_of, server_binary_option
+from bao_backup.cli.selection.drill import resolve_server_binary, server_binary_option
 from bao_backup.cli.selection.keys import KeySource
-from bao_backup.cli.selection.snapshot import Opening, opening_options
+from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
 from bao_backup.core.drill.browse_client import SHELL_VARIABLES, shell_command
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -28,26 +28,26 @@ Examples:
 This needs Linux, and permission to create network namespaces. The exit code is
 that of the shell or COMMAND.
 """
-_COMMAND = "bao_backup.command"
+_CHILD_COMMAND_KEY = "bao_backup.command"
 
 
-class _WithCommand(click.Command):
+class _PassthroughCommand(click.Command):
     """A command that passes the arguments after `--` to another program, even without FILE|BACKUP."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         end = args.index("--") if "--" in args else len(args)
-        ctx.meta[_COMMAND] = args[end + 1 :]
+        ctx.meta[_CHILD_COMMAND_KEY] = args[end + 1 :]
         return super().parse_args(ctx, args[:end])
 
     def collect_usage_pieces(self, ctx: click.Context) -> list[str]:
         return [*super().collect_usage_pieces(ctx), "[-- COMMAND...]"]
 
 
-@click.command("browse", cls=_WithCommand, epilog=EPILOG)
+@click.command("browse", cls=_PassthroughCommand, epilog=EPILOG)
 @opening_options
 @click.argument("what", metavar="[FILE|BACKUP]", default="latest")
 @server_binary_option
-def browse_command(*, opening: Opening, what: str, server_binary: Path | None) -> int:
+def browse_command(*, opening: SnapshotOpener, what: str, server_binary: Path | None) -> int:
     """Load a backup into a throwaway server, and run a shell or COMMAND against it.
 
     Use `bao` or `vault` to read the backup's roles, issuers or groups, or to decrypt with its transit keys.
@@ -56,7 +56,7 @@ def browse_command(*, opening: Opening, what: str, server_binary: Path | None) -
 
     FILE|BACKUP is a local file or a stored backup. The default is "latest".
     """
-    user_command = click.get_current_context().meta[_COMMAND]
+    user_command = click.get_current_context().meta[_CHILD_COMMAND_KEY]
     shell = shell_command(user_command, os.environ.get("SHELL", ""))
     command = shell or user_command
     if shutil.which(command[0]) is None:
@@ -64,18 +64,18 @@ def browse_command(*, opening: Opening, what: str, server_binary: Path | None) -
         raise ConfigurationError(f"run {command[0]}", "command not found", hint=hint)
     with ExitStack() as stack:
         stdin = None
-        if _takes_the_input(opening.keys):
+        if _keys_use_stdin(opening.keys):
             stdin = stack.enter_context(controlling_terminal())
             if shell and stdin is None:
                 why = "standard input is used for the keys, and there is no terminal"
                 raise ConfigurationError("start a shell", why, hint="add a command after --")
         with opening.open(what) as opened:
-            binary = binary_of(opened.named, server_binary)
+            binary = resolve_server_binary(opened.snapshot, server_binary)
             server = stack.enter_context(serve_backup(opened.source, opened.unsealed, binary))
         for omitted in server.left_out:
             print_message(f"warning: not loaded into this server: {printable(omitted)}")
         if shell and not opening.quiet:
-            print_message(f"{server.release} is serving {printable(opened.named.name)}")
+            print_message(f"{server.release} is serving {printable(opened.snapshot.name)}")
             print_message(
                 "bao and vault now talk to this server; exit the shell to delete it and any changes"
             )
@@ -83,7 +83,7 @@ def browse_command(*, opening: Opening, what: str, server_binary: Path | None) -
         return run_child(command, environment, stdin=stdin, is_shell=shell is not None)
 
 
-def _takes_the_input(keys: KeySource) -> bool:
+def _keys_use_stdin(keys: KeySource) -> bool:
     """Whether keys come from a pipe or a file at standard input."""
     namespace_files = (file for _, file in keys.namespaces)
     files = (*keys.unseal_keys, *namespace_files, *map(str, keys.static_key))

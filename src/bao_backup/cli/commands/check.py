@@ -15,40 +15,40 @@ import click
 from click.core import ParameterSource
 from msgspec.structs import replace
 
-from bao_backup.cli.notifications import announce
-from bao_backup.cli.selection.all_targets import each_target
+from bao_backup.cli.notifications import record_run_result
+from bao_backup.cli.selection.all_targets import for_each_target
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
-    check_together,
+    check_option_conflicts,
     load_settings,
     open_document,
-    secrets_beside,
+    resolve_secrets_folder,
     selection_options,
     with_trusted_keys,
 )
 from bao_backup.cli.selection.encryption import (
     encrypt_option,
     identity_option,
-    refuse_recipients,
-    with_variable,
+    reject_encrypt_to,
+    with_environment_recipients,
 )
-from bao_backup.cli.selection.location import with_real_target
-from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options
+from bao_backup.cli.selection.location import resolve_target_root
+from bao_backup.cli.selection.manager import ManagerSelection, import_with_operator_extra, manager_options
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
-from bao_backup.cli.selection.server_options import ServerOptions, refuse_server_options, server_options
+from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
 from bao_backup.cli.selection.target import open_target
 from bao_backup.cli.selection.timeouts import Seconds
-from bao_backup.cli.selection.without_document import cluster_of_target, find_server
+from bao_backup.cli.selection.without_document import cluster_name_for_target, find_server
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.check.report import CheckReport, LineState
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.notify.receivers import SECRET
+from bao_backup.core.notify.receivers import RECEIVERS_SECRET
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.restore.settings import BackupLocation
-from bao_backup.core.run.settings import VARIABLE, RunSettings
-from bao_backup.core.run.tasks import document_at
+from bao_backup.core.run.settings import SETTINGS_VARIABLE, RunSettings
+from bao_backup.core.run.tasks import document_for_target
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.values import Value
 from bao_backup.executor.targets.nesting import describe_nesting
@@ -57,22 +57,22 @@ from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import CHECK
 from bao_backup.ownership import find_unreadable
 from bao_backup.terminal.output import (
+    complete_hint_commands,
     output_option,
     print_json,
     print_message,
     print_table,
     quiet_option,
     result_option,
-    with_complete_commands,
 )
-from bao_backup.terminal.progress import reporter_for
+from bao_backup.terminal.progress import create_reporter
 from bao_backup.terminal.warnings import collecting_warnings
-from bao_backup.wiring import identities_in, read_trusted_keys, store_of, trusted_keys_of
+from bao_backup.wiring import load_identities, open_run_store, parse_trusted_keys, read_trusted_keys
 
 #: The time limit of a check, in seconds.
-DEADLINE = 600.0
-_OF_KUBERNETES = {"kubernetes", "kubeconfig", "kube_context"}
-_OF_THIS_MACHINE = {"identity_files", "encrypt_to", "config", "target", "result", "wait"}
+DEADLINE_SECONDS = 600.0
+_KUBERNETES_PARAMETERS = {"kubernetes", "kubeconfig", "kube_context"}
+_LOCAL_PARAMETERS = {"identity_files", "encrypt_to", "config", "target", "result", "wait"}
 
 EPILOG = """\b
 Examples:
@@ -120,7 +120,7 @@ class _CheckJson(Value, frozen=True, kw_only=True, omit_defaults=False):
 @output_option
 @click.option(
     "--wait",
-    type=Seconds(min=0, max=DEADLINE),
+    type=Seconds(min=0, max=DEADLINE_SECONDS),
     default=0.0,
     help="How long to wait for a leader, e.g. 30s or 2m. Default: do not wait.",
 )
@@ -128,7 +128,7 @@ class _CheckJson(Value, frozen=True, kw_only=True, omit_defaults=False):
 @quiet_option
 @notify_options
 @collecting_warnings()
-@each_target(lambda options, _: options["manager"] is None)
+@for_each_target(lambda options, _: options["manager"] is None)
 def check_command(
     *,
     source: ClusterSelection,
@@ -146,40 +146,40 @@ def check_command(
     them again. With --identity, it also tests each identity, and lists the recipients that have no matching
     identity.
     """
-    if manager is not None and _means_kubernetes(source):
+    if manager is not None and _should_check_kubernetes(source):
         if source.target_name:
             why = "--kubernetes does not contact any target"
             hint = "omit --target-name; to have the operator check each target, set checkOnCreate"
             raise ConfigurationError("use --target-name with --kubernetes", why, hint=hint)
-        kubernetes_report: CheckReport = load("bao_backup.cli.commands.manager.check_kubernetes").check(
-            manager, source.cluster
-        )
-        _show(kubernetes_report, output)
+        kubernetes_report: CheckReport = import_with_operator_extra(
+            "bao_backup.cli.commands.manager.check_kubernetes"
+        ).check(manager, source.cluster)
+        _print_report(kubernetes_report, output)
         if not quiet:
-            _sum_up(kubernetes_report)
+            _print_summary(kubernetes_report)
         return kubernetes_report.exit_code
-    with reporter_for(quiet=quiet) as reporter:
+    with create_reporter(quiet=quiet) as reporter:
         (report, error), run_result = run_task(
             CHECK,
             lambda: plan_check(source, server, wait)._replace(
-                identities=identities_in(source.identity_files)
+                identities=load_identities(source.identity_files)
             ),
-            seconds=lambda: DEADLINE,
+            read_timeout=lambda: DEADLINE_SECONDS,
             result_file=result,
             reporter=reporter,
         )
-    announce(run_result)
-    _show(report, output)
+    record_run_result(run_result)
+    _print_report(report, output)
     if error is not None:
         raise error
     _warn_of_unreadable_files(source)
-    _warn_of_silence(source, notify, quiet=quiet)
+    _report_receivers(source, notify, quiet=quiet)
     if not quiet:
-        _sum_up(report)
+        _print_summary(report)
     return report.exit_code
 
 
-def _means_kubernetes(source: ClusterSelection) -> bool:
+def _should_check_kubernetes(source: ClusterSelection) -> bool:
     """Whether to check Kubernetes instead of the server and the store.
 
     If only the environment enables --kubernetes, a configuration, a target or a Job's settings take
@@ -188,18 +188,18 @@ def _means_kubernetes(source: ClusterSelection) -> bool:
     parameter_source = click.get_current_context().get_parameter_source
     explicit = {
         name
-        for name in (*_OF_KUBERNETES, *_OF_THIS_MACHINE)
+        for name in (*_KUBERNETES_PARAMETERS, *_LOCAL_PARAMETERS)
         if parameter_source(name) is ParameterSource.COMMANDLINE
     }
-    if not explicit & _OF_KUBERNETES:
-        return source.config is None and source.target is None and VARIABLE not in os.environ
-    if local := sorted(explicit & _OF_THIS_MACHINE):
+    if not explicit & _KUBERNETES_PARAMETERS:
+        return source.config is None and source.target is None and SETTINGS_VARIABLE not in os.environ
+    if local := sorted(explicit & _LOCAL_PARAMETERS):
         why = f"--{local[0]} is for checking the server and the store, but --kubernetes only reads documents"
         raise ConfigurationError("run the check", why, hint="omit one of the two options")
     return True
 
 
-def _sum_up(report: CheckReport) -> None:
+def _print_summary(report: CheckReport) -> None:
     counts = Counter(line.state for line in report.lines)
     labels = {LineState.NOT_PERMITTED: "not permitted", LineState.WARNING: "with a warning"}
     shown_states = (state for state in LineState if counts[state] or state is not LineState.WARNING)
@@ -215,7 +215,7 @@ def _warn_of_unreadable_files(source: ClusterSelection) -> None:
     """
     if source.config is None or not (source.config.is_file() or source.config.is_dir()):
         return
-    for root in (source.config, Path(secrets_beside(source.config, source.secrets))):
+    for root in (source.config, Path(resolve_secrets_folder(source.config, source.secrets))):
         if unreadable := find_unreadable(root):
             path, reader = unreadable
             repair = reader.repair_command(root)
@@ -223,11 +223,11 @@ def _warn_of_unreadable_files(source: ClusterSelection) -> None:
             return
 
 
-def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions, *, quiet: bool) -> None:
+def _report_receivers(source: ClusterSelection, notify: NotifyOptions, *, quiet: bool) -> None:
     """List the receivers, and warn of invalid or missing ones. Skipped in a manager's own check."""
     if source.config is None and source.target is None:
         return
-    secrets = secrets_beside(source.config, source.secrets) if source.config else None
+    secrets = resolve_secrets_folder(source.config, source.secrets) if source.config else None
     descriptions = []
     for name, receiver in notify.receivers(secrets).read().items():
         if isinstance(receiver, BaoBackupError):
@@ -241,11 +241,11 @@ def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions, *, quiet: 
     else:
         remedy = "pass --notify or --notify-file to backup or serve"
         if secrets:
-            remedy += f", or save a URL for serve in a file in the secrets subfolder {SECRET}"
+            remedy += f", or save a URL for serve in a file in the secrets subfolder {RECEIVERS_SECRET}"
         print_message(f"warning: nobody is notified when backups fail; {remedy}")
 
 
-def _show(report: CheckReport, output: str) -> None:
+def _print_report(report: CheckReport, output: str) -> None:
     if output == "json":
         lines = tuple(
             _LineJson(
@@ -262,15 +262,15 @@ def _show(report: CheckReport, output: str) -> None:
             _CheckJson(namespace=report.namespace, name=report.name, exit_code=report.exit_code, lines=lines)
         )
         return
-    print_table(("CHECK", "STATE", "DETAILS"), _rows(report), text="DETAILS")
+    print_table(("CHECK", "STATE", "DETAILS"), _table_rows(report), text="DETAILS")
 
 
-def _rows(report: CheckReport) -> Iterator[tuple[str, str, str]]:
+def _table_rows(report: CheckReport) -> Iterator[tuple[str, str, str]]:
     """Yield one row for each line of the report, and another for its remedy."""
     for line in report.lines:
         yield line.name, line.state, line.words
         if line.remedy:
-            yield "", "", f"-> {with_complete_commands(line.remedy)}"
+            yield "", "", f"-> {complete_hint_commands(line.remedy)}"
 
 
 def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: float) -> PreparedCheck:
@@ -278,17 +278,17 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
 
     Raises ConfigurationError for options that contradict each other, are incomplete or invalid.
     """
-    check_together(source)
+    check_option_conflicts(source)
     if source.target is not None:
-        return _of_target(with_variable(source), server, leader_wait)
-    refuse_server_options(server)
-    refuse_recipients(source)
-    settings, schedule, suspended = _configured(source)
+        return _plan_target_check(with_environment_recipients(source), server, leader_wait)
+    reject_server_options(server)
+    reject_encrypt_to(source)
+    settings, schedule, suspended = _load_settings_and_schedule(source)
     for warning in settings.warnings:
         print_message(f"warning: {warning}")
     if source.config is not None:
         with suppress(BaoBackupError):  # the check itself reports a store that cannot be opened
-            if nesting := describe_nesting(store_of(settings), settings):
+            if nesting := describe_nesting(open_run_store(settings), settings):
                 print_message(f"warning: {nesting}")
     location = BackupLocation(
         target=settings.target, credentials=settings.credentials, prefix=settings.prefix
@@ -303,13 +303,13 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
     )
     other_recipients = _other_recipients(source)
     request = replace(
-        prepared.order,
+        prepared.request,
         schedule=schedule,
         suspended=suspended,
         other_recipients=other_recipients,
         is_primary=source.target_name in {None, PRIMARY},
     )
-    return prepared._replace(order=request)
+    return prepared._replace(request=request)
 
 
 def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
@@ -321,30 +321,30 @@ def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
     if backup is None:
         return {}
     names = (name for name in backup.target_names if name != (source.target_name or PRIMARY))
-    return {name: backup.at(name).target.recipients for name in names}
+    return {name: backup.for_target(name).target.recipients for name in names}
 
 
-def _of_target(source: ClusterSelection, options: ServerOptions, leader_wait: float) -> PreparedCheck:
+def _plan_target_check(source: ClusterSelection, options: ServerOptions, leader_wait: float) -> PreparedCheck:
     """Prepare a check of --target, and of the server if the options or the environment name one."""
     server = find_server(options)
-    source = with_real_target(source, writes=True)
+    source = resolve_target_root(source, writes=True)
     target = open_target(source)
-    namespace, name = cluster_of_target(source)
+    namespace, name = cluster_name_for_target(source)
     if server is not None:
         for setting, value, origin in server.sources:
             print_message(f"{setting}: {value}, from {origin}")
     prefix = cluster_prefix(target.path_prefix, namespace, name)
     location = BackupLocation(target=target.target, credentials=target.credentials, prefix=prefix)
     bao = server.settings if server is not None else None
-    trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
+    trusted = parse_trusted_keys(read_trusted_keys(source.trusted_keys))
     return prepare_check(namespace, name, location, bao, leader_wait=leader_wait)._replace(trusted=trusted)
 
 
-def _configured(source: ClusterSelection) -> tuple[RunSettings, Schedule | None, bool]:
+def _load_settings_and_schedule(source: ClusterSelection) -> tuple[RunSettings, Schedule | None, bool]:
     """Return a run's settings, its schedule, and whether that is suspended. A Job has no schedule."""
     if source.config is None:
         return load_settings(None, source.cluster, source.secrets), None, False
     with open_document(source.config, source.cluster) as full_document:
-        document = document_at(full_document, source.target_name)
-        settings = settings_from_document(document, secrets_beside(source.config, source.secrets))
+        document = document_for_target(full_document, source.target_name)
+        settings = settings_from_document(document, resolve_secrets_folder(source.config, source.secrets))
     return settings, document.schedule, document.spec.backup is not None and document.spec.backup.suspend

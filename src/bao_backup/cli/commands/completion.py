@@ -19,9 +19,9 @@ Examples:
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 def completion_command(*, shell: str) -> None:
     """Print the completion script for bash, zsh or fish."""
-    from bao_backup.cli.program import COMPLETE, NAME, program
+    from bao_backup.cli.program import COMPLETION_VARIABLE, PROGRAM_NAME, program
 
     completion_class = get_completion_class(shell)
     if completion_class is None:
         raise click.UsageError(f"there is no completion for {shell}")
-    write_out(completion_class(program, {}, NAME, COMPLETE).source())
+    write_out(completion_class(program, {}, PROGRAM_NAME, COMPLETION_VARIABLE).source())

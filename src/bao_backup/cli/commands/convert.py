@@ -12,11 +12,11 @@ import click
 import yaml
 
 from bao_backup.adapters.documents import SCHEMA_COMMENT, find_node, read_documents
-from bao_backup.adapters.new_file import check_new_file, new_file
+from bao_backup.adapters.new_file import check_new_file, create_atomically
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.convert.conversion import Conversion, SecretValue
 from bao_backup.core.convert.formats import convert
-from bao_backup.core.convert.settings import DOING
+from bao_backup.core.convert.settings import CONVERT_ACTION
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.connection import check_address
@@ -37,7 +37,9 @@ Secrets are written to files in the folder `secrets`, which only you can read.
 On Kubernetes, create each Secret from its folder:
   kubectl create secret generic NAME --from-file secrets/NAME
 """
-_HEAD = "# Created by `bao-backup convert` from {old}. Test it with `bao-backup check`.\n" + SCHEMA_COMMENT
+_FILE_HEADER = (
+    "# Created by `bao-backup convert` from {old}. Test it with `bao-backup check`.\n" + SCHEMA_COMMENT
+)
 
 
 @click.command("convert", epilog=EPILOG)
@@ -72,10 +74,10 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
     for address in addresses:
         check_address(address)
     environment_addresses = (os.environ.get("BAO_ADDR") or os.environ.get("VAULT_ADDR") or "").split()
-    conversion = convert(_read(configuration), name, addresses, tuple(environment_addresses))
+    conversion = convert(_read_configuration(configuration), name, addresses, tuple(environment_addresses))
     _write_secrets(conversion, file.parent / "secrets", configuration.parent)
-    text = _HEAD.format(old=one_line(configuration.name)) + _marked_documents(conversion)
-    with new_file(file, overwrite=False) as (out, _):
+    text = _FILE_HEADER.format(old=one_line(configuration.name)) + _render_documents(conversion)
+    with create_atomically(file, overwrite=False) as (out, _):
         out.write(text.encode())
     file.chmod(0o644)
     write_out(str(file))
@@ -85,19 +87,19 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
         print_message(f"warning: {file} is incomplete: fill in the lines that are marked with CHECK")
     for document in conversion.documents:
         with suppress(DocumentError):  # its problems are among the notes
-            print_message(_destination_of(parse_cluster(document, strict=True)))
+            print_message(_describe_destination(parse_cluster(document, strict=True)))
     print_message(f"next: bao-backup check --config {file}")
 
 
-def _destination_of(cluster: OpenBaoCluster) -> str:
+def _describe_destination(cluster: OpenBaoCluster) -> str:
     assert cluster.spec.backup is not None  # noqa: S101 - every converted document has it
     metadata = cluster.metadata
     backup = cluster.spec.backup
-    url = " and ".join(format_target_url(backup.at(name).target) for name in backup.target_names)
+    url = " and ".join(format_target_url(backup.for_target(name).target) for name in backup.target_names)
     return f"backups of {metadata.name} go to {url}, into the folder {metadata.namespace}/{metadata.name}"
 
 
-def _marked_documents(conversion: Conversion) -> str:
+def _render_documents(conversion: Conversion) -> str:
     """Render the documents as YAML, with each note as a comment above the line that it concerns."""
     texts = []
     for number, document in enumerate(conversion.documents):
@@ -105,7 +107,7 @@ def _marked_documents(conversion: Conversion) -> str:
         lines = text.splitlines(keepends=True)
         root = next(yaml.compose_all(text, yaml.SafeLoader))
         comments = [""] * len(lines)
-        for mark in conversion.marks:
+        for mark in conversion.field_notes:
             if mark.document in (None, number) and (mark.field or number == 0):
                 index = find_node(root, mark.field)[0] - 1
                 indent = " " * (len(lines[index]) - len(lines[index].lstrip()))
@@ -114,7 +116,7 @@ def _marked_documents(conversion: Conversion) -> str:
     return "---\n".join(texts)
 
 
-def _read(configuration: Path) -> Mapping[str, Any]:
+def _read_configuration(configuration: Path) -> Mapping[str, Any]:
     """Read a configuration in JSON, YAML or TOML. Raises ConfigurationError."""
     if configuration.suffix == ".toml":
         doing = f"read {configuration}"
@@ -127,33 +129,35 @@ def _read(configuration: Path) -> Mapping[str, Any]:
     documents = read_documents(configuration)
     if len(documents) != 1:
         why = f"expected one configuration in {configuration}, found {len(documents)}"
-        raise ConfigurationError(DOING, why, hint="pass a file with exactly one configuration")
+        raise ConfigurationError(CONVERT_ACTION, why, hint="pass a file with exactly one configuration")
     return documents[0].content
 
 
-def _write_secrets(conversion: Conversion, folder: Path, old: Path) -> None:
+def _write_secrets(conversion: Conversion, folder: Path, source_folder: Path) -> None:
     """Write each secret to its own file. Add a note if it is missing, or copied from a variable or file."""
     for secret, values in conversion.secrets.items():
         for key, value in values.items():
             file = folder / secret / key
-            text, why = _find(value, old)
+            text, why = _resolve_secret(value, source_folder)
             if text:
                 _write_secret(file, text)
                 if value.variable or value.file:
                     source = (
-                        f"the environment variable {value.variable}" if value.variable else old / value.file
+                        f"the environment variable {value.variable}"
+                        if value.variable
+                        else source_folder / value.file
                     )
                     conversion.note(f"{file}: copied from {source}")
             elif not file.exists():
                 conversion.note(f"missing: {file}: {why}")
 
 
-def _find(value: SecretValue, old: Path) -> tuple[str, str]:
+def _resolve_secret(value: SecretValue, source_folder: Path) -> tuple[str, str]:
     """Return a secret's value, and the hint to show if that value is empty."""
     if value.variable:
         return os.environ.get(value.variable, ""), f"write the value of {value.variable} into it"
     if value.file:
-        path = old / value.file
+        path = source_folder / value.file
         try:
             return read_text(path, f"read the secret in {path}"), f"{path} is empty"
         except BaoBackupError as error:
@@ -173,5 +177,5 @@ def _write_secret(file: Path, text: str) -> None:
     if file.exists():
         why = "the file already exists with different content"
         raise ConfigurationError(f"write {file}", why, hint="move the file, or choose another --name")
-    with new_file(file, overwrite=False) as (out, _):
+    with create_atomically(file, overwrite=False) as (out, _):
         out.write(content)

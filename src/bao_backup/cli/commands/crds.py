@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from bao_backup.adapters.kubernetes.crds.crds import crds, to_yaml
+from bao_backup.adapters.kubernetes.crds.crds import build_crds, to_yaml
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.terminal.output import write_out
@@ -30,7 +30,7 @@ def crds_command(*, output_folder: Path | None) -> None:
 
     You do not need them if the OpenBao operator's CRDs are installed.
     """
-    texts = {f"{plural}.yaml": to_yaml(crd) for plural, crd in crds().items()}
+    texts = {f"{plural}.yaml": to_yaml(crd) for plural, crd in build_crds().items()}
     if output_folder is None:
         write_out("---\n".join(texts.values()).rstrip("\n"))
         return

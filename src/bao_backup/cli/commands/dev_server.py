@@ -14,7 +14,7 @@ import click
 from bao_backup.adapters.devserver import serve_development
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import shown_name
+from bao_backup.file_names import redact_path
 from bao_backup.terminal.output import write_out
 
 EPILOG = """\b
@@ -66,14 +66,14 @@ def dev_server_command(
         raise ConfigurationError("serve TLS", "--key needs --certificate", hint="add --certificate")
     for file in filter(None, (certificate, key)):
         if not os.path.exists(file):
-            why = f"{shown_name(file)} does not exist"
+            why = f"{redact_path(file)} does not exist"
             raise ConfigurationError("serve TLS", why, hint="check --certificate and --key")
     stop = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stop.set())
     try:
         serve_development(
-            say=write_out,
+            print_line=write_out,
             stop=stop,
             port=port,
             padding=padding,

@@ -6,14 +6,14 @@ from pathlib import Path
 
 import click
 
-from bao_backup.cli.notifications import announce, announced
+from bao_backup.cli.notifications import record_run_result, with_notifications
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.drill import DrillOptions, drill_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import find_snapshot
-from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
+from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
 from bao_backup.core.drill.result import DrillResult, step_label
-from bao_backup.core.text import size_in_words
+from bao_backup.core.text import format_size
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import DRILL
 from bao_backup.terminal.output import (
@@ -23,7 +23,7 @@ from bao_backup.terminal.output import (
     quiet_option,
     result_option,
 )
-from bao_backup.terminal.progress import reporter_for
+from bao_backup.terminal.progress import create_reporter
 
 EPILOG = """\b
 Examples:
@@ -46,7 +46,7 @@ code is 0 if the drill passed, and 1 if it was inconclusive.
 @result_option
 @output_option
 @quiet_option
-@announced("drill")
+@with_notifications("drill")
 def drill_command(
     *,
     source: ClusterSelection,
@@ -66,30 +66,30 @@ def drill_command(
 
     The server binary, keys and canaries default to those in the document's `restoreTest`.
     """
-    with reporter_for(quiet=quiet) as reporter:
+    with create_reporter(quiet=quiet) as reporter:
         drill_result, run_result = run_task(
             DRILL,
-            lambda: options.order(find_snapshot(what, source), reporter),
-            seconds=lambda: seconds_of(timeout),
-            pause=lambda: longest_pause(source),
+            lambda: options.build_request(find_snapshot(what, source), reporter),
+            read_timeout=lambda: parse_timeout(timeout),
+            read_stall_timeout=lambda: load_stall_timeout(source),
             result_file=result,
             reporter=reporter,
         )
-    announce(run_result)
+    record_run_result(run_result)
     if output == "json":
         print_json(drill_result)
     else:
-        _print(drill_result)
+        _print_drill_result(drill_result)
 
 
-def _print(result: DrillResult) -> None:
+def _print_drill_result(result: DrillResult) -> None:
     print_pairs(
         (
             ("backup", result.key),
-            ("size", size_in_words(result.size)),
+            ("size", format_size(result.size)),
             ("level", result.level),
             ("server", f"{result.product} {result.server_version}"),
-            ("records", _records_in_words(result)),
+            ("records", _format_records(result)),
             ("mounts", f"{result.mounts_answered} of {result.mounts} responded" if result.mounts else ""),
             ("canaries", ", ".join(result.canaries)),
             *(("not checked", subject) for subject in result.not_checked),
@@ -99,7 +99,7 @@ def _print(result: DrillResult) -> None:
     )
 
 
-def _records_in_words(result: DrillResult) -> str:
+def _format_records(result: DrillResult) -> str:
     """Describe how many records are unchanged after the drill.
 
     Only the server itself can have changed any: nothing else can reach it, and a loss fails the drill.

@@ -38,9 +38,9 @@ def generate_command(*, name: Path, output: str) -> None:
     printed.
     """
     pair = generate_key()
-    _write(name.with_name(f"{name.name}.key"), pair.private, 0o600)
+    _create_file(name.with_name(f"{name.name}.key"), pair.private, 0o600)
     public_file = name.with_name(f"{name.name}.pub")
-    _write(public_file, pair.public, 0o644)
+    _create_file(public_file, pair.public, 0o644)
     print_message(
         f"key {pair.key_id}: add this line to spec.backup.trustedKeys, or pass {public_file} to --trusted-key"
     )
@@ -48,7 +48,7 @@ def generate_command(*, name: Path, output: str) -> None:
     print_result(output, line, {"keyId": pair.key_id, "publicKey": line})
 
 
-def _write(file: Path, content: bytes, mode: int) -> None:
+def _create_file(file: Path, content: bytes, mode: int) -> None:
     """Create a new file with this content."""
     try:
         descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)

@@ -7,12 +7,12 @@ from pathlib import Path
 import click
 
 from bao_backup.adapters.notify.receivers import send_test
-from bao_backup.cli.selection.cluster import secrets_beside, secrets_option, verbose_option
+from bao_backup.cli.selection.cluster import resolve_secrets_folder, secrets_option, verbose_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.notify.receivers import SECRET
-from bao_backup.file_names import shown_name
+from bao_backup.core.notify.receivers import RECEIVERS_SECRET
+from bao_backup.file_names import redact_path
 from bao_backup.terminal.output import output_option, print_error, print_json, print_table
 
 EPILOG = """\b
@@ -50,12 +50,12 @@ def trial_command(
 
     A --ping receiver gets only a log entry, not a success ping, so the test cannot hide a missing backup.
     """
-    folder = secrets_beside(config or Path(), secrets) if config or secrets else None
+    folder = resolve_secrets_folder(config or Path(), secrets) if config or secrets else None
     receivers = notify.receivers(folder).read()
     if not receivers:
         hint = "pass --notify, --notify-file or --config"
         if folder is not None:
-            secret = shown_name(Path(folder, SECRET))
+            secret = redact_path(Path(folder, RECEIVERS_SECRET))
             hint = f"save a receiver's URL in a file in {secret}, or pass --notify or --notify-file"
         raise ConfigurationError("send a test message", "no receiver is configured", hint=hint)
     if set(names) - receivers.keys():

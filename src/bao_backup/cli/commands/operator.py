@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from bao_backup.cli.selection.manager import load, page_option
+from bao_backup.cli.selection.manager import import_with_operator_extra, page_option
 from bao_backup.cli.selection.notify import notify_options
-from bao_backup.managers.http import is_loopback, serving_web
+from bao_backup.managers.http import is_loopback, serve_http
 from bao_backup.managers.logs import LineLog
 
 if TYPE_CHECKING:  # --help must work without the Kubernetes libraries
@@ -143,19 +143,19 @@ def operator_command(
     **options: Any,
 ) -> None:
     """Run scheduled backups as Kubernetes Jobs."""
-    operator_module = load("bao_backup.managers.operator")
-    from bao_backup.adapters.kubernetes.api.connection import connect, own_namespace
+    operator_module = import_with_operator_extra("bao_backup.managers.operator")
+    from bao_backup.adapters.kubernetes.api.connection import connect, pod_namespace
     from bao_backup.adapters.kubernetes.runtime.ledger import LedgerConfigMap
     from bao_backup.cli.remedies import RemedyCompleter
     from bao_backup.managers.notifications import Notifications
-    from bao_backup.managers.page import RememberingLog, StatusPage
+    from bao_backup.managers.page import EventRecordingLog, StatusPage
 
     with_page = is_loopback(listen) if page is None else page
-    log_class = RememberingLog if with_page else LineLog
+    log_class = EventRecordingLog if with_page else LineLog
     log = log_class(log_format, verbose=verbose)
 
     receivers = options["notify"].for_manager()
-    lease_namespace = options["lease_namespace"] or own_namespace()
+    lease_namespace = options["lease_namespace"] or pod_namespace()
     ledger_name = options["notify_config_map"] or f"{options['lease_name']}-notifications"
 
     async def manage() -> None:
@@ -165,17 +165,17 @@ def operator_command(
             options=_job_options(options),
             lease=_lease_names(options) if options["lease"] else None,
             log=log,
-            most_runs=max_runs,
+            max_runs=max_runs,
         )
-        manager.health.complete = RemedyCompleter.of_manager({"--kubernetes": ""})
+        manager.health.complete = RemedyCompleter.for_manager({"--kubernetes": ""})
         status_page = None
-        if isinstance(log, RememberingLog):
+        if isinstance(log, EventRecordingLog):
             status_page = StatusPage(manager.health.fleet, log.events, ["--kubernetes"], any_host=bool(page))
-        with serving_web(
+        with serve_http(
             listen,
             alive=manager.alive,
             ready=manager.ready,
-            figures=manager.figures,
+            read_metrics=manager.cluster_metrics,
             fleet=manager.health.fleet,
             page=status_page,
         ) as address:
@@ -204,7 +204,7 @@ def _job_options(options: Mapping[str, Any]) -> JobOptions:
         image_pull_policy=options["image_pull_policy"],
         image_pull_secrets=options["image_pull_secrets"],
         audience=audience,
-        allowlist=parse_allowlist(options["allowed"]).including(
+        allowlist=parse_allowlist(options["allowed"]).with_manager_defaults(
             image=options["image"], audience=audience, api_audiences=api_audiences()
         ),
         openshift=options["openshift"],
@@ -213,11 +213,11 @@ def _job_options(options: Mapping[str, Any]) -> JobOptions:
 
 
 def _lease_names(options: Mapping[str, Any]) -> LeaseNames:
-    from bao_backup.adapters.kubernetes.api.connection import own_namespace
+    from bao_backup.adapters.kubernetes.api.connection import pod_namespace
     from bao_backup.managers.operator import LeaseNames
 
     return LeaseNames(
-        namespace=options["lease_namespace"] or own_namespace(),
+        namespace=options["lease_namespace"] or pod_namespace(),
         name=options["lease_name"],
         identity=os.environ.get("POD_NAME") or f"{socket.gethostname()}-{os.getpid()}",
     )

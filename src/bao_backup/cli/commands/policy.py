@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from bao_backup.cli.selection.cluster import source_options
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.policies.bundle import to_script, to_value
+from bao_backup.core.policies.bundle import to_json_value, to_script
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
 from bao_backup.terminal.output import print_json, print_message, write_out
@@ -89,7 +89,7 @@ def policy_command(
         selected = list(SUBJECTS)
     sheets = tuple(SUBJECTS[subject](request) for subject in selected)
     if output == "json":
-        print_json({sheet.subject: to_value(sheet) for sheet in sheets})
+        print_json({sheet.subject: to_json_value(sheet) for sheet in sheets})
     else:
         write_out(to_script(sheets))
 
@@ -99,27 +99,31 @@ def _policy_request(
 ) -> PolicyRequest:
     """Build the request from the document, even an incomplete one, or else from the environment."""
     from bao_backup.cli.selection.cluster import load_settings, open_document
-    from bao_backup.core.policies.from_document import request_of_document, request_of_run, request_of_target
+    from bao_backup.core.policies.from_document import (
+        policy_request_for_document,
+        policy_request_for_run,
+        policy_request_for_target,
+    )
 
     if config is not None:
         with open_document(config, cluster) as document:
-            accounts = _accounts(document.metadata.name)
+            accounts = _service_accounts(document.metadata.name)
             backup = document.spec.backup
             if target:
-                return request_of_target(document, target, purpose, accounts)
+                return policy_request_for_target(document, target, purpose, accounts)
             for secondary in backup.secondary_targets if backup else ():
                 name = secondary.name
                 print_message(f"the target {name} needs its own permissions: add --target-name {name}")
-            return request_of_document(document, purpose, accounts)
+            return policy_request_for_document(document, purpose, accounts)
     if target:
         raise ConfigurationError(
             "use --target-name", "targets have names only in a configuration", hint="pass --config"
         )
     settings = load_settings(config, cluster, secrets)
-    return request_of_run(settings, purpose, _accounts(settings.name))
+    return policy_request_for_run(settings, purpose, _service_accounts(settings.name))
 
 
-def _accounts(cluster: str) -> Accounts:
+def _service_accounts(cluster: str) -> Accounts:
     from bao_backup.adapters.kubernetes.api import objects
 
     components = (objects.BACKUP_COMPONENT, objects.RESTORE_COMPONENT)

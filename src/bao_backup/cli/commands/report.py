@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 import click
 
-from bao_backup.cli.selection.all_targets import each_target, secondary_names
+from bao_backup.cli.selection.all_targets import for_each_target, secondary_target_names
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, selection_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.selection import parse_moment
@@ -17,12 +17,12 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.report.formatting import (
-    COLUMNS,
-    LIMITS,
-    cells,
-    deleted_checks,
-    further_tables,
-    summary,
+    BACKUP_COLUMNS,
+    COVERAGE_NOTE,
+    backup_row,
+    deleted_check_rows,
+    extra_tables,
+    summary_rows,
 )
 from bao_backup.core.report.report import Report
 from bao_backup.flows.report.report import ReportFlow
@@ -65,7 +65,7 @@ the key of each signature.
     metavar="TIME",
     help="Start of the period: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or 90d (ago).",
 )
-@each_target(lambda options, _: options["output"] != "html")
+@for_each_target(lambda options, _: options["output"] != "html")
 def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
     """Report which backups were taken, verified, opened and drilled, with the measured RPO and RTO."""
     now = datetime.now(UTC)
@@ -76,31 +76,31 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
     def build_report(selection: ClusterSelection) -> Report:
         selected = select_backups(selection, tiers=True)
         flow = ReportFlow(selected.store, selected.trusted, period_start, now)
-        return flow.make(selected.prefix, selected.backups(LogReporter()))
+        return flow.build(selected.prefix, selected.backups(LogReporter()))
 
     if output == "html":
-        return _print_page(source, build_report)
+        return _print_html(source, build_report)
     report = build_report(source)
     if output == "json":
         print_json(report)
     else:
-        _print(report)
+        _print_tables(report)
     return 0
 
 
-def _print_page(source: ClusterSelection, report_of: Callable[[ClusterSelection], Report]) -> int:
+def _print_html(source: ClusterSelection, build_report: Callable[[ClusterSelection], Report]) -> int:
     """Print one HTML page for all targets, and return the exit code.
 
     The page starts with the first target that responds, and names those that do not.
     """
     from bao_backup.pages.report import format_page
 
-    names = secondary_names(source)
+    names = secondary_target_names(source)
     reports: dict[str, Report | str] = {}
     exit_code = 0
     for name in (PRIMARY, *names):
         try:
-            reports[name] = report_of(replace(source, target_name=name) if names else source)
+            reports[name] = build_report(replace(source, target_name=name) if names else source)
         except BaoBackupError as error:
             if not names or isinstance(error, InterruptedRunError):
                 raise
@@ -117,21 +117,21 @@ def _print_page(source: ClusterSelection, report_of: Callable[[ClusterSelection]
     return exit_code
 
 
-def _print(report: Report) -> None:
-    print_pairs(summary(report))
+def _print_tables(report: Report) -> None:
+    print_pairs(summary_rows(report))
     write_out("")
     if not report.backups:
         write_out("No stored backup was taken in this period.")
     print_table(
-        COLUMNS,
-        [cells(backup) for backup in report.backups],
+        BACKUP_COLUMNS,
+        [backup_row(backup) for backup in report.backups],
         right=("SIZE",),
         text="WHY",
         optional=("SIZE", "SIGNED BY"),
     )
-    deleted_table = ("", ("Time", "Check", "Result", "Deleted backup", "Why"), deleted_checks(report))
-    for _, columns, rows in (deleted_table, *further_tables(report)):
+    deleted_table = ("", ("Time", "Check", "Result", "Deleted backup", "Why"), deleted_check_rows(report))
+    for _, columns, rows in (deleted_table, *extra_tables(report)):
         if rows:
             write_out("")
             print_table([column.upper() for column in columns], rows, text=columns[-1].upper())
-    print_message(LIMITS)
+    print_message(COVERAGE_NOTE)

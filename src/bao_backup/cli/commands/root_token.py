@@ -16,8 +16,8 @@ from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.executor.keys.files import read_key_files
 from bao_backup.terminal.confirm import is_terminal
 from bao_backup.terminal.output import output_option, print_result, quiet_option
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.terminal.progress import create_reporter
+from bao_backup.wiring import cancel_on_signals
 
 EPILOG = """\b
 Examples:
@@ -45,14 +45,14 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str,
     enter the recovery keys. When you are done, revoke the token with `bao token revoke -self`.
     """
     from bao_backup.adapters.openbao import HttpBao
-    from bao_backup.adapters.openbao.root_token import RootTokenMaker
-    from bao_backup.executor.keys.shares import ask_share
+    from bao_backup.adapters.openbao.root_token import RootTokenGenerator
+    from bao_backup.executor.keys.shares import prompt_for_share
 
     auth = Auth(method=AuthMethod.TOKEN)  # no login is configured
     settings = ServerAccess(connection=require_connection(server, os.environ), auth=auth)
     interactive = is_terminal()
-    piped_shares = [] if interactive else list(read_shares(read_key_files(None), recovery=True))
-    with stopped_by_signals() as cancellation, reporter_for(quiet=quiet) as reporter:
+    piped_shares = [] if interactive else list(read_shares(read_key_files(None), allow_recovery=True))
+    with cancel_on_signals() as cancellation, create_reporter(quiet=quiet) as reporter:
 
         def next_share(number: int, required: int) -> bytes:
             if not interactive:
@@ -60,13 +60,13 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str,
                     why = f"the server requires {required} keys, but the input had {number - 1}"
                     raise KeysUnusableError("generate a root token", why, hint="enter one key per line")
                 return piped_shares.pop(0)
-            with reporter.aside():
-                return ask_share(f"Unseal key {number} of {required}", cancellation)
+            with reporter.hide_progress():
+                return prompt_for_share(f"Unseal key {number} of {required}", cancellation)
 
         leader = HttpBao(settings).find_leader()
         reporter.report(f"the leader is {leader.address}")
         try:
-            token = RootTokenMaker(leader, settings, cancel_open=cancel_open).make(next_share)
+            token = RootTokenGenerator(leader, settings, cancel_open=cancel_open).generate(next_share)
         except InterruptedRunError as error:
             hint = "no token was generated; run the command again"
             raise InterruptedRunError(

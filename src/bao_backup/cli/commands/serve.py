@@ -10,17 +10,21 @@ from pathlib import Path
 
 import click
 
-from bao_backup.adapters.local.database import DATABASE
+from bao_backup.adapters.local.database import DATABASE_FILE
 from bao_backup.adapters.local.manager_files import publish_options
 from bao_backup.adapters.notify.ledger_file import LedgerFile
 from bao_backup.cli.remedies import RemedyCompleter, path_options
-from bao_backup.cli.selection.cluster import missing_configuration, secrets_beside, secrets_option
+from bao_backup.cli.selection.cluster import (
+    missing_configuration_error,
+    resolve_secrets_folder,
+    secrets_option,
+)
 from bao_backup.cli.selection.manager import page_option, state_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.timeouts import Seconds
-from bao_backup.managers.embedded import LocalManager, figures_of
+from bao_backup.managers.embedded import LocalManager, read_cluster_metrics
 from bao_backup.managers.folders import check_folders
-from bao_backup.managers.http import is_loopback, serving_web
+from bao_backup.managers.http import is_loopback, serve_http
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.notifications import Notifications
 
@@ -91,9 +95,9 @@ def serve_command(  # noqa: PLR0913 - one for each option
 ) -> None:
     """Run scheduled backups on this machine, without Kubernetes."""
     if config is None:
-        raise missing_configuration()
+        raise missing_configuration_error()
     log = LineLog(log_format, verbose=verbose)
-    secrets_folder = secrets_beside(config, secrets)
+    secrets_folder = resolve_secrets_folder(config, secrets)
     if warning := check_folders(config=config, secrets=Path(secrets_folder), state=state):
         log.write(warning, warning=True)
     receivers = notify.for_manager(secrets_folder)
@@ -103,31 +107,31 @@ def serve_command(  # noqa: PLR0913 - one for each option
         state=state,
         log=log,
         grace=grace,
-        most_runs=max_runs,
+        max_runs=max_runs,
     )
     paths = path_options({"--config": config, "--secrets": secrets, "--state": state})
     selection = paths | path_options({"--notify-file": notify.file})
-    manager.health.complete = RemedyCompleter.of_manager(selection)
+    manager.health.complete = RemedyCompleter.for_manager(selection)
     publish_options(state, selection)
     status_page = None
     with_page = is_loopback(listen) if page is None else page
     if with_page:
-        from bao_backup.managers.page import StatusPage, stored_events
+        from bao_backup.managers.page import StatusPage, read_stored_events
 
         options = [word for option in paths.items() for word in option]
-        events = partial(stored_events, state / DATABASE)
+        events = partial(read_stored_events, state / DATABASE_FILE)
         status_page = StatusPage(manager.health.fleet, events, options, any_host=bool(page))
     notifications = Notifications(
         receivers, f"serve on {socket.gethostname()}", manager.health, manager.alive, log
     )
     with (
         closing(manager),
-        notifications.sending(LedgerFile(state / "notifications.json"), always=True),
-        serving_web(
+        notifications.sending(LedgerFile(state / "notifications.json"), always_save=True),
+        serve_http(
             listen,
             alive=manager.alive,
             ready=manager.ready,
-            figures=lambda: figures_of(state / DATABASE),
+            read_metrics=lambda: read_cluster_metrics(state / DATABASE_FILE),
             fleet=manager.health.fleet,
             page=status_page,
         ) as address,

@@ -10,7 +10,7 @@ import click
 
 from bao_backup.core.schedule.duration import format_duration
 
-_WRONG_NUMBER = re.compile(r"(?:(?P<number>\S+) is not in the range|(?P<text>.*) is not a valid) .*")
+_NUMBER_ERROR_PATTERN = re.compile(r"(?:(?P<number>\S+) is not in the range|(?P<text>.*) is not a valid) .*")
 _END_OF_CLAUSE = re.compile(r"(?<!e\.g)[.;] ")
 
 
@@ -41,35 +41,35 @@ def describe_option(option: click.Option, context: click.Context) -> OptionHelp:
     if isinstance(param_type, click.IntRange | click.FloatRange) and param_type.max is not None:
         sentences.append(f"At most {_format_value(param_type, param_type.max)}.")
     if option.show_default:
-        sentences.append(f"Default: {_default_of(option, context)}.")
+        sentences.append(f"Default: {_format_default(option, context)}.")
     if option.required:
         sentences.append("Required.")
     return OptionHelp(name, usage, " ".join(sentences))
 
 
-def with_plain_range(message: str, kind: click.ParamType[Any]) -> str:
+def reword_range_error(message: str, param_type: click.ParamType[Any]) -> str:
     """Reword click's error for an invalid number. Return any other message unchanged."""
-    match = _WRONG_NUMBER.fullmatch(message)
-    if match is None or not isinstance(kind, click.IntRange | click.FloatRange):
+    match = _NUMBER_ERROR_PATTERN.fullmatch(message)
+    if match is None or not isinstance(param_type, click.IntRange | click.FloatRange):
         return message
     value = match["text"] or match["number"]
-    if match["number"] and _is_duration(kind):
+    if match["number"] and _is_duration(param_type):
         value = f"{float(value):g}s"
-    return f"expected {_describe_range(kind)}, got {value}."
+    return f"expected {_describe_range(param_type)}, got {value}."
 
 
-def _describe_range(kind: click.IntRange | click.FloatRange) -> str:
+def _describe_range(param_type: click.IntRange | click.FloatRange) -> str:
     """Describe the values that the type accepts: "a whole number from 1 to 200"."""
-    noun = "a duration" if _is_duration(kind) else "a whole number"
-    low = None if kind.min is None else _format_value(kind, kind.min)
-    high = None if kind.max is None else _format_value(kind, kind.max)
-    if low and high and not kind.min_open and not kind.max_open:
+    noun = "a duration" if _is_duration(param_type) else "a whole number"
+    low = None if param_type.min is None else _format_value(param_type, param_type.min)
+    high = None if param_type.max is None else _format_value(param_type, param_type.max)
+    if low and high and not param_type.min_open and not param_type.max_open:
         return f"{noun} from {low} to {high}"
     bounds = []
     if low:
-        bounds.append(f"{'more than' if kind.min_open else 'at least'} {low}")
+        bounds.append(f"{'more than' if param_type.min_open else 'at least'} {low}")
     if high:
-        bounds.append(f"{'less than' if kind.max_open else 'at most'} {high}")
+        bounds.append(f"{'less than' if param_type.max_open else 'at most'} {high}")
     return f"{noun} of {' and '.join(bounds)}" if bounds else noun
 
 
@@ -82,7 +82,7 @@ def _placeholder(option: click.Option, name: str, context: click.Context) -> str
     return name.rpartition("-")[2].upper() if placeholder == "TEXT" else placeholder
 
 
-def _default_of(option: click.Option, context: click.Context) -> str:
+def _format_default(option: click.Option, context: click.Context) -> str:
     if isinstance(option.show_default, str):
         return option.show_default
     default = option.get_default(context)
@@ -92,11 +92,11 @@ def _default_of(option: click.Option, context: click.Context) -> str:
     return f'"{text}"' if " " in text else text
 
 
-def _format_value(kind: click.ParamType[Any], value: Any) -> str:
-    if _is_duration(kind) and not isinstance(value, str):
+def _format_value(param_type: click.ParamType[Any], value: Any) -> str:
+    if _is_duration(param_type) and not isinstance(value, str):
         return format_duration(timedelta(seconds=value))
     return str(value)
 
 
-def _is_duration(kind: click.ParamType[Any]) -> bool:
-    return kind.name == "duration"
+def _is_duration(param_type: click.ParamType[Any]) -> bool:
+    return param_type.name == "duration"

@@ -19,17 +19,17 @@ from typing import NamedTuple
 import click
 
 from bao_backup.cli.aliases import describe_aliases
-from bao_backup.cli.command_table import COMMANDS, COMMON_COMMANDS, TASKS
+from bao_backup.cli.command_table import COMMANDS, COMMANDS_BY_TASK, COMMON_COMMANDS
 from bao_backup.cli.help.options import OptionHelp, describe_option
 from bao_backup.cli.printed_commands import PROGRAM
 
 #: The short help shows as many examples as fit into this height.
 SCREEN_LINES = 30
 #: Longer names of options get a line of their own.
-_NAME_COLUMNS = 26
+_MAX_NAME_WIDTH = 26
 
 _INDENTED_BLOCK = re.compile(r"(?:^  .*\n)+", re.MULTILINE)
-_COMMAND = re.compile(r"^  (?:.*\\\n)*.*", re.MULTILINE)
+_EXAMPLE_PATTERN = re.compile(r"^  (?:.*\\\n)*.*", re.MULTILINE)
 
 #: Command -> the options that `-h` shows, in this order. A command that is missing here shows all of its own.
 COMMON_OPTIONS = {
@@ -71,9 +71,9 @@ COMMON_OPTIONS = {
 }
 
 #: A command with no more options than this lists them in one section.
-SHORT_LIST = 12
+MAX_UNGROUPED_OPTIONS = 12
 #: The section of a command's own options. It comes first.
-OWN = "Options"
+DEFAULT_SECTION = "Options"
 #: Title -> options that many commands share.
 SECTIONS = {
     "Cluster and target": "--config --cluster --secrets --target --target-name --credentials --trusted-key",
@@ -85,7 +85,7 @@ SECTIONS = {
     "Output": "--output --json --result --log-format --quiet --silent --verbose -h --help",
 }
 #: Option -> the title of its section.
-TITLES = {name: title for title, names in SECTIONS.items() for name in names.split()}
+SECTION_BY_OPTION = {name: title for title, names in SECTIONS.items() for name in names.split()}
 
 
 def _print_short_help(context: click.Context, _: click.Parameter, wanted: bool) -> None:
@@ -94,7 +94,7 @@ def _print_short_help(context: click.Context, _: click.Parameter, wanted: bool) 
         context.exit()
 
 
-_SHORT_HELP = click.Option(
+_SHORT_HELP_OPTION = click.Option(
     ["-h"],
     is_flag=True,
     is_eager=True,
@@ -111,7 +111,7 @@ def add_help(command: click.Command) -> None:
         for subcommand in command.commands.values():
             add_help(subcommand)
     # As with click's --help, the option stays out of `params`, so that it gets no variable.
-    command.get_params = partial(_with_short_help, command)  # type: ignore[method-assign]
+    command.get_params = partial(_params_with_short_help, command)  # type: ignore[method-assign]
     command.format_help = _format_full_help  # type: ignore[method-assign,assignment]
 
 
@@ -120,12 +120,16 @@ def short_help(context: click.Context) -> str:
     command = context.command
     head = context.make_formatter()
     tail = context.make_formatter()
-    _write_purpose(context, head)
+    _write_usage_and_summary(context, head)
     if isinstance(command, click.Group):
         _write_commands(command, context, tail, common_only=True)
         footer = f"Run '{context.command_path} COMMAND -h' for one command. --help shows everything."
     else:
-        _write_list(tail, "Common options", ((entry.usage, entry.summary) for entry in _common(context)))
+        _write_list(
+            tail,
+            "Common options",
+            ((entry.usage, entry.summary) for entry in _common_option_entries(context)),
+        )
         footer = f"Run '{context.command_path} --help' for all options, examples and details."
     before = [*head.getvalue().splitlines(), "", "Examples:"]
     after = ["", *tail.getvalue().splitlines()] if tail.buffer else []
@@ -134,43 +138,47 @@ def short_help(context: click.Context) -> str:
     return "\n".join([*before, *examples, *after])
 
 
-def _with_short_help(command: click.Command, context: click.Context) -> list[click.Parameter]:
+def _params_with_short_help(command: click.Command, context: click.Context) -> list[click.Parameter]:
     *parameters, full_help = type(command).get_params(command, context)
     if isinstance(full_help, click.Option):
         full_help.help = "Show the full help."
-    return [*parameters, _SHORT_HELP, full_help]
+    return [*parameters, _SHORT_HELP_OPTION, full_help]
 
 
 def _format_full_help(context: click.Context, formatter: click.HelpFormatter) -> None:
     command = context.command
     epilog = Epilog.parse(command.epilog)
-    _write_purpose(context, formatter)
+    _write_usage_and_summary(context, formatter)
     formatter.write(f"\n{epilog.examples}\n")
-    if description := _paragraphs_of(command)[1:]:
+    if description := _help_paragraphs(command)[1:]:
         with formatter.section("Description"):
             filled = (_fill(paragraph, formatter.width, "  ", "  ") for paragraph in description)
             formatter.write("\n\n".join(filled) + "\n")
     if isinstance(command, click.Group):
         _write_commands(command, context, formatter, common_only=False)
-    entries = _entries(context)
-    is_long = sum(isinstance(parameter, click.Option) for parameter in command.params) > SHORT_LIST
-    for title in (OWN, *SECTIONS):
-        listed = (entry for entry in entries if title == (TITLES.get(entry.name, OWN) if is_long else OWN))
+    entries = _option_entries(context)
+    is_long = sum(isinstance(parameter, click.Option) for parameter in command.params) > MAX_UNGROUPED_OPTIONS
+    for title in (DEFAULT_SECTION, *SECTIONS):
+        listed = (
+            entry
+            for entry in entries
+            if title == (SECTION_BY_OPTION.get(entry.name, DEFAULT_SECTION) if is_long else DEFAULT_SECTION)
+        )
         _write_list(formatter, title, ((entry.usage, entry.text) for entry in listed))
     if epilog.notes:
         formatter.write(f"\n{epilog.notes}\n")
 
 
-def _write_purpose(context: click.Context, formatter: click.HelpFormatter) -> None:
+def _write_usage_and_summary(context: click.Context, formatter: click.HelpFormatter) -> None:
     context.command.format_usage(context, formatter)
-    formatter.write(f"\n{_fill(_paragraphs_of(context.command)[0], formatter.width)}\n")
+    formatter.write(f"\n{_fill(_help_paragraphs(context.command)[0], formatter.width)}\n")
 
 
 def _write_commands(
     group: click.Group, context: click.Context, formatter: click.HelpFormatter, *, common_only: bool
 ) -> None:
     if context.parent is not None:
-        rows = ((name, _paragraphs_of(command)[0]) for name, command in group.commands.items())
+        rows = ((name, _help_paragraphs(command)[0]) for name, command in group.commands.items())
         _write_list(formatter, "Commands", rows)
     elif common_only:
         _write_list(formatter, "Common commands", ((name, COMMANDS[name][1]) for name in COMMON_COMMANDS))
@@ -179,13 +187,15 @@ def _write_commands(
             formatter.write(_fill(others, formatter.width, "  ", "  ") + "\n")
     else:
         width = max(map(len, COMMANDS))
-        for task, commands in TASKS.items():
+        for task, commands in COMMANDS_BY_TASK.items():
             _write_list(formatter, task, ((name.ljust(width), text) for name, (_, text) in commands.items()))
 
 
 def _write_list(formatter: click.HelpFormatter, title: str, rows: Iterable[tuple[str, str]]) -> None:
     if listed := list(rows):
-        width = max((len(name) for name, _ in listed if len(name) <= _NAME_COLUMNS), default=_NAME_COLUMNS)
+        width = max(
+            (len(name) for name, _ in listed if len(name) <= _MAX_NAME_WIDTH), default=_MAX_NAME_WIDTH
+        )
         with formatter.section(title):
             for name, text in listed:
                 _write_row(formatter, name, text, width)
@@ -201,22 +211,22 @@ def _write_row(formatter: click.HelpFormatter, name: str, text: str, width: int)
     formatter.write(_fill(text, formatter.width, first_indent, indent) + "\n")
 
 
-def _fill(text: str, width: int, first: str = "", indent: str = "") -> str:
+def _fill(text: str, width: int, first_indent: str = "", indent: str = "") -> str:
     return textwrap.fill(
         " ".join(text.split()),
         width,
-        initial_indent=first,
+        initial_indent=first_indent,
         subsequent_indent=indent,
         break_on_hyphens=False,
         break_long_words=False,
     )
 
 
-def _paragraphs_of(command: click.Command) -> list[str]:
+def _help_paragraphs(command: click.Command) -> list[str]:
     return inspect.cleandoc(command.help or "").split("\n\n")
 
 
-def _entries(context: click.Context) -> list[OptionHelp]:
+def _option_entries(context: click.Context) -> list[OptionHelp]:
     """Return the help entries of all visible options. An alias follows its option, or comes first."""
     options = (option for option in context.command.get_params(context) if isinstance(option, click.Option))
     entries = [describe_option(option, context) for option in options if not option.hidden]
@@ -226,8 +236,8 @@ def _entries(context: click.Context) -> list[OptionHelp]:
     return entries
 
 
-def _common(context: click.Context) -> Sequence[OptionHelp]:
-    entries = {entry.name: entry for entry in _entries(context)}
+def _common_option_entries(context: click.Context) -> Sequence[OptionHelp]:
+    entries = {entry.name: entry for entry in _option_entries(context)}
     path = context.command_path.partition(" ")[2]
     if path in COMMON_OPTIONS:
         return [entries[name] for name in COMMON_OPTIONS[path].split() if name in entries]
@@ -256,7 +266,7 @@ class Epilog(NamedTuple):
         """
         block = _INDENTED_BLOCK.search(self.examples + "\n")
         lines: list[str] = []
-        for example in _COMMAND.findall(block[0] if block else ""):
+        for example in _EXAMPLE_PATTERN.findall(block[0] if block else ""):
             if lines and len(lines) + example.count("\n") + 1 > max_lines:
                 break
             lines += example.splitlines()

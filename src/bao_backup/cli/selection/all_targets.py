@@ -12,24 +12,24 @@ from typing import Any
 
 import msgspec
 
-from bao_backup.blocking import within
-from bao_backup.cli.notifications import announce, announce_targets, announced_result
+from bao_backup.blocking import call_with_timeout
+from bao_backup.cli.notifications import record_run_result, record_run_targets, recorded_run_result
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed
-from bao_backup.executor.runner import LOAD_SECONDS, leave_result
+from bao_backup.core.run.result import build_failure_result
+from bao_backup.executor.runner import SETTINGS_LOAD_TIMEOUT, save_result
 from bao_backup.terminal.output import collecting_json, print_error, print_json, write_out
-from bao_backup.terminal.warnings import collected_warnings, warnings_about
+from bao_backup.terminal.warnings import collected_warnings, warnings_for_target
 
 Command = Callable[..., Any]
 #: Decides from a command's options and a secondary target's spec whether the command covers that target.
-Applies = Callable[[Mapping[str, Any], BackupSpec], bool]
+TargetFilter = Callable[[Mapping[str, Any], BackupSpec], bool]
 
 
-def each_target(applies: Applies = lambda _options, _spec: True) -> Callable[[Command], Command]:
+def for_each_target(applies: TargetFilter = lambda _options, _spec: True) -> Callable[[Command], Command]:
     """Return a decorator that runs a command for the primary target and each applicable secondary one.
 
     Apply it directly above the function, which must take `source` and `output`. The JSON output keeps its
@@ -39,12 +39,14 @@ def each_target(applies: Applies = lambda _options, _spec: True) -> Callable[[Co
     def decorate(command: Command) -> Command:
         @functools.wraps(command)
         def run(*arguments: Any, source: ClusterSelection, **options: Any) -> Any:
-            names = _read_names(source, lambda spec: applies(options, spec))
+            names = _read_secondary_names(source, lambda spec: applies(options, spec))
             run_once = functools.partial(command, *arguments)
             if names == []:
-                announce_targets([PRIMARY])
+                record_run_targets([PRIMARY])
             return (
-                _run_each(run_once, source, options, names) if names else run_once(source=source, **options)
+                _run_for_targets(run_once, source, options, names)
+                if names
+                else run_once(source=source, **options)
             )
 
         return run
@@ -52,14 +54,16 @@ def each_target(applies: Applies = lambda _options, _spec: True) -> Callable[[Co
     return decorate
 
 
-def secondary_names(
+def secondary_target_names(
     source: ClusterSelection, applies: Callable[[BackupSpec], bool] = lambda _spec: True
 ) -> list[str]:
     """Return the secondary targets that a command covers: none if its options select one target."""
-    return _read_names(source, applies) or []
+    return _read_secondary_names(source, applies) or []
 
 
-def _read_names(source: ClusterSelection, applies: Callable[[BackupSpec], bool]) -> list[str] | None:
+def _read_secondary_names(
+    source: ClusterSelection, applies: Callable[[BackupSpec], bool]
+) -> list[str] | None:
     """Like `secondary_target_names`, but return None if no document was read."""
     config = source.config
     if config is None or source.target is not None or source.target_name:
@@ -70,19 +74,23 @@ def _read_names(source: ClusterSelection, applies: Callable[[BackupSpec], bool])
             backup = document.spec.backup
             if backup is None:
                 return []
-            return [target.name for target in backup.secondary_targets if applies(backup.at(target.name))]
+            return [
+                target.name for target in backup.secondary_targets if applies(backup.for_target(target.name))
+            ]
 
     # The command reports a document that cannot be read.
     with suppress(BaoBackupError, TimeoutError):
-        return within(LOAD_SECONDS, read)
+        return call_with_timeout(SETTINGS_LOAD_TIMEOUT, read)
     return None
 
 
-def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any], names: list[str]) -> int:
+def _run_for_targets(
+    command: Command, source: ClusterSelection, options: dict[str, Any], names: list[str]
+) -> int:
     """Run the command for the primary target and for `names`. Return the first non-zero exit code, or 0."""
     outputs: dict[str, Any] = {}
     results: dict[str, Result] = {}
-    announce_targets([PRIMARY, *names], results)
+    record_run_targets([PRIMARY, *names], results)
     first_code = 0
     first_result = None
     result_file = options.get("result")
@@ -92,17 +100,17 @@ def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any
             write_out(f"{separator}target {name}:")
         started = datetime.now(UTC)
         interrupted = False
-        previous_result = announced_result()
-        with collecting_json() as printed, warnings_about("" if name == PRIMARY else name):
+        previous_result = recorded_run_result()
+        with collecting_json() as printed, warnings_for_target("" if name == PRIMARY else name):
             try:
                 code = command(source=replace(source, target_name=name), **options) or 0
             except BaoBackupError as error:
                 code = print_error(error, verbose=False)
                 interrupted = error.reason == InterruptedRunError.reason
-                announce(failed(error, started=started, finished=datetime.now(UTC)))
+                record_run_result(build_failure_result(error, started=started, finished=datetime.now(UTC)))
                 printed[:] = printed or [{"reason": error.reason, "message": error.message}]
         outputs[name] = msgspec.json.decode(msgspec.json.encode(printed[0])) if printed else {}
-        result = announced_result()
+        result = recorded_run_result()
         if result is not None and result is not previous_result:
             results[name] = result
         if not first_code and result and result.exit_code:
@@ -114,10 +122,10 @@ def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any
                 options = options | {"result": None}  # later targets must not overwrite the failure
         if interrupted:
             break
-    if final_result := first_result or announced_result():
+    if final_result := first_result or recorded_run_result():
         _record_with_all_warnings(final_result, result_file)
     if options["output"] == "json":
-        print_json(_joined(outputs))
+        print_json(_merge_outputs(outputs))
     return first_code
 
 
@@ -125,18 +133,18 @@ def _record_with_all_warnings(result: Result, result_file: Path | None) -> None:
     """Record the result with the warnings of all targets, and rewrite its file if that adds any."""
     warnings = tuple(dict.fromkeys((*result.warnings, *collected_warnings())))
     merged = msgspec.structs.replace(result, warnings=warnings)
-    announce(merged)
+    record_run_result(merged)
     if result_file is not None and warnings != result.warnings:
-        leave_result(result_file, merged)
+        save_result(result_file, merged)
 
 
-def _joined(answers: dict[str, Any]) -> Any:
+def _merge_outputs(outputs: dict[str, Any]) -> Any:
     """Merge the JSON outputs of all targets into one document.
 
     Objects are nested under `secondaryTargets` in the primary target's object. Lists are concatenated, and
     each entry gets a `target` field.
     """
-    if not any(isinstance(output, list) for output in answers.values()):
-        return {**answers.pop(PRIMARY), "secondaryTargets": answers}
-    lists = {name: output if isinstance(output, list) else [output] for name, output in answers.items()}
+    if not any(isinstance(output, list) for output in outputs.values()):
+        return {**outputs.pop(PRIMARY), "secondaryTargets": outputs}
+    lists = {name: output if isinstance(output, list) else [output] for name, output in outputs.items()}
     return [{**entry, "target": name} for name, entries in lists.items() for entry in entries]

@@ -10,26 +10,26 @@ from typing import Any
 import click
 
 from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, PRE_UPGRADE_KIND
-from bao_backup.core.catalog.selection import ORDINARY, Selection, parse_class, parse_moment
+from bao_backup.core.catalog.selection import ORDINARY_CLASS, Selection, parse_class, parse_moment
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.run.request import REQUESTED_CLASSES, trigger_of_class
+from bao_backup.core.run.request import REQUESTABLE_CLASSES, trigger_for_class
 
-CLASSES = (ORDINARY, PRE_UPGRADE_KIND, PRE_RESTORE_KIND, BREAK_GLASS_KIND)
+BACKUP_CLASSES = (ORDINARY_CLASS, PRE_UPGRADE_KIND, PRE_RESTORE_KIND, BREAK_GLASS_KIND)
 
 #: Adds --class to a command that makes a backup, as the argument `trigger`.
 class_option = click.option(
     "--class",
     "trigger",
-    type=click.Choice(REQUESTED_CLASSES),
-    default=ORDINARY,
-    callback=lambda _context, _parameter, name: trigger_of_class(name),
+    type=click.Choice(REQUESTABLE_CLASSES),
+    default=ORDINARY_CLASS,
+    callback=lambda _context, _parameter, name: trigger_for_class(name),
     help="Class of the backup. pre-upgrade backups are deleted only by retention.preUpgrade.",
 )
 
 
-def _classes(_context: click.Context, _parameter: click.Parameter, begun: str) -> list[str]:
+def _complete_class(_context: click.Context, _parameter: click.Parameter, incomplete: str) -> list[str]:
     """Return shell completions for the known classes. The option accepts other classes, too."""
-    return [name for name in CLASSES if name.startswith(begun)]
+    return [name for name in BACKUP_CLASSES if name.startswith(incomplete)]
 
 
 def time_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -53,8 +53,8 @@ def time_options(command: Callable[..., Any]) -> Callable[..., Any]:
             "--class",
             "kind",
             metavar="NAME",
-            shell_complete=_classes,
-            help=f"Only this class: {', '.join(CLASSES)}, or a custom one.",
+            shell_complete=_complete_class,
+            help=f"Only this class: {', '.join(BACKUP_CLASSES)}, or a custom one.",
         ),
         click.option(
             "--until",

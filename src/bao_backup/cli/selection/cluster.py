@@ -15,16 +15,16 @@ import click
 from click.core import ParameterSource
 from msgspec.structs import replace
 
-from bao_backup.cli.invocation import read_once
-from bao_backup.cli.selection.target_url import folder_of_url, url_of_option
+from bao_backup.cli.invocation import read_cached
+from bao_backup.cli.selection.target_url import backup_folder_url, normalize_target_option
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 from bao_backup.core.run.settings import RunSettings, from_environment
 from bao_backup.core.storage.providers import Provider
-from bao_backup.core.storage.settings import USER_LOGIN
-from bao_backup.file_names import absolute_name
+from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
+from bao_backup.file_names import absolute_unless_secret
 from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:  # runs that the environment configures do not read documents
@@ -35,11 +35,11 @@ if TYPE_CHECKING:  # runs that the environment configures do not read documents
 F = TypeVar("F", bound=Callable[..., Any])
 
 #: In a Job, one of these variables is set.
-_SIGNS_OF_A_JOB = ("CLUSTER_NAMESPACE", "CLUSTER_NAME", "BACKUP_BUCKET", "BACKUP_CONFIG")
+_JOB_VARIABLES = ("CLUSTER_NAMESPACE", "CLUSTER_NAME", "BACKUP_BUCKET", "BACKUP_CONFIG")
 #: The parameters that name a backup.
 _BACKUP_PARAMETERS = ("key", "what", "old", "new", "first", "second")
 #: The file that `init` writes. It is never read implicitly: a document can send files to any host.
-_USUAL_DOCUMENT = "clusters.yaml"
+_INIT_DOCUMENT_NAME = "clusters.yaml"
 
 verbose_option = click.option(
     "--verbose",
@@ -99,12 +99,12 @@ class ClusterSelection:
     #: One of the document's targets. None: the primary target, or all targets for commands that read.
     target_name: str | None = None
     #: Whether --config is on the command line, and not only in BAO_BACKUP_CONFIG.
-    config_by_hand: bool = False
+    config_is_explicit: bool = False
     #: The files of --identity, and the public keys of --encrypt-to.
     identity_files: tuple[Path, ...] = ()
     recipients: tuple[str, ...] = ()
 
-    def of_target(self) -> ClusterSelection:
+    def without_config(self) -> ClusterSelection:
         """Return the selection without the configuration, for commands that need only the target."""
         return dataclasses.replace(self, config=None)
 
@@ -115,28 +115,28 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(command)
     def with_source(**options: Any) -> Any:
         parameter_source = click.get_current_context().get_parameter_source
-        if _by_hand(parameter_source("config")) and not _by_hand(parameter_source("target")):
+        if _is_explicit(parameter_source("config")) and not _is_explicit(parameter_source("target")):
             # An explicit --config takes precedence over a target from the environment.
             options["target"] = None
-            if not _by_hand(parameter_source("credentials")):
+            if not _is_explicit(parameter_source("credentials")):
                 options["credentials"] = None
         if options["target"]:
-            options["target"] = url_of_option(options["target"])
+            options["target"] = normalize_target_option(options["target"])
         elif options["config"] is None and not options.get("manager"):
-            options["target"] = _target_of_backup_url()
+            options["target"] = _target_from_backup_url()
         if options["cluster"]:
             options["cluster"] = options["cluster"].strip("/") or options["cluster"]
         names = ("config", "cluster", "secrets", "target", "target_name", "credentials", "trusted_keys")
         source = ClusterSelection(
             **{name: options.pop(name) for name in names},
-            config_by_hand=_by_hand(parameter_source("config")),
+            config_is_explicit=_is_explicit(parameter_source("config")),
             identity_files=options.pop("identity_files", ()),
             recipients=options.pop("encrypt_to", ()),
         )
         if source.target_name and (source.config is None or source.target) and not options.get("manager"):
             hint = "give --config instead of --target"
             raise ConfigurationError("use --target-name", "target names exist only in a document", hint=hint)
-        with _user_login(allowed=source.config is not None or source.target is not None):
+        with _allow_user_login(allowed=source.config is not None or source.target is not None):
             return command(source=source, **options)
 
     target_option = click.option(
@@ -171,20 +171,20 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
     )
 
 
-def _target_of_backup_url() -> str | None:
+def _target_from_backup_url() -> str | None:
     """Return the folder of a backup that is given as a URL, so that --target is not needed."""
     parameters = click.get_current_context().params
-    folders = (folder_of_url(parameters.get(name) or "") for name in _BACKUP_PARAMETERS)
+    folders = (backup_folder_url(parameters.get(name) or "") for name in _BACKUP_PARAMETERS)
     return next(filter(None, folders), None)
 
 
-def _by_hand(source: ParameterSource | None) -> bool:
+def _is_explicit(source: ParameterSource | None) -> bool:
     """Whether an option is on the command line."""
     return source is ParameterSource.COMMANDLINE
 
 
 @contextmanager
-def _user_login(*, allowed: bool) -> Iterator[None]:
+def _allow_user_login(*, allowed: bool) -> Iterator[None]:
     """Within this context, allow the user's own cloud login, and report its use.
 
     Managers' runs have neither --config nor --target, so it is not `allowed` for them.
@@ -192,29 +192,29 @@ def _user_login(*, allowed: bool) -> Iterator[None]:
     if not allowed:
         yield
         return
-    from bao_backup.adapters.storage.credentials.user_login import telling
+    from bao_backup.adapters.storage.credentials.user_login import listen_for_logins
 
     quiet = click.get_current_context().params.get("quiet")
-    was_set = USER_LOGIN in os.environ
+    was_set = USER_LOGIN_VARIABLE in os.environ
 
     @functools.cache
     def report_once(login: str) -> None:
         if not quiet:
-            print_message(one_line(f"cloud login: {login}; {USER_LOGIN}=false turns it off"))
+            print_message(one_line(f"cloud login: {login}; {USER_LOGIN_VARIABLE}=false turns it off"))
 
-    os.environ.setdefault(USER_LOGIN, "true")
+    os.environ.setdefault(USER_LOGIN_VARIABLE, "true")
     try:
-        with telling(report_once):
+        with listen_for_logins(report_once):
             yield
     finally:
         if not was_set:
-            os.environ.pop(USER_LOGIN, None)
+            os.environ.pop(USER_LOGIN_VARIABLE, None)
 
 
-def check_together(source: ClusterSelection) -> None:
+def check_option_conflicts(source: ClusterSelection) -> None:
     """Raise ConfigurationError for options that contradict each other."""
     doing = "find the backups"
-    if source.target is not None and source.config is not None and source.config_by_hand:
+    if source.target is not None and source.config is not None and source.config_is_explicit:
         why = "--config and --target both name a location"
         hint = "omit one of them"
         if "://" not in source.target:
@@ -231,27 +231,27 @@ def load_settings(config: Path | None, cluster: str | None, secrets: Path | None
         return load_document(config, cluster, secrets)[0]
     if cluster is not None:
         raise ConfigurationError(
-            f"find the cluster {cluster}", "--cluster needs --config", hint=_how_to_select()
+            f"find the cluster {cluster}", "--cluster needs --config", hint=_selection_hint()
         )
-    if not any(os.environ.get(name) for name in _SIGNS_OF_A_JOB):
-        raise missing_configuration()
+    if not any(os.environ.get(name) for name in _JOB_VARIABLES):
+        raise missing_configuration_error()
     return from_environment(os.environ)
 
 
-def missing_configuration() -> ConfigurationError:
+def missing_configuration_error() -> ConfigurationError:
     """Return the error for a command that needs a configuration, but was given none."""
     why = "--config is missing, and BAO_BACKUP_CONFIG is not set"
-    return ConfigurationError("find the configuration", why, hint=_how_to_select())
+    return ConfigurationError("find the configuration", why, hint=_selection_hint())
 
 
-def _how_to_select() -> str:
+def _selection_hint() -> str:
     """Return the hint for a command that was given no cluster."""
     context = click.get_current_context(silent=True)
     takes_target = context is None or any(option.name == "target" for option in context.command.params)
     target = ", or --target with a folder or a URL such as s3://BUCKET/PREFIX" if takes_target else ""
-    if os.path.isfile(_USUAL_DOCUMENT):
-        export = f"export BAO_BACKUP_CONFIG={shlex.quote(os.path.abspath(_USUAL_DOCUMENT))}"
-        return f"give --config ./{_USUAL_DOCUMENT}{target}; to use that file for every command: {export}"
+    if os.path.isfile(_INIT_DOCUMENT_NAME):
+        export = f"export BAO_BACKUP_CONFIG={shlex.quote(os.path.abspath(_INIT_DOCUMENT_NAME))}"
+        return f"give --config ./{_INIT_DOCUMENT_NAME}{target}; to use that file for every command: {export}"
     return f"give --config FILE{target}; bao-backup init writes a first configuration"
 
 
@@ -264,14 +264,14 @@ def with_trusted_keys(settings: RunSettings, source: ClusterSelection) -> RunSet
     return replace(settings, trusted_keys=read_trusted_keys(source.trusted_keys))
 
 
-def load_settings_of_all(config: Path, secrets: Path | None) -> list[RunSettings]:
+def load_all_settings(config: Path, secrets: Path | None) -> list[RunSettings]:
     """Load the settings of every cluster in a configuration. There is at least one."""
     from bao_backup.core.resolve.local import settings_from_document
 
-    folder = secrets_beside(config, secrets)
+    folder = resolve_secrets_folder(config, secrets)
     settings = []
-    for documents in _clusters_in(config).values():
-        with _parsed(documents) as document:
+    for documents in _read_cluster_documents(config).values():
+        with _parse_document(documents) as document:
             settings.append(settings_from_document(document, folder))
     return settings
 
@@ -285,11 +285,13 @@ def load_document(
 ) -> tuple[RunSettings, BackupSpec | None]:
     """Return the selected cluster's settings and `spec.backup`, optionally for one task and target."""
     from bao_backup.core.resolve.local import settings_from_document
-    from bao_backup.core.run.tasks import document_at, document_for
+    from bao_backup.core.run.tasks import document_for_run, document_for_target
 
     with open_document(config, cluster) as full_document:
-        document = document_at(full_document, target)
-        settings = settings_from_document(document_for(task, document), secrets_beside(config, secrets))
+        document = document_for_target(full_document, target)
+        settings = settings_from_document(
+            document_for_run(task, document), resolve_secrets_folder(config, secrets)
+        )
     return replace(settings, trigger=Trigger.MANUAL), document.spec.backup  # only manual runs have --config
 
 
@@ -298,21 +300,21 @@ def open_document(config: Path, cluster: str | None) -> AbstractContextManager[O
 
     A DocumentError inside the `with` block gets the file and the line of each problem, too.
     """
-    by_name = _clusters_in(config)
-    return _parsed(by_name[_choose(cluster, list(by_name), config)])
+    by_name = _read_cluster_documents(config)
+    return _parse_document(by_name[_choose_cluster(cluster, list(by_name), config)])
 
 
 def open_documents(config: Path, cluster: str | None) -> Iterator[AbstractContextManager[OpenBaoCluster]]:
     """Like `open_document`, but for every cluster if none is named. The files are searched once."""
     if cluster:
         return iter([open_document(config, cluster)])
-    return map(_parsed, _clusters_in(config).values())
+    return map(_parse_document, _read_cluster_documents(config).values())
 
 
-def name_and_receivers(config: Path, cluster: str | None) -> tuple[str, tuple[str, ...]]:
+def read_name_and_receivers(config: Path, cluster: str | None) -> tuple[str, tuple[str, ...]]:
     """Return the selected cluster's NAMESPACE/NAME and receiver names, even from an invalid document."""
-    by_name = _clusters_in(config)
-    name = _choose(cluster, list(by_name), config)
+    by_name = _read_cluster_documents(config)
+    name = _choose_cluster(cluster, list(by_name), config)
     value: Any = by_name[name][0].content
     for field in ("spec", "backup", "notify"):
         value = value.get(field) if isinstance(value, dict) else None
@@ -320,18 +322,18 @@ def name_and_receivers(config: Path, cluster: str | None) -> tuple[str, tuple[st
     return name, receivers
 
 
-def _clusters_in(config: Path) -> dict[str, list[Document]]:
+def _read_cluster_documents(config: Path) -> dict[str, list[Document]]:
     """Read a configuration's cluster documents, grouped by NAMESPACE/NAME. There is at least one."""
     from bao_backup.adapters.documents import STANDARD_INPUT, document_files, read_documents
     from bao_backup.core.documents.cluster import CLUSTER_KIND
 
     files = [config] if config == STANDARD_INPUT else document_files(config)
-    documents = [document for file in files for document in read_once(file, read_documents)]
+    documents = [document for file in files for document in read_cached(file, read_documents)]
     by_name: dict[str, list[Document]] = {}
     for document in documents:
-        _warn(document.warnings())
+        _print_warnings_once(document.warnings())
         if document.content.get("kind") == CLUSTER_KIND:
-            by_name.setdefault(_name_of(document.content), []).append(document)
+            by_name.setdefault(_qualified_name(document.content), []).append(document)
     if not by_name:
         kinds = sorted({str(document.content.get("kind")) for document in documents})
         why = f"its documents have the kind {', '.join(kinds)}" if kinds else "it contains no documents"
@@ -341,7 +343,7 @@ def _clusters_in(config: Path) -> dict[str, list[Document]]:
 
 
 @contextmanager
-def _parsed(documents: list[Document]) -> Iterator[OpenBaoCluster]:
+def _parse_document(documents: list[Document]) -> Iterator[OpenBaoCluster]:
     """Yield the parsed cluster, and add file and line to any DocumentError raised in this context.
 
     Raises ConfigurationError if several documents have the cluster's name.
@@ -350,20 +352,20 @@ def _parsed(documents: list[Document]) -> Iterator[OpenBaoCluster]:
 
     if len(documents) > 1:
         files = " and ".join(sorted({str(document.source) for document in documents}))
-        doing = f"find the cluster {_name_of(documents[0].content)}"
+        doing = f"find the cluster {_qualified_name(documents[0].content)}"
         why = f"{len(documents)} documents have this name, in {files}"
         raise ConfigurationError(doing, why, hint="remove or rename all but one")
     document = documents[0]
     try:
         cluster = parse_cluster(document.content, strict=True)
         ignored = (Problem(path, "this field has no effect here") for path in cluster.ignored)
-        _warn(document.with_places((*cluster.warnings, *ignored)))
+        _print_warnings_once(document.with_line_numbers((*cluster.warnings, *ignored)))
         yield cluster
     except DocumentError as error:
-        raise DocumentError(error.doing, document.with_places(error.problems)) from None
+        raise DocumentError(error.doing, document.with_line_numbers(error.problems)) from None
 
 
-def _warn(warnings: list[Problem]) -> None:
+def _print_warnings_once(warnings: list[Problem]) -> None:
     """Print each warning once, although a command may read its documents twice."""
     context = click.get_current_context(silent=True)
     shown = context.meta.setdefault("bao_backup.warnings", set()) if context else set()
@@ -373,7 +375,7 @@ def _warn(warnings: list[Problem]) -> None:
             print_message(one_line(f"warning: {warning.path}: {warning.expected}"))
 
 
-def _choose(cluster: str | None, names: list[str], config: Path) -> str:
+def _choose_cluster(cluster: str | None, names: list[str], config: Path) -> str:
     """Return the NAMESPACE/NAME that --cluster selects, or the only one. Raises ConfigurationError."""
     why = f"it has {', '.join(names)}" if len(names) > 1 else f"it has only {names[0]}"
     if not cluster:
@@ -391,14 +393,14 @@ def _choose(cluster: str | None, names: list[str], config: Path) -> str:
     return wanted
 
 
-def secrets_beside(config: Path, secrets: Path | None) -> str:
+def resolve_secrets_folder(config: Path, secrets: Path | None) -> str:
     """Return the folder of Secrets: --secrets, or else `secrets` next to the configuration."""
     if secrets is not None:
-        return absolute_name(secrets)
+        return absolute_unless_secret(secrets)
     folder = config if os.path.isdir(config) else config.parent
-    return str(Path(absolute_name(folder), "secrets"))
+    return str(Path(absolute_unless_secret(folder), "secrets"))
 
 
-def _name_of(content: dict[str, Any]) -> str:
+def _qualified_name(content: dict[str, Any]) -> str:
     metadata = content["metadata"] if isinstance(content.get("metadata"), dict) else {}
     return f"{metadata.get('namespace') or 'default'}/{metadata.get('name') or ''}"

@@ -11,7 +11,7 @@ from typing import Any
 import click
 
 from bao_backup.cli.selection.keys import keys_options
-from bao_backup.cli.selection.snapshot import NamedSnapshot
+from bao_backup.cli.selection.snapshot import SelectedSnapshot
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.maintenance import (
     KMS_ENDPOINT,
@@ -25,10 +25,10 @@ from bao_backup.core.documents.maintenance import (
 )
 from bao_backup.core.drill.canary import parse_canary
 from bao_backup.executor.keys.source import KeySource
-from bao_backup.executor.tasks.drill import DrillOrder
+from bao_backup.executor.tasks.drill import DrillRequest
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.user_input import read_text
-from bao_backup.wiring import identities_in
+from bao_backup.wiring import load_identities
 
 server_binary_option = click.option(
     "--server-binary",
@@ -48,30 +48,30 @@ class DrillOptions:
     #: Fields of `KeySource` that options give without naming a key: they complete the document's keys.
     key_details: Mapping[str, Any] = field(default_factory=dict)
 
-    def order(self, found: NamedSnapshot, reporter: ScopedReporter) -> DrillOrder:
+    def build_request(self, snapshot: SelectedSnapshot, reporter: ScopedReporter) -> DrillRequest:
         """Build the request to drill this snapshot, with defaults from the document's `restoreTest`."""
-        binary = binary_of(found, self.server_binary)
+        binary = resolve_server_binary(snapshot, self.server_binary)
         keys = self.keys
         canaries = self.canaries
-        settings = found.selected.settings if found.selected else None
+        settings = snapshot.selected.settings if snapshot.selected else None
         if settings is not None and settings.drills is not None:
-            keys = keys or keys_of_secret(settings.unseal_folder)
+            keys = keys or key_source_from_secret(settings.unseal_folder)
             canaries = canaries or settings.drills.canaries
-            if settings.identity_folder and not found.identities and is_encrypted(found.stored.key):
-                found = replace(found, identities=identities_in([settings.identity_folder]))
+            if settings.identity_folder and not snapshot.identities and is_encrypted(snapshot.stored.key):
+                snapshot = replace(snapshot, identities=load_identities([settings.identity_folder]))
         if self.key_details:
             keys = replace(keys, **self.key_details) if keys else KeySource(**self.key_details)
-        return DrillOrder(found.source, found.selected, binary, keys, canaries, reporter)
+        return DrillRequest(snapshot.open_source, snapshot.selected, binary, keys, canaries, reporter)
 
 
-def binary_of(found: NamedSnapshot, named: Path | None) -> Path | None:
+def resolve_server_binary(snapshot: SelectedSnapshot, option_value: Path | None) -> Path | None:
     """Return the server binary from --server-binary, or else from the document's `restoreTest`."""
-    settings = found.selected.settings if found.selected else None
+    settings = snapshot.selected.settings if snapshot.selected else None
     server = settings.drills.server if settings and settings.drills else None
-    return named or (Path(server.binary) if server and server.binary else None)
+    return option_value or (Path(server.binary) if server and server.binary else None)
 
 
-def keys_of_secret(folder: str) -> KeySource | None:
+def key_source_from_secret(folder: str) -> KeySource | None:
     """Build a key source from a Secret's folder, depending on which files it has. None without a folder."""
     if not folder:
         return None

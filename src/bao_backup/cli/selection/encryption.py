@@ -11,8 +11,8 @@ from pathlib import Path
 import click
 
 from bao_backup.cli.selection.cluster import ClusterSelection, F
-from bao_backup.cli.variables import ENCRYPT_TO, IGNORED_BESIDE_DOCUMENT
-from bao_backup.core.documents.encryption import read_recipients
+from bao_backup.cli.variables import ENCRYPT_TO_IGNORED_WARNING, ENCRYPT_TO_VARIABLE
+from bao_backup.core.documents.encryption import parse_recipients
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.terminal.output import print_message
 
@@ -27,13 +27,13 @@ identity_option = click.option(
 )
 
 
-class _Recipient(click.types.StringParamType):
+class _RecipientType(click.types.StringParamType):
     def split_envvar_value(self, rv: str) -> list[str]:
         """Do not split the value: an SSH key has spaces, and a recipients file has comments."""
         return [rv]
 
 
-def encrypt_option(what: str) -> Callable[[F], F]:
+def encrypt_option(subject: str) -> Callable[[F], F]:
     """Return the --encrypt-to option. `subject` names what is encrypted, for the help.
 
     The command must call `with_environment_recipients` if its target is a URL, and `reject_encrypt_to` if it
@@ -42,41 +42,41 @@ def encrypt_option(what: str) -> Callable[[F], F]:
     return click.option(
         "--encrypt-to",
         metavar="RECIPIENT",
-        type=_Recipient(),
+        type=_RecipientType(),
         multiple=True,
-        callback=lambda _context, _option, values: read_recipients(values, "--encrypt-to"),
-        help=f"Encrypt {what} to this age or SSH public key. Repeatable. Default: {ENCRYPT_TO}.",
+        callback=lambda _context, _option, values: parse_recipients(values, "--encrypt-to"),
+        help=f"Encrypt {subject} to this age or SSH public key. Repeatable. Default: {ENCRYPT_TO_VARIABLE}.",
     )
 
 
-def with_variable(source: ClusterSelection) -> ClusterSelection:
+def with_environment_recipients(source: ClusterSelection) -> ClusterSelection:
     """Add the recipients of BAO_BACKUP_ENCRYPT_TO to the selection, unless --encrypt-to is given.
 
     Click does not read that variable, because an invalid value must not stop backups that use a document.
     """
-    text = os.environ.get(ENCRYPT_TO)
+    text = os.environ.get(ENCRYPT_TO_VARIABLE)
     if not text:
         return source
     if not source.recipients:
-        return replace(source, recipients=read_recipients([text], ENCRYPT_TO))
+        return replace(source, recipients=parse_recipients([text], ENCRYPT_TO_VARIABLE))
     with suppress(ConfigurationError):
-        if set(read_recipients([text], ENCRYPT_TO)) <= set(source.recipients):
+        if set(parse_recipients([text], ENCRYPT_TO_VARIABLE)) <= set(source.recipients):
             return source
-    print_message(f"warning: {ENCRYPT_TO} is ignored: --encrypt-to replaces its recipients")
+    print_message(f"warning: {ENCRYPT_TO_VARIABLE} is ignored: --encrypt-to replaces its recipients")
     return source
 
 
-def refuse_recipients(source: ClusterSelection) -> None:
+def reject_encrypt_to(source: ClusterSelection) -> None:
     """For a document's target: raise ConfigurationError for --encrypt-to, and warn of its variable."""
     if source.recipients:
         hint = "set encryption.recipients in the document's target"
         raise ConfigurationError(
             "use --encrypt-to", "the option only applies to a target given as a URL", hint=hint
         )
-    warn_of_variable()
+    warn_if_encrypt_to_ignored()
 
 
-def warn_of_variable() -> None:
+def warn_if_encrypt_to_ignored() -> None:
     """Warn if BAO_BACKUP_ENCRYPT_TO is set, since it has no effect on a document's targets."""
-    if os.environ.get(ENCRYPT_TO):
-        print_message(f"warning: {IGNORED_BESIDE_DOCUMENT}")
+    if os.environ.get(ENCRYPT_TO_VARIABLE):
+        print_message(f"warning: {ENCRYPT_TO_IGNORED_WARNING}")

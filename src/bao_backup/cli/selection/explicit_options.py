@@ -10,7 +10,7 @@ from click.core import ParameterSource
 from bao_backup.core.errors.configuration import ConfigurationError
 
 
-def on_command_line() -> dict[str, str]:
+def explicit_option_names() -> dict[str, str]:
     """Map the parameter name of each option on the command line to its option name, such as "--from"."""
     context = click.get_current_context()
     return {
@@ -20,7 +20,7 @@ def on_command_line() -> dict[str, str]:
     }
 
 
-def check_empty(doing: str, given: Mapping[str, object]) -> None:
+def reject_empty_options(doing: str, values: Mapping[str, object]) -> None:
     """Raise ConfigurationError for an option with an empty value, such as an unset shell variable.
 
     An empty --expect-sha256, for example, would check nothing.
@@ -29,7 +29,7 @@ def check_empty(doing: str, given: Mapping[str, object]) -> None:
         doing: the command's action, for the error.
         values: parameter name -> value.
     """
-    for name, option in on_command_line().items():
-        value = given.get(name)
+    for name, option in explicit_option_names().items():
+        value = values.get(name)
         if isinstance(value, str) and not value.strip().removeprefix("sha256:"):
             raise ConfigurationError(doing, f"{option} is empty", hint=f"omit {option}, or give it a value")

@@ -11,19 +11,19 @@ import click
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.executor.keys.source import KeySource as KeySource  # noqa: PLC0414
-from bao_backup.file_names import may_be_secret, shown_name
+from bao_backup.file_names import may_be_secret, redact_path
 
 
-def _split_namespace(given: str) -> tuple[str, str]:
+def _parse_namespace_keys(value: str) -> tuple[str, str]:
     """Split a value of --namespace-keys into the namespace's path and the key file."""
-    path, _, key_file = given.partition("=")
+    path, _, key_file = value.partition("=")
     path = path.strip("/")
     if not path or not key_file:
         why = "--namespace-keys is not in the form NAMESPACE=FILE"
         raise ConfigurationError("find the keys of the backup", why, hint="write it as team/a=keys.txt")
     if key_file != "-" and may_be_secret(key_file):
         # A base64 key ends in "=", so the part before it may be a secret, too.
-        why = f"there is no file {shown_name(key_file)}"
+        why = f"there is no file {redact_path(key_file)}"
         hint = "write --namespace-keys as team/a=keys.txt"
         raise ConfigurationError("read the unseal keys of a namespace", why, hint=hint)
     return path, key_file
@@ -40,7 +40,7 @@ def keys_options(command: Callable[..., Any], *, required: bool = True) -> Calla
     @functools.wraps(command)
     def with_keys(**options: Any) -> Any:
         names = ("unseal_keys", "static_key", "transit", "transit_token", "transit_ca", "kms", "kms_endpoint")
-        namespaces = tuple(_split_namespace(value) for value in options.pop("namespace_keys"))
+        namespaces = tuple(_parse_namespace_keys(value) for value in options.pop("namespace_keys"))
         values = {name: options.pop(name) for name in names}
         if not required and not any(values[name] for name in ("unseal_keys", "static_key", "transit", "kms")):
             details = {name: value for name, value in {**values, "namespaces": namespaces}.items() if value}

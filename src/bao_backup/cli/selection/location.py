@@ -11,14 +11,18 @@ import msgspec
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import read_secret_folder
-from bao_backup.blocking import within
+from bao_backup.blocking import call_with_timeout
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import CredentialFiles, find_credentials
-from bao_backup.executor.targets.enclosing import PROBE_SECONDS, EnclosingTarget, find_enclosing
+from bao_backup.executor.targets.enclosing import (
+    PROBE_TIMEOUT_SECONDS,
+    EnclosingTarget,
+    find_enclosing_target,
+)
 from bao_backup.executor.targets.selected import OpenTarget
-from bao_backup.file_names import absolute_name
+from bao_backup.file_names import absolute_unless_secret
 from bao_backup.flows.catalog.find import backups_by_folder
 from bao_backup.terminal.output import print_message
 
@@ -26,10 +30,10 @@ if TYPE_CHECKING:
     from bao_backup.cli.selection.cluster import ClusterSelection
 
 
-def open_url(source: ClusterSelection) -> OpenTarget:
+def open_target_url(source: ClusterSelection) -> OpenTarget:
     """Open --target exactly as given. No request is sent yet."""
     target = parse_target_url(source.target or "").encrypting_to(source.recipients)
-    folder = "" if source.credentials is None else absolute_name(source.credentials)
+    folder = "" if source.credentials is None else absolute_unless_secret(source.credentials)
     credentials = read_secret_folder(folder) if folder else os.environ
     if folder and target.provider.facts.remote and not find_credentials(credentials):
         # The environment's credentials may belong to another store, so do not fall back to them.
@@ -42,7 +46,7 @@ def open_url(source: ClusterSelection) -> OpenTarget:
     )
 
 
-def with_real_target(source: ClusterSelection, *, writes: bool = False) -> ClusterSelection:
+def resolve_target_root(source: ClusterSelection, *, writes: bool = False) -> ClusterSelection:
     """If --target is a cluster's or a namespace's folder, select the enclosing target and that cluster.
 
     Any other selection is returned unchanged, as is a folder that already has nested backups. With `writes`,
@@ -53,7 +57,7 @@ def with_real_target(source: ClusterSelection, *, writes: bool = False) -> Clust
     if source.target is None:
         return source
     try:
-        source, enclosing = within(PROBE_SECONDS, lambda: _probe(source))
+        source, enclosing = call_with_timeout(PROBE_TIMEOUT_SECONDS, lambda: _probe_target(source))
     except (BaoBackupError, TimeoutError):
         return source  # the command opens the target again, and reports the error
     if enclosing is None:
@@ -61,60 +65,67 @@ def with_real_target(source: ClusterSelection, *, writes: bool = False) -> Clust
     if enclosing.has_nested:
         warn_of_nesting(enclosing)
         return source
-    cluster = _cluster_in(enclosing, source.cluster, writes=writes)
+    cluster = _match_cluster(enclosing, source.cluster, writes=writes)
     if cluster and enclosing.confirmed:
-        print_message(one_line(f"using {_options(enclosing, cluster)}"))
+        print_message(one_line(f"using {_format_options(enclosing, cluster)}"))
         return replace(source, target=enclosing.url, cluster=cluster)
     # A namespace and a path prefix may well have the same name.
     names_other_cluster = not enclosing.is_cluster and source.cluster and not cluster
     if writes and (names_other_cluster or not enclosing.confirmed):
         print_message(
-            one_line(f"warning: {_describe(enclosing)}; to write there, give {_options(enclosing)}")
+            one_line(
+                f"warning: {_describe_folder(enclosing)}; to write there, give {_format_options(enclosing)}"
+            )
         )
         return source
     doing = f"use {(source.target or '').partition('?')[0]} as a target"
-    raise ConfigurationError(doing, _describe(enclosing), hint=f"give {_options(enclosing, cluster)}")
-
-
-def warn_of_nesting(found: EnclosingTarget) -> None:
-    """Warn that the folder holds two sets of backups, and that the command uses the inner one."""
-    inner = "this command uses the backups that are nested inside it"
-    print_message(
-        one_line(f"warning: {_describe(found)}, and {inner}; for the others, give {_options(found)}")
+    raise ConfigurationError(
+        doing, _describe_folder(enclosing), hint=f"give {_format_options(enclosing, cluster)}"
     )
 
 
-def _probe(source: ClusterSelection) -> tuple[ClusterSelection, EnclosingTarget | None]:
+def warn_of_nesting(enclosing: EnclosingTarget) -> None:
+    """Warn that the folder holds two sets of backups, and that the command uses the inner one."""
+    inner = "this command uses the backups that are nested inside it"
+    print_message(
+        one_line(
+            f"warning: {_describe_folder(enclosing)}, and {inner}; "
+            f"for the others, give {_format_options(enclosing)}"
+        )
+    )
+
+
+def _probe_target(source: ClusterSelection) -> tuple[ClusterSelection, EnclosingTarget | None]:
     """Return the selection, with a pasted Azure location corrected, and the enclosing target, if any."""
-    opened = open_url(source)
+    opened = open_target_url(source)
     target = opened.target
     # Azure's locations are printed as azure://ACCOUNT/CONTAINER/KEY, and typed without the account.
     if opened.path_prefix and opened.store.location.endswith(f"://{target.bucket}/{target.bucket}"):
         container, _, prefix = opened.path_prefix.partition("/")
         url = format_target_url(msgspec.structs.replace(target, bucket=container, path_prefix=prefix))
-        without_account = open_url(replace(source, target=url))
+        without_account = open_target_url(replace(source, target=url))
         if not backups_by_folder(opened.store, opened.path_prefix) and backups_by_folder(
             without_account.store, prefix
         ):
             source = replace(source, target=url)
             opened = without_account
-    return source, find_enclosing(opened)
+    return source, find_enclosing_target(opened)
 
 
-def _cluster_in(found: EnclosingTarget, named: str | None, *, writes: bool) -> str:
+def _match_cluster(enclosing: EnclosingTarget, requested: str | None, *, writes: bool) -> str:
     """Return the cluster in the folder that the options identify, or "" if they identify none."""
-    if named:
-        return next((name for name in found.clusters if named in {name, name.partition("/")[2]}), "")
-    is_unambiguous = found.is_cluster or (len(found.clusters) == 1 and not writes)
-    return found.clusters[0] if is_unambiguous else ""
+    if requested:
+        return next((name for name in enclosing.clusters if requested in {name, name.partition("/")[2]}), "")
+    is_unambiguous = enclosing.is_cluster or (len(enclosing.clusters) == 1 and not writes)
+    return enclosing.clusters[0] if is_unambiguous else ""
 
 
-def _describe(found: EnclosingTarget) -> str:
-    if found.is_cluster:
-        return f"--target is the folder of the cluster {found.clusters[0]}"
-    return f"--target is the folder of a namespace, with {', '.join(found.clusters)}"
+def _describe_folder(enclosing: EnclosingTarget) -> str:
+    if enclosing.is_cluster:
+        return f"--target is the folder of the cluster {enclosing.clusters[0]}"
+    return f"--target is the folder of a namespace, with {', '.join(enclosing.clusters)}"
 
 
-def _options(found: EnclosingTarget, cluster: str = "") -> str:
-    name = cluster or (found.clusters[0] if len(found.clusters) == 1 else "NAMESPACE/NAME")
-    return shlex.join(("--target", found.url, "--cluster", name))
+def _format_options(enclosing: EnclosingTarget, cluster: str = "") -> str:
+    name = cluster or (enclosing.clusters[0] if len(enclosing.clusters) == 1 else "NAMESPACE/NAME")
+    return shlex.join(("--target", enclosing.url, "--cluster", name))

@@ -11,27 +11,27 @@ from functools import partial
 from pathlib import Path
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.printed_commands import CommandLine, Part, format_command, has_pipe
-from bao_backup.cli.selection.cluster import ClusterSelection, open_document, secrets_beside
+from bao_backup.cli.printed_commands import CommandLine, CommandPart, format_command, has_pipe
+from bao_backup.cli.selection.cluster import ClusterSelection, open_document, resolve_secrets_folder
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.name_matching import backup_path
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.name_matching import parse_backup_path
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.file_names import PLACEHOLDER, may_be_secret, shown_name
+from bao_backup.file_names import FILE_PLACEHOLDER, may_be_secret, redact_path
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.targets.listings import NamedTarget, Targets
+from bao_backup.flows.targets.listings import NamedTarget, TargetListings
 from bao_backup.flows.targets.lookup import Lookup
-from bao_backup.flows.verify.source import Recorder
+from bao_backup.flows.verify.source import DamageRecorder
 from bao_backup.terminal.progress import LogReporter
-from bao_backup.wiring import credentials_for_commands, store_of_location
+from bao_backup.wiring import credentials_for_commands, open_store_at
 
 
-def lookup_of(
+def open_lookup(
     source: ClusterSelection,
     selected: SelectedBackups,
     context: RunContext | None = None,
@@ -42,19 +42,23 @@ def lookup_of(
     spec = selected.spec
     if source.target_name or spec is None or not spec.secondaries:
         return None
-    return _open(source, spec, selected, context, tiers=tiers)
+    return _build_lookup(source, spec, selected, context, tiers=tiers)
 
 
-def lookup_in_document(source: ClusterSelection, selected: SelectedBackups) -> Lookup | None:
+def open_document_lookup(source: ClusterSelection, selected: SelectedBackups) -> Lookup | None:
     """Like `open_lookup`, but ignore --target-name, so that an error can suggest another target."""
     if source.config is None:
         return None
     with open_document(source.config, source.cluster) as document:
         spec = document.spec.backup
-    return _open(source, spec, selected, None, tiers=False) if spec is not None and spec.secondaries else None
+    return (
+        _build_lookup(source, spec, selected, None, tiers=False)
+        if spec is not None and spec.secondaries
+        else None
+    )
 
 
-def _open(
+def _build_lookup(
     source: ClusterSelection,
     spec: BackupSpec,
     selected: SelectedBackups,
@@ -62,26 +66,28 @@ def _open(
     *,
     tiers: bool,
 ) -> Lookup:
-    secrets = secrets_beside(source.config or Path(), source.secrets)
+    secrets = resolve_secrets_folder(source.config or Path(), source.secrets)
     prefix = selected.prefix
 
     def build_target(name: str) -> NamedTarget:
-        target = spec.at(name).target
+        target = spec.for_target(name).target
         folder = f"{secrets}/{target.credentials_secret}" if target.credentials_secret else ""
         location = BackupLocation(target=target, credentials=CredentialFiles(folder=folder), prefix=prefix)
         authoritative = name == PRIMARY or name in spec.fallback_names
         credentials = credentials_for_commands(location.credentials)
-        recorder = Recorder(target, lambda: selected.signing_key, credentials=credentials, target_name=name)
-        return NamedTarget(name, target, partial(store_of_location, location), authoritative, recorder)
+        recorder = DamageRecorder(
+            target, lambda: selected.signing_key, credentials=credentials, target_name=name
+        )
+        return NamedTarget(name, target, partial(open_store_at, location), authoritative, recorder)
 
     clock = SystemClock()
     context = context or RunContext(clock, Cancellation(clock), LogReporter())
-    targets = Targets([build_target(name) for name in spec.target_names], prefix, context, tiers=tiers)
-    return Lookup(targets, selected.trusted, advice_for(source))
+    targets = TargetListings([build_target(name) for name in spec.target_names], prefix, context, tiers=tiers)
+    return Lookup(targets, selected.trusted, hints_for_current_command(source))
 
 
 @dataclass(frozen=True)
-class CommandAdvice:
+class CommandLineHints:
     """The `LookupHints` of the command line: commands that the user can paste."""
 
     source: ClusterSelection
@@ -92,17 +98,17 @@ class CommandAdvice:
 
         Backup URLs become IDs, since a URL fixes the store.
         """
-        line = CommandLine(tuple(map(_with_id_for_url, self.line.without("target_name").parts)))
+        line = CommandLine(tuple(map(_replace_url_with_id, self.line.without("target_name").parts)))
         words = line.with_options("--target-name", target)
-        return f"to use the target {target}, {_run(words)}"
+        return f"to use the target {target}, {_format_run_hint(words)}"
 
     def restore_key(self, key: str) -> str:
         """Suggest the same restore with --key."""
-        return self._with("--key", key, without=("latest", "before"))
+        return self._rerun_hint("--key", key, without=("latest", "before"))
 
     def with_identity(self) -> str:
         """Suggest the same command with --identity."""
-        return f"with the private key of a recipient in FILE, {self._with('--identity', 'FILE')}"
+        return f"with the private key of a recipient in FILE, {self._rerun_hint('--identity', 'FILE')}"
 
     def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:
         """Suggest the `copy` command that repairs the backup.
@@ -115,7 +121,7 @@ class CommandAdvice:
         if selection.cluster:
             arguments += ["--cluster", selection.cluster]
         if selection.secrets:
-            arguments += ["--secrets", shown_name(selection.secrets)]
+            arguments += ["--secrets", redact_path(selection.secrets)]
         for key_file in selection.trusted_keys:
             arguments += ["--trusted-key", str(key_file)]
         if source != PRIMARY:
@@ -125,27 +131,29 @@ class CommandAdvice:
             files = [str(file) for file in selection.identity_files if not may_be_secret(file)] or ["FILE"]
             for file in files:
                 arguments += ["--identity", file]
-        return f"to repair it, {_run(arguments)}"
+        return f"to repair it, {_format_run_hint(arguments)}"
 
-    def _with(self, *options: str, without: Sequence[str] = ()) -> str:
+    def _rerun_hint(self, *options: str, without: Sequence[str] = ()) -> str:
         """Suggest the same command with additional options, for the same target."""
         name = self.source.target_name
         target_option = ("--target-name", name) if name else ()
-        return _run(self.line.without("target_name", *without).with_options(*target_option, *options))
+        return _format_run_hint(
+            self.line.without("target_name", *without).with_options(*target_option, *options)
+        )
 
 
-def _with_id_for_url(part: Part) -> Part:
-    path = backup_path(part.words[-1])
+def _replace_url_with_id(part: CommandPart) -> CommandPart:
+    path = parse_backup_path(part.words[-1])
     if part.parameter not in {"", "key"} or "://" not in path:
         return part
-    return part._replace(words=(*part.words[:-1], short_name(path)))
+    return part._replace(words=(*part.words[:-1], display_id(path)))
 
 
-def _run(words: Sequence[str]) -> str:
-    pipe_note = f"give each pipe again in place of {PLACEHOLDER}, and " if has_pipe(words) else ""
+def _format_run_hint(words: Sequence[str]) -> str:
+    pipe_note = f"give each pipe again in place of {FILE_PLACEHOLDER}, and " if has_pipe(words) else ""
     return f"{pipe_note}run: {format_command(words)}"
 
 
-def advice_for(source: ClusterSelection) -> CommandAdvice:
+def hints_for_current_command(source: ClusterSelection) -> CommandLineHints:
     """Return the hints for the running command."""
-    return CommandAdvice(source, CommandLine.current())
+    return CommandLineHints(source, CommandLine.current())

@@ -15,23 +15,23 @@ from typing import Any, NamedTuple, TypeVar
 import click
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.managers.folders import default_state
+from bao_backup.managers.folders import default_state_directory
 
 _Command = TypeVar("_Command", bound=Callable[..., Any])
 #: Libraries of the extra "operator".
-_LIBRARIES = {"aiohttp", "kubernetes_asyncio"}
+_OPERATOR_LIBRARIES = {"aiohttp", "kubernetes_asyncio"}
 
 
 def state_option(
-    use: str = "State directory of `serve`.",
+    help_text: str = "State directory of `serve`.",
 ) -> Callable[[_Command], _Command]:
     """Add --state. Its default is appended to `help_text`."""
     return click.option(
         "--state",
         type=click.Path(path_type=Path, file_okay=False),
         envvar="BAO_BACKUP_STATE",
-        default=default_state,
-        help=f"{use} Default: /var/lib/bao-backup for root, else ~/.local/state/bao-backup.",
+        default=default_state_directory,
+        help=f"{help_text} Default: /var/lib/bao-backup for root, else ~/.local/state/bao-backup.",
     )
 
 
@@ -85,12 +85,12 @@ def manager_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return with_manager
 
 
-def load(module: str) -> ModuleType:
+def import_with_operator_extra(module: str) -> ModuleType:
     """Import a module that may need the extra "operator". Raises ConfigurationError without the extra."""
     try:
         return importlib.import_module(module)
     except ModuleNotFoundError as error:
-        if error.name not in _LIBRARIES:
+        if error.name not in _OPERATOR_LIBRARIES:
             raise
         hint = "install the Kubernetes libraries: pip install '/path/to/bao-backup[operator]'"
         raise ConfigurationError(

@@ -24,23 +24,25 @@ class NotifyOptions(NamedTuple):
     file: Path | None = None
     ping: str | None = None
     #: Whether `urls` are from the command line.
-    typed: bool = False
-    page: str = ""
+    urls_are_explicit: bool = False
+    page_url: str = ""
 
     def receivers(self, secrets: str | None = None, command: str = "backup") -> Receivers:
         """Return the receivers. Without --notify-file, include those of the Secret under `secrets`."""
         from bao_backup.adapters.notify.receivers import Receivers
-        from bao_backup.core.notify.receivers import PING, SECRET
+        from bao_backup.core.notify.receivers import PING_RECEIVER, RECEIVERS_SECRET
 
-        ping_name = PING if command == "backup" else f"{PING}-{command}"
+        ping_name = PING_RECEIVER if command == "backup" else f"{PING_RECEIVER}-{command}"
         lines = tuple(self.urls)
         if self.ping:
             lines += (f"{ping_name}={self.ping}",)
         # The variable and the file are shared by all commands, so a ping URL in them belongs to `backup`.
-        command = command if self.typed else "backup"
+        command = command if self.urls_are_explicit else "backup"
         if self.file is None and secrets is not None:
-            return Receivers(lines, Path(secrets, SECRET), optional=True, command=command, page=self.page)
-        return Receivers(lines, self.file, command=command, page=self.page)
+            return Receivers(
+                lines, Path(secrets, RECEIVERS_SECRET), optional=True, command=command, page=self.page_url
+            )
+        return Receivers(lines, self.file, command=command, page=self.page_url)
 
     def for_manager(self, secrets: str | None = None) -> Receivers:
         """Like `receivers`, but raise ConfigurationError for an invalid URL in an option.
@@ -53,7 +55,7 @@ class NotifyOptions(NamedTuple):
         return self.receivers(secrets)
 
 
-def _checked_page(_context: click.Context, _option: click.Parameter, url: str) -> str:
+def _validate_page_url(_context: click.Context, _option: click.Parameter, url: str) -> str:
     if url and not (re.fullmatch(r"https?://[^\s/@]+(/\S*)?", url) and url.isprintable()):
         raise click.BadParameter("expected https://HOST/PATH, without a user or password")
     return url
@@ -83,7 +85,7 @@ def notify_options(command: Callable[..., Any]) -> Callable[..., Any]:
         default="",
         envvar="BAO_BACKUP_PAGE_URL",
         metavar="URL",
-        callback=_checked_page,
+        callback=_validate_page_url,
         help="External URL of the status page, for links in notifications.",
     )
     @functools.wraps(command)

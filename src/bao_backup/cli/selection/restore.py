@@ -9,29 +9,29 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from bao_backup.cli.selection.cluster import ClusterSelection, open_document, secrets_beside
-from bao_backup.cli.selection.encryption import refuse_recipients, with_variable
-from bao_backup.cli.selection.location import with_real_target
+from bao_backup.cli.selection.cluster import ClusterSelection, open_document, resolve_secrets_folder
+from bao_backup.cli.selection.encryption import reject_encrypt_to, with_environment_recipients
+from bao_backup.cli.selection.location import resolve_target_root
 from bao_backup.cli.selection.server_options import (
     ServerOptions,
-    client_certificate,
+    client_certificate_files,
     select_connection,
     select_server,
 )
-from bao_backup.cli.selection.target import OpenTarget, open_target, select_backups, signing_file_of
-from bao_backup.core.catalog.name_matching import backup_path, key_in
+from bao_backup.cli.selection.target import OpenTarget, open_target, readable_signing_file, select_backups
+from bao_backup.core.catalog.name_matching import parse_backup_path, qualify_key
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.catalog.selection import parse_moment
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.backup import BackupSpec
-from bao_backup.core.documents.backup_url import fits_target, other_store_error
+from bao_backup.core.documents.backup_url import matches_target, other_store_error
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.resolve.local import settings_from_document, settings_of_copy
-from bao_backup.core.resolve.overrides import server_with
-from bao_backup.core.restore.backup_choice import with_latest_spelled_out
+from bao_backup.core.resolve.local import settings_for_copy, settings_from_document
+from bao_backup.core.resolve.overrides import override_server
+from bao_backup.core.restore.backup_choice import normalize_latest_key
 from bao_backup.core.restore.settings import (
     DEFAULT_DEADLINE,
     BackupChoice,
@@ -39,24 +39,24 @@ from bao_backup.core.restore.settings import (
     OtherSource,
     OwnBackups,
     RestoreSettings,
-    fallbacks_among,
+    fallback_locations,
 )
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.run.tasks import document_at
+from bao_backup.core.run.tasks import document_for_target
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
-from bao_backup.file_names import absolute_name
+from bao_backup.file_names import absolute_unless_secret
 from bao_backup.wiring import read_trusted_keys
 
 DOING = "restore a backup"
 #: The name of the cluster if neither a document nor a store has one.
-UNNAMED = "default/unnamed"
+UNNAMED_CLUSTER = "default/unnamed"
 #: The name of the token's source in error messages.
-_TOKEN_FILE = "--token-file"  # noqa: S105 - the name of an option
+_TOKEN_FILE_OPTION = "--token-file"  # noqa: S105 - the name of an option
 #: The same bounds as `spec.activeDeadlineSeconds` of an OpenBaoRestore.
-SHORTEST_DEADLINE = timedelta(seconds=10)
-LONGEST_DEADLINE = timedelta(days=7)
+MIN_DEADLINE = timedelta(seconds=10)
+MAX_DEADLINE = timedelta(days=7)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -94,7 +94,7 @@ class RestoreChoice:
     unseal_keys: tuple[str, ...] = ()
 
 
-def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSettings:
+def build_restore_settings(source: ClusterSelection, choice: RestoreChoice) -> RestoreSettings:
     """Build the settings of the restore.
 
     Raises ConfigurationError for options that are incomplete or contradict each other, and the errors of
@@ -109,20 +109,20 @@ def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSetti
             DOING, "--trusted-key needs a stored backup: a file has no signature", hint=hint
         )
     if source.config is not None and not is_without_document(source):
-        refuse_recipients(source)
-        settings = _by_document(source, source.config, choice)
+        reject_encrypt_to(source)
+        settings = _settings_with_document(source, source.config, choice)
     else:
-        settings = _without_document(with_variable(source), choice)
+        settings = _settings_without_document(with_environment_recipients(source), choice)
     return replace(settings, identities=tuple(map(str, source.identity_files)), initialize=choice.initialize)
 
 
 def is_without_document(source: ClusterSelection) -> bool:
     """Whether the restore uses no document. --target overrides one named only by BAO_BACKUP_CONFIG."""
-    return source.config is None or (source.target is not None and not source.config_by_hand)
+    return source.config is None or (source.target is not None and not source.config_is_explicit)
 
 
-def with_server_of_shell(
-    source: ClusterSelection, choice: RestoreChoice, *, without_login: str = ""
+def with_server_from_environment(
+    source: ClusterSelection, choice: RestoreChoice, *, no_login_hint: str = ""
 ) -> RestoreChoice:
     """Fill in the server and token that `bao` would use in this shell, unless there is a document.
 
@@ -134,7 +134,7 @@ def with_server_of_shell(
     options = ServerOptions(choice.to, choice.ca_file, choice.server_name, choice.token_file)
     if choice.initialize:  # it needs no login
         return _with_connection(choice, select_connection(options, os.environ))
-    selected = select_server(options, os.environ, Path.home(), without_login=without_login)
+    selected = select_server(options, os.environ, Path.home(), no_login_hint=no_login_hint)
     if selected is None:
         return choice
     server = selected.settings
@@ -170,11 +170,11 @@ def check_choice(choice: RestoreChoice) -> None:
         raise ConfigurationError(DOING, why, hint="give one of them, or only an ID, a file or latest")
     for address in choice.to:
         parse_address(address)
-    deadline_of(choice)
-    _check_init(choice)
+    parse_restore_deadline(choice)
+    _check_init_options(choice)
 
 
-def _check_init(choice: RestoreChoice) -> None:
+def _check_init_options(choice: RestoreChoice) -> None:
     if choice.unseal_keys and not choice.initialize:
         hint = "add --init if the servers are new; otherwise omit --unseal-keys"
         raise ConfigurationError(DOING, "--unseal-keys needs --init", hint=hint)
@@ -188,39 +188,43 @@ def _check_init(choice: RestoreChoice) -> None:
         raise ConfigurationError(DOING, why, hint=f"omit {names[0]}")
 
 
-def deadline_of(choice: RestoreChoice) -> timedelta:
+def parse_restore_deadline(choice: RestoreChoice) -> timedelta:
     """Return the restore's time limit, from --deadline or the default. Raises ConfigurationError."""
     if not choice.deadline:
         return timedelta(seconds=DEFAULT_DEADLINE)
     deadline = parse_duration(choice.deadline)
-    if not SHORTEST_DEADLINE <= deadline <= LONGEST_DEADLINE:
+    if not MIN_DEADLINE <= deadline <= MAX_DEADLINE:
         why = f"--deadline {choice.deadline} is not between 10s and 168h"
         raise ConfigurationError(DOING, why, hint="give a duration in this range")
     return deadline
 
 
-def key_to_restore(typed: str, target: Target, prefix: str, spec: BackupSpec | None) -> str:
+def resolve_restore_key(typed: str, target: Target, prefix: str, spec: BackupSpec | None) -> str:
     """Convert the backup name that the user typed to a key in `target`.
 
     Raises ConfigurationError for a URL in another store. If one of the targets in `spec` matches that URL,
     the error suggests it.
     """
-    if fits_target(typed, prefix, target):
-        return key_in(prefix, typed)
-    targets = {name: spec.at(name).target for name in spec.target_names} if spec else {}
-    matching = [name for name, other in targets.items() if fits_target(typed, prefix, other)]
+    if matches_target(typed, prefix, target):
+        return qualify_key(prefix, typed)
+    targets = {name: spec.for_target(name).target for name in spec.target_names} if spec else {}
+    matching = [name for name, other in targets.items() if matches_target(typed, prefix, other)]
     hint = f"give --target-name {matching[0]}" if matching else ""
     raise other_store_error(typed, prefix, target, hint)
 
 
 def _backup_choice(
-    choice: RestoreChoice, place: BackupLocation | None, spec: BackupSpec | None = None
+    choice: RestoreChoice, location: BackupLocation | None, spec: BackupSpec | None = None
 ) -> BackupChoice:
-    prefix = "" if place is None else place.prefix
+    prefix = "" if location is None else location.prefix
     before = parse_moment(choice.before, datetime.now(UTC)) if choice.before else None
     key = ""
     if choice.key:
-        key = key_to_restore(choice.key, place.target, prefix, spec) if place else key_in(prefix, choice.key)
+        key = (
+            resolve_restore_key(choice.key, location.target, prefix, spec)
+            if location
+            else qualify_key(prefix, choice.key)
+        )
     backup_choice = BackupChoice(
         key=key,
         latest=choice.latest,
@@ -230,30 +234,34 @@ def _backup_choice(
         version=choice.version,
         cluster_id=choice.cluster_id,
     )
-    return with_latest_spelled_out(backup_choice, prefix)
+    return normalize_latest_key(backup_choice, prefix)
 
 
 # --- with a document ---------------------------------------------------------------------------
 
 
-def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) -> RestoreSettings:
+def _settings_with_document(source: ClusterSelection, config: Path, choice: RestoreChoice) -> RestoreSettings:
     """Build the settings from the document's servers, login and target, unless options override them."""
     with open_document(config, source.cluster) as original:
-        document = _changed(document_at(original, source.target_name), choice)
-        secrets = secrets_beside(config, source.secrets)
+        document = _apply_server_options(document_for_target(original, source.target_name), choice)
+        secrets = resolve_secrets_folder(config, source.secrets)
         run = settings_from_document(document, secrets)
         former_addresses = _former_addresses(original, secrets, choice)
-        primary = settings_from_document(_changed(original, choice), secrets) if source.target_name else run
+        primary = (
+            settings_from_document(_apply_server_options(original, choice), secrets)
+            if source.target_name
+            else run
+        )
     own_location = BackupLocation(target=run.target, credentials=run.credentials, prefix=run.prefix)
     location = own_location
     if source.target is not None:
         if choice.file is not None:
             raise ConfigurationError(DOING, "--from and --target both name a backup", hint="omit one of them")
-        selection = dataclasses.replace(source.of_target(), cluster=f"{run.namespace}/{run.name}")
+        selection = dataclasses.replace(source.without_config(), cluster=f"{run.namespace}/{run.name}")
         # A full key may be another cluster's, wherever the target points.
         if "/" not in choice.key:
-            selection = with_real_target(selection)
-        location = _place(open_target(selection), run.namespace, run.name)
+            selection = resolve_target_root(selection)
+        location = _cluster_location(open_target(selection), run.namespace, run.name)
     elif source.credentials is not None:
         hint = "give --target URL; with --config, use credentialsSecretRef in the document instead"
         raise ConfigurationError(DOING, "--credentials needs --target", hint=hint)
@@ -262,7 +270,7 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         namespace=run.namespace,
         name=run.name,
         uid=run.uid,
-        bao=_for_restores(document, run, choice),
+        bao=_restore_access(document, run, choice),
         choice=_backup_choice(choice, location, original.spec.backup),
         source=None if choice.file is not None else location,
         other_sources=_other_sources(document, run, secrets) if uses_secondaries else (),
@@ -271,26 +279,26 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         follow_leader=choice.follow_leader,
         former_addresses=former_addresses,
         safety=own_location if choice.safety else None,
-        signing_key=signing_file_of(run) if choice.safety else "",
+        signing_key=readable_signing_file(run) if choice.safety else "",
         own=OwnBackups(
             location=BackupLocation(
                 target=primary.target, credentials=primary.credentials, prefix=primary.prefix
             ),
             drop_percent=primary.inventory_drop_percent,
-            signing_key=signing_file_of(primary),
-            fallbacks=fallbacks_among(_other_sources(original, primary, secrets)),
+            signing_key=readable_signing_file(primary),
+            fallbacks=fallback_locations(_other_sources(original, primary, secrets)),
         ),
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
-        deadline_seconds=deadline_of(choice).total_seconds(),
+        deadline_seconds=parse_restore_deadline(choice).total_seconds(),
     )
 
 
-def server_of_document(source: ClusterSelection, config: Path, choice: RestoreChoice) -> ServerAccess:
+def load_server_access(source: ClusterSelection, config: Path, choice: RestoreChoice) -> ServerAccess:
     """Load the document's servers and restore login, with the command-line overrides applied."""
     with open_document(config, source.cluster) as original:
-        document = _changed(original, choice)
-        run = settings_from_document(document, secrets_beside(config, source.secrets))
-    return _for_restores(document, run, choice)
+        document = _apply_server_options(original, choice)
+        run = settings_from_document(document, resolve_secrets_folder(config, source.secrets))
+    return _restore_access(document, run, choice)
 
 
 def _former_addresses(document: OpenBaoCluster, secrets: str, choice: RestoreChoice) -> tuple[str, ...]:
@@ -298,8 +306,8 @@ def _former_addresses(document: OpenBaoCluster, secrets: str, choice: RestoreCho
     if not (choice.initialize and choice.to) or document.spec.connection is None:
         return ()
     addresses = settings_from_document(document, secrets).bao.connection.addresses
-    new_addresses = {parse_address(address).place for address in choice.to}
-    return tuple(address for address in addresses if parse_address(address).place not in new_addresses)
+    new_addresses = {parse_address(address).canonical for address in choice.to}
+    return tuple(address for address in addresses if parse_address(address).canonical not in new_addresses)
 
 
 def _other_sources(document: OpenBaoCluster, run: RunSettings, secrets: str) -> tuple[OtherSource, ...]:
@@ -309,29 +317,31 @@ def _other_sources(document: OpenBaoCluster, run: RunSettings, secrets: str) -> 
         return ()
     sources = []
     for secondary in backup.secondaries:
-        location = settings_of_copy(run, backup, secondary.name, secrets).copies
+        location = settings_for_copy(run, backup, secondary.name, secrets).copies
         if location:
             sources.append(OtherSource(name=secondary.name, location=location, fallback=secondary.fallback))
     return tuple(sources)
 
 
-def _changed(document: OpenBaoCluster, choice: RestoreChoice) -> OpenBaoCluster:
+def _apply_server_options(document: OpenBaoCluster, choice: RestoreChoice) -> OpenBaoCluster:
     """Replace the document's servers and login by those of the options."""
     overrides = ConnectionSpec(
         addresses=choice.to,
-        ca_file=absolute_name(choice.ca_file) if choice.ca_file is not None else "",
+        ca_file=absolute_unless_secret(choice.ca_file) if choice.ca_file is not None else "",
         server_name=choice.server_name,
         allow_insecure=choice.allow_insecure,
     )
-    return server_with(document, overrides, absolute_name(choice.token_file) if choice.token_file else "")
+    return override_server(
+        document, overrides, absolute_unless_secret(choice.token_file) if choice.token_file else ""
+    )
 
 
-def _for_restores(document: OpenBaoCluster, run: RunSettings, choice: RestoreChoice) -> ServerAccess:
+def _restore_access(document: OpenBaoCluster, run: RunSettings, choice: RestoreChoice) -> ServerAccess:
     """Return the server access of backups, but with the cluster's restore role if it has one."""
     role = document.spec.restore.jwt_auth_role
     auth = run.bao.auth
     if choice.token_file is not None:
-        return replace(run.bao, login_source=_TOKEN_FILE)
+        return replace(run.bao, login_source=_TOKEN_FILE_OPTION)
     if role and auth.method is AuthMethod.JWT:
         return replace(run.bao, auth=replace(auth, role=role))
     return run.bao
@@ -340,7 +350,7 @@ def _for_restores(document: OpenBaoCluster, run: RunSettings, choice: RestoreCho
 # --- without a document ------------------------------------------------------------------------
 
 
-def _without_document(source: ClusterSelection, choice: RestoreChoice) -> RestoreSettings:
+def _settings_without_document(source: ClusterSelection, choice: RestoreChoice) -> RestoreSettings:
     """Build the settings from options alone: a target or a file, and the server's address."""
     missing = [] if choice.to else ["--to URL or BAO_ADDR"]
     if source.target is None and choice.file is None:
@@ -348,14 +358,14 @@ def _without_document(source: ClusterSelection, choice: RestoreChoice) -> Restor
     if missing:
         why = f"without a document, {' and '.join(missing)} must be given"
         raise ConfigurationError(DOING, why, hint="give the missing options, or --config FILE")
-    location, namespace, name = _place_without_document(source, choice)
+    location, namespace, name = _locate_cluster(source, choice)
     if location is None and choice.safety:
         hint = "give --target URL to store it, or --no-safety-backup to skip it"
         raise ConfigurationError(DOING, "there is no target for the safety backup", hint=hint)
     return RestoreSettings(
         namespace=namespace,
         name=name,
-        bao=_bao(choice),
+        bao=_access_from_options(choice),
         choice=_backup_choice(choice, location),
         source=None if choice.file is not None else location,
         force=choice.force,
@@ -363,17 +373,17 @@ def _without_document(source: ClusterSelection, choice: RestoreChoice) -> Restor
         follow_leader=choice.follow_leader,
         safety=location if choice.safety else None,
         trusted_keys=read_trusted_keys(source.trusted_keys),
-        deadline_seconds=deadline_of(choice).total_seconds(),
+        deadline_seconds=parse_restore_deadline(choice).total_seconds(),
     )
 
 
-def _bao(choice: RestoreChoice) -> ServerAccess:
-    token = absolute_name(choice.token_file) if choice.token_file is not None else ""
-    certificate, key = client_certificate(os.environ)
+def _access_from_options(choice: RestoreChoice) -> ServerAccess:
+    token = absolute_unless_secret(choice.token_file) if choice.token_file is not None else ""
+    certificate, key = client_certificate_files(os.environ)
     return ServerAccess(
         connection=ConnectionSpec(
             addresses=choice.to,
-            ca_file=absolute_name(choice.ca_file) if choice.ca_file is not None else "",
+            ca_file=absolute_unless_secret(choice.ca_file) if choice.ca_file is not None else "",
             client_cert_file=certificate,
             client_key_file=key,
             server_name=choice.server_name,
@@ -382,12 +392,12 @@ def _bao(choice: RestoreChoice) -> ServerAccess:
         auth=Auth(method=AuthMethod.TOKEN, file=token),
         token_variable=choice.token_variable,
         token_helper=choice.token_helper,
-        login_source=choice.token_variable or choice.token_helper or _TOKEN_FILE,
+        login_source=choice.token_variable or choice.token_helper or _TOKEN_FILE_OPTION,
         from_shell=True,
     )
 
 
-def _place_without_document(
+def _locate_cluster(
     source: ClusterSelection, choice: RestoreChoice
 ) -> tuple[BackupLocation | None, str, str]:
     """Return the cluster's folder in the target (None without a target), its namespace and its name.
@@ -398,17 +408,25 @@ def _place_without_document(
     if source.target is None:
         if source.credentials is not None:
             raise ConfigurationError(DOING, "--credentials needs --target", hint="give --target URL")
-        return None, *_split(cluster or UNNAMED)
+        return None, *_split_cluster_name(cluster or UNNAMED_CLUSTER)
     if "/" in choice.key.strip("/") or (choice.file is not None and cluster):
-        namespace, name = _split(cluster or _cluster_of(backup_path(choice.key) or choice.key))
-        resolved = with_real_target(dataclasses.replace(source, cluster=f"{namespace}/{name}"), writes=True)
-        target = open_target(resolved.of_target())
-        return _place(target, namespace, name), namespace, name
-    selected = select_backups(source.of_target(), key=choice.key)
-    return _place(selected.target, selected.namespace, selected.name), selected.namespace, selected.name
+        namespace, name = _split_cluster_name(
+            cluster or _cluster_from_key(parse_backup_path(choice.key) or choice.key)
+        )
+        resolved = resolve_target_root(
+            dataclasses.replace(source, cluster=f"{namespace}/{name}"), writes=True
+        )
+        target = open_target(resolved.without_config())
+        return _cluster_location(target, namespace, name), namespace, name
+    selected = select_backups(source.without_config(), key=choice.key)
+    return (
+        _cluster_location(selected.target, selected.namespace, selected.name),
+        selected.namespace,
+        selected.name,
+    )
 
 
-def _cluster_of(key: str) -> str:
+def _cluster_from_key(key: str) -> str:
     """Extract "namespace/name" from a complete key. Raises ConfigurationError if it has none."""
     folder = key.rpartition("/")[0]
     if parse_key(key, folder) is None or "/" not in folder:
@@ -419,12 +437,12 @@ def _cluster_of(key: str) -> str:
     return "/".join(folder.split("/")[-2:])
 
 
-def _split(cluster: str) -> tuple[str, str]:
+def _split_cluster_name(cluster: str) -> tuple[str, str]:
     namespace, _, name = cluster.rpartition("/")
     return namespace or "default", name
 
 
-def _place(target: OpenTarget, namespace: str, name: str) -> BackupLocation:
+def _cluster_location(target: OpenTarget, namespace: str, name: str) -> BackupLocation:
     return BackupLocation(
         target=target.target,
         credentials=target.credentials,

@@ -16,7 +16,7 @@ import click
 from click.core import ParameterSource
 
 from bao_backup.cli.selection.cluster import ClusterSelection
-from bao_backup.cli.selection.restore import RestoreChoice, is_without_document, server_of_document
+from bao_backup.cli.selection.restore import RestoreChoice, is_without_document, load_server_access
 from bao_backup.cli.selection.server_options import (
     ServerOptions,
     require_connection,
@@ -29,11 +29,13 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.server.connection import parse_address
 from bao_backup.terminal.output import print_message
 
-_DOCUMENT_LOGIN = (
+_DOCUMENT_LOGIN_NOTICE = (
     "using the document's login; if that may only take backups, give --token-file FILE, "
     "or set BAO_ADDR to this server and run bao login"
 )
-_SHELL_IGNORED = "warning: using the document's server, not BAO_ADDR; for another server, give --to URL"
+_SHELL_IGNORED_WARNING = (
+    "warning: using the document's server, not BAO_ADDR; for another server, give --to URL"
+)
 
 
 def select_secret_server(source: ClusterSelection, options: ServerOptions, namespace: str) -> ServerAccess:
@@ -43,17 +45,17 @@ def select_secret_server(source: ClusterSelection, options: ServerOptions, names
     is configured for another cluster.
     """
     if source.config is None or is_without_document(source):
-        return _of_shell(options)
-    shell_addresses = _addresses_of_shell()
+        return _access_from_shell(options)
+    shell_addresses = _shell_addresses()
     # A shell without an address is set up for whichever server --to names.
     shell_matches_option = bool(options.addresses) and (
-        not shell_addresses or _overlap(shell_addresses, options.addresses)
+        not shell_addresses or _share_a_server(shell_addresses, options.addresses)
     )
     if options.addresses and not _is_in_document(source, source.config, options):
         if not shell_matches_option:
             _require_token_file(options)
-            _refuse_namespace_of_shell(namespace)
-        return _of_shell(options)  # the document says nothing about this server
+            _reject_shell_namespace(namespace)
+        return _access_from_shell(options)  # the document says nothing about this server
     choice = RestoreChoice(
         to=options.addresses,
         ca_file=options.ca_file,
@@ -61,32 +63,32 @@ def select_secret_server(source: ClusterSelection, options: ServerOptions, names
         allow_insecure=options.allow_insecure,
         token_file=options.token_file,
     )
-    access = server_of_document(source, source.config, choice)
-    if not (shell_matches_option or _overlap(shell_addresses, access.connection.addresses)):
-        _refuse_namespace_of_shell(namespace)
+    access = load_server_access(source, source.config, choice)
+    if not (shell_matches_option or _share_a_server(shell_addresses, access.connection.addresses)):
+        _reject_shell_namespace(namespace)
         if shell_addresses and not options.addresses:
-            print_message(_SHELL_IGNORED)
+            print_message(_SHELL_IGNORED_WARNING)
     elif options.token_file is None:
         with suppress(ConfigurationError):  # the shell has no token
             return select_login(access.connection, options, os.environ, Path.home())
     if options.token_file is None:
-        print_message(_DOCUMENT_LOGIN)
+        print_message(_DOCUMENT_LOGIN_NOTICE)
     return access
 
 
-def _of_shell(options: ServerOptions) -> ServerAccess:
+def _access_from_shell(options: ServerOptions) -> ServerAccess:
     return select_login(require_connection(options, os.environ), options, os.environ, Path.home())
 
 
 def _is_in_document(source: ClusterSelection, config: Path, options: ServerOptions) -> bool:
     """Return whether --to names a server of the document. A document for Kubernetes may name none."""
     with suppress(BaoBackupError):
-        access = server_of_document(source, config, RestoreChoice(token_file=options.token_file))
-        return _overlap(options.addresses, access.connection.addresses)
+        access = load_server_access(source, config, RestoreChoice(token_file=options.token_file))
+        return _share_a_server(options.addresses, access.connection.addresses)
     return False
 
 
-def _addresses_of_shell() -> tuple[str, ...]:
+def _shell_addresses() -> tuple[str, ...]:
     """Return the address in BAO_ADDR or VAULT_ADDR, if one is set."""
     if not any(os.environ.get(name) for name in ("BAO_ADDR", "VAULT_ADDR")):
         return ()
@@ -100,12 +102,12 @@ def _require_token_file(options: ServerOptions) -> None:
         raise ConfigurationError("choose a login", why, hint=hint)
 
 
-def _overlap(some: Iterable[str], others: Iterable[str]) -> bool:
-    servers = {parse_address(address).place for address in others}
-    return any(parse_address(address).place in servers for address in some)
+def _share_a_server(addresses: Iterable[str], others: Iterable[str]) -> bool:
+    servers = {parse_address(address).canonical for address in others}
+    return any(parse_address(address).canonical in servers for address in addresses)
 
 
-def _refuse_namespace_of_shell(namespace: str) -> None:
+def _reject_shell_namespace(namespace: str) -> None:
     source = click.get_current_context().get_parameter_source("namespace")
     if namespace and source is ParameterSource.ENVIRONMENT:
         why = f"your shell selects the namespace {namespace}, but BAO_ADDR is not a server of the document"

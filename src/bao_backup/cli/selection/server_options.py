@@ -23,26 +23,26 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.core.server.connection import BROWSING, parse_address
-from bao_backup.file_names import absolute_name, may_be_secret, shown_name
+from bao_backup.core.server.connection import BROWSING_VARIABLE, parse_address
+from bao_backup.file_names import absolute_unless_secret, may_be_secret, redact_path
 from bao_backup.user_input import read_text
 
 #: The file in which `bao login` and `vault login` store their token.
 TOKEN_FILE = ".vault-token"  # noqa: S105 - the name of a file
 #: OpenBao's variables take precedence over Vault's.
-_PREFIXES = ("BAO_", "VAULT_")
+_VARIABLE_PREFIXES = ("BAO_", "VAULT_")
 _SKIP_VERIFY = "SKIP_VERIFY"
-_TRUE = {"1", "t", "true"}
+_TRUE_VALUES = {"1", "t", "true"}
 
 allow_insecure_option = click.option(
     "--allow-insecure", is_flag=True, help="Allow plain HTTP to a server on another machine."
 )
 
 #: The default files that name the token helper, in the home directory: OpenBao's, then Vault's.
-FILES = (".bao", ".vault")
-_VARIABLES = ("BAO_CONFIG_PATH", "VAULT_CONFIG_PATH")
-_COMMENT = re.compile(r"^[ \t]*/\*.*?\*/", re.MULTILINE | re.DOTALL)
-_SETTING = re.compile(r'^[ \t{]*"?token_helper"?\s*[=:]?\s*(.*)', re.MULTILINE)
+CLIENT_CONFIG_FILES = (".bao", ".vault")
+_CLIENT_CONFIG_VARIABLES = ("BAO_CONFIG_PATH", "VAULT_CONFIG_PATH")
+_BLOCK_COMMENT_PATTERN = re.compile(r"^[ \t]*/\*.*?\*/", re.MULTILINE | re.DOTALL)
+_TOKEN_HELPER_PATTERN = re.compile(r'^[ \t{]*"?token_helper"?\s*[=:]?\s*(.*)', re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -66,10 +66,12 @@ class SelectedServer:
 
 
 _Command = Callable[..., Any]
-_FILE = click.Path(path_type=Path, dir_okay=False)
+_FILE_TYPE = click.Path(path_type=Path, dir_okay=False)
 
 
-def server_options(address: str = "--address", *, login: bool = True) -> Callable[[_Command], _Command]:
+def server_options(
+    address_option: str = "--address", *, login: bool = True
+) -> Callable[[_Command], _Command]:
     """Return a decorator that adds the server options, passed as the single argument `server`.
 
     `address_option` is the name of the option for the address. Without `login` there is no --token-file.
@@ -77,7 +79,7 @@ def server_options(address: str = "--address", *, login: bool = True) -> Callabl
     token_help = "File with the token. Default: BAO_TOKEN, or the token of `bao login`."  # noqa: S105 - no secret
     options = [
         click.option(
-            address,
+            address_option,
             "addresses",
             metavar="URL",
             multiple=True,
@@ -85,7 +87,7 @@ def server_options(address: str = "--address", *, login: bool = True) -> Callabl
         ),
         click.option(
             "--ca-file",
-            type=_FILE,
+            type=_FILE_TYPE,
             help="CA of the servers, in PEM. Default: BAO_CACERT, or the folder BAO_CAPATH.",
         ),
         click.option(
@@ -96,7 +98,7 @@ def server_options(address: str = "--address", *, login: bool = True) -> Callabl
         ),
     ]
     if login:
-        options.append(click.option("--token-file", type=_FILE, help=token_help))
+        options.append(click.option("--token-file", type=_FILE_TYPE, help=token_help))
     options.append(allow_insecure_option)
 
     def decorate(command: _Command) -> _Command:
@@ -117,23 +119,23 @@ def select_connection(options: ServerOptions, environment: Mapping[str, str]) ->
 
     Raises ConfigurationError for a client certificate without its key, and for the server of `browse`.
     """
-    variables = _Variables(environment)
-    if not options.addresses and variables.get("ADDR") == environment.get(BROWSING):
+    variables = _ClientVariables(environment)
+    if not options.addresses and variables.get("ADDR") == environment.get(BROWSING_VARIABLE):
         why = "in this shell, BAO_ADDR is the throwaway server of the browse command"
         raise ConfigurationError("find the server", why, hint="exit this shell, and run the command again")
-    certificate, key = client_certificate(environment)
+    certificate, key = client_certificate_files(environment)
     return ConnectionSpec(
         addresses=options.addresses or tuple(filter(None, [variables.get("ADDR")])),
-        ca_file=_absolute(options.ca_file or variables.get("CACERT") or variables.get("CAPATH")),
-        client_cert_file=_absolute(certificate),
-        client_key_file=_absolute(key),
+        ca_file=_absolute_or_empty(options.ca_file or variables.get("CACERT") or variables.get("CAPATH")),
+        client_cert_file=_absolute_or_empty(certificate),
+        client_key_file=_absolute_or_empty(key),
         server_name=options.server_name or variables.get("TLS_SERVER_NAME"),
         allow_insecure=options.allow_insecure,
     )
 
 
-def _absolute(path: Path | str) -> str:
-    return absolute_name(path) if path else ""
+def _absolute_or_empty(path: Path | str) -> str:
+    return absolute_unless_secret(path) if path else ""
 
 
 def require_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
@@ -152,7 +154,7 @@ def select_login(
     environment: Mapping[str, str],
     home: Path,
     *,
-    without_login: str = "",
+    no_login_hint: str = "",
 ) -> ServerAccess:
     """Find the token's source in the same order as the `bao` client, without reading the token yet.
 
@@ -161,12 +163,12 @@ def select_login(
     """
 
     def access(source: str, file: Path | str = "") -> ServerAccess:
-        auth = Auth(method=AuthMethod.TOKEN, file=_absolute(file))
+        auth = Auth(method=AuthMethod.TOKEN, file=_absolute_or_empty(file))
         return ServerAccess(connection=connection, auth=auth, login_source=source, from_shell=True)
 
     if options.token_file is not None:
         return access("--token-file", options.token_file)
-    variable = _Variables(environment).named("TOKEN")
+    variable = _ClientVariables(environment).effective_name("TOKEN")
     if environment.get(variable):
         return replace(access(variable), token_variable=variable)
     helper, config_file = find_token_helper(environment, home)
@@ -174,28 +176,28 @@ def select_login(
         return replace(access(f"the token helper {helper} in {config_file}"), token_helper=helper)
     if not (home / TOKEN_FILE).is_file():
         why = "no token found in --token-file, BAO_TOKEN, a token helper or ~/.vault-token"
-        hint = "; ".join(filter(None, ("run bao login, or give --token-file FILE", without_login)))
+        hint = "; ".join(filter(None, ("run bao login, or give --token-file FILE", no_login_hint)))
         raise ConfigurationError("log in to the server", why, hint=hint)
     return access("~/.vault-token", home / TOKEN_FILE)
 
 
 def select_server(
-    options: ServerOptions, environment: Mapping[str, str], home: Path, *, without_login: str = ""
+    options: ServerOptions, environment: Mapping[str, str], home: Path, *, no_login_hint: str = ""
 ) -> SelectedServer | None:
     """Return the servers and the login, or None if no server is specified.
 
     Raises ConfigurationError for an invalid address, and for a missing token.
     """
-    variables = _Variables(environment)
+    variables = _ClientVariables(environment)
     connection = select_connection(options, environment)
     if not connection.addresses:
         return None
     for address in connection.addresses:
         parse_address(address)
-    skip_verify = variables.get(_SKIP_VERIFY).lower() in _TRUE
-    login = select_login(connection, options, environment, home, without_login=without_login)
+    skip_verify = variables.get(_SKIP_VERIFY).lower() in _TRUE_VALUES
+    login = select_login(connection, options, environment, home, no_login_hint=no_login_hint)
     settings = replace(login, skip_verify=skip_verify)
-    variable_name = variables.named
+    variable_name = variables.effective_name
     ca_variable = "CACERT" if variables.get("CACERT") else "CAPATH"
     sources = (
         (
@@ -205,7 +207,7 @@ def select_server(
         ),
         (
             "ca",
-            shown_name(connection.ca_file),
+            redact_path(connection.ca_file),
             "--ca-file" if options.ca_file is not None else variable_name(ca_variable),
         ),
         (
@@ -213,29 +215,29 @@ def select_server(
             connection.server_name,
             "--server-name" if options.server_name else variable_name("TLS_SERVER_NAME"),
         ),
-        ("client certificate", shown_name(connection.client_cert_file), variable_name("CLIENT_CERT")),
+        ("client certificate", redact_path(connection.client_cert_file), variable_name("CLIENT_CERT")),
         ("accepted certificates", "any" if skip_verify else "", variable_name(_SKIP_VERIFY)),
         ("token", "(not shown)", settings.login_source),
     )
     return SelectedServer(settings, tuple(source for source in sources if source[1]))
 
 
-def client_certificate(environment: Mapping[str, str]) -> tuple[str, str]:
+def client_certificate_files(environment: Mapping[str, str]) -> tuple[str, str]:
     """Return the paths of the client certificate and its key; both empty if neither is set.
 
     Raises ConfigurationError if only one of them is set.
     """
-    variables = _Variables(environment)
+    variables = _ClientVariables(environment)
     certificate = variables.get("CLIENT_CERT")
     key = variables.get("CLIENT_KEY")
     if bool(certificate) != bool(key):
-        missing = variables.named("CLIENT_KEY" if certificate else "CLIENT_CERT")
+        missing = variables.effective_name("CLIENT_KEY" if certificate else "CLIENT_CERT")
         why = f"{missing} is not set"
         raise ConfigurationError("find the client certificate and its key", why, hint="set both, or neither")
     return certificate, key
 
 
-def refuse_server_options(options: ServerOptions) -> None:
+def reject_server_options(options: ServerOptions) -> None:
     """Raise ConfigurationError if any server option is set. For runs whose document names the servers."""
     if options != ServerOptions():
         why = "the document names the servers, and server options only work with --target"
@@ -246,7 +248,7 @@ def refuse_server_options(options: ServerOptions) -> None:
         )
 
 
-class _Variables:
+class _ClientVariables:
     """The environment variables that OpenBao's and Vault's tools use."""
 
     def __init__(self, environment: Mapping[str, str]) -> None:
@@ -254,11 +256,11 @@ class _Variables:
 
     def get(self, name: str) -> str:
         """Return the value of BAO_<name>, else of VAULT_<name>, else ""."""
-        return self._environment.get(self.named(name), "")
+        return self._environment.get(self.effective_name(name), "")
 
-    def named(self, name: str) -> str:
+    def effective_name(self, name: str) -> str:
         """Return the first of BAO_<name> and VAULT_<name> that is set, or BAO_<name> if neither is."""
-        names = [f"{prefix}{name}" for prefix in _PREFIXES]
+        names = [f"{prefix}{name}" for prefix in _VARIABLE_PREFIXES]
         return next((candidate for candidate in names if self._environment.get(candidate)), names[0])
 
 
@@ -267,22 +269,22 @@ def find_token_helper(environment: Mapping[str, str], home: Path) -> tuple[str, 
 
     Raises ConfigurationError if the file cannot be read, or does not name a program by its absolute path.
     """
-    config_path = next((environment[name] for name in _VARIABLES if environment.get(name)), "")
-    files = [Path(config_path).expanduser()] if config_path else [home / name for name in FILES]
+    config_path = next((environment[name] for name in _CLIENT_CONFIG_VARIABLES if environment.get(name)), "")
+    files = [Path(config_path).expanduser()] if config_path else [home / name for name in CLIENT_CONFIG_FILES]
     for file in files:
-        if helper := _read_helper(file):
+        if helper := _read_token_helper_path(file):
             return helper, str(file)
     return "", ""
 
 
-def _read_helper(file: Path) -> str:
+def _read_token_helper_path(file: Path) -> str:
     """Return the `token_helper` setting of a file, or "": other tools use files of the same name."""
     doing = f"read the token helper from {file}"
     if may_be_secret(file):
         return ""  # it may even be too long to stat
     if not file.is_file():
         return ""
-    match = _SETTING.search(_COMMENT.sub("", read_text(file, doing)))
+    match = _TOKEN_HELPER_PATTERN.search(_BLOCK_COMMENT_PATTERN.sub("", read_text(file, doing)))
     if match is None:
         return ""
     try:

@@ -12,33 +12,33 @@ from typing import Any, TypeVar
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.selection.cluster import ClusterSelection, missing_configuration, selection_options
+from bao_backup.cli.selection.cluster import ClusterSelection, missing_configuration_error, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
-from bao_backup.cli.selection.target import SelectedBackups, find_copies, select_backups, selected_at
+from bao_backup.cli.selection.target import SelectedBackups, find_copies, select_backups, select_in_target
 from bao_backup.core.attestations.statement import AttestationKind, Predicate
 from bao_backup.core.catalog.name_matching import is_id
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.executor.attestations import attest_beside
+from bao_backup.executor.attestations import record_attestation
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.catalog.find import LATEST
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable
-from bao_backup.flows.targets.failover import Copies, read_any
-from bao_backup.flows.verify.reader import unless_damaged, verify_listed
+from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
+from bao_backup.flows.verify.reader import verify_after_listing, verify_on_error
 from bao_backup.flows.verify.source import SnapshotSource, find_object, open_source
 from bao_backup.terminal.output import print_message, quiet_option
-from bao_backup.terminal.progress import reporter_for
+from bao_backup.terminal.progress import create_reporter
 from bao_backup.terminal.reporter import ScopedReporter
-from bao_backup.wiring import identities_in, stopped_by_signals
+from bao_backup.wiring import cancel_on_signals, load_identities
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True)
-class NamedSnapshot:
+class SelectedSnapshot:
     """A snapshot and its location."""
 
     store: Readable
@@ -52,72 +52,72 @@ class NamedSnapshot:
         """The path, or the store's location with the key, for messages."""
         return f"{self.store.location}/{self.stored.key}" if self.store.location else self.stored.key
 
-    def source(self, context: RunContext) -> SnapshotSource:
+    def open_source(self, context: RunContext) -> SnapshotSource:
         """Open the snapshot for reading, together with its receipt."""
         recorder = None if self.selected is None else self.selected.recorder
         return open_source(self.store, self.stored, context._replace(identities=self.identities), recorder)
 
 
-class Snapshots:
+class SnapshotResolver:
     """Resolves each snapshot that a command reads once, and fails over to a copy if one is broken."""
 
     def __init__(self, source: ClusterSelection) -> None:
         self._source = source
-        self._found: dict[str, tuple[SelectedBackups, Copies]] = {}
-        self._copies: list[Copies] = []
+        self._resolved: dict[str, tuple[SelectedBackups, FailoverCopies]] = {}
+        self._copies: list[FailoverCopies] = []
 
-    def read(self, work: Callable[[], T]) -> T:
+    def with_failover(self, work: Callable[[], T]) -> T:
         """Return the result of `work`. If a backup that it opened fails, retry it with another copy."""
-        return read_any(self._copies, work)
+        return read_with_failover(self._copies, work)
 
     def open(
-        self, what: str, context: RunContext, *, partly: bool = False
-    ) -> tuple[NamedSnapshot, SnapshotSource]:
+        self, name: str, context: RunContext, *, partial_read: bool = False
+    ) -> tuple[SelectedSnapshot, SnapshotSource]:
         """Open the local file `name`, or else the backup with this key.
 
         Call it inside `with_failover`. `partial_read` is passed to the `open` method of the backup's copies.
         """
         context = context._replace(identities=self._identities)
-        if file := _find_file(what, self._source, self._identities):
-            return file, file.source(context)
-        if what not in self._found:
-            selected, copies = find_copies(self._source, what, context)
-            self._found[what] = selected, copies
+        if file := _find_file(name, self._source, self._identities):
+            return file, file.open_source(context)
+        if name not in self._resolved:
+            selected, copies = find_copies(self._source, name, context)
+            self._resolved[name] = selected, copies
             self._copies.append(copies)
-        selected, copies = self._found[what]
-        source = copies.open(lambda copy: copy.source(context), partly=partly)
+        selected, copies = self._resolved[name]
+        source = copies.open(lambda copy: copy.open(context), partial_read=partial_read)
         if copies.current.target.name != selected.target_name:
-            selected = selected_at(self._source, selected, copies.current.target)
-        return NamedSnapshot(source.store, source.stored, selected, self._identities), source
+            selected = select_in_target(self._source, selected, copies.current.target)
+        return SelectedSnapshot(source.store, source.stored, selected, self._identities), source
 
-    def has_other_targets(self, what: str) -> bool:
+    def has_other_targets(self, name: str) -> bool:
         """Whether this opened snapshot can fail over to a copy in another target."""
-        spec = self._found[what][0].spec if what in self._found else None
+        spec = self._resolved[name][0].spec if name in self._resolved else None
         return spec is not None and bool(spec.secondaries) and not self._source.target_name
 
     @functools.cached_property
     def _identities(self) -> tuple[object, ...]:
-        return identities_in(self._source.identity_files)
+        return load_identities(self._source.identity_files)
 
 
 @dataclass(frozen=True)
 class OpenSnapshot:
     """A snapshot with a decrypted barrier."""
 
-    named: NamedSnapshot
+    snapshot: SelectedSnapshot
     source: SnapshotSource
     unsealed: Unsealed
     reporter: ScopedReporter
 
 
-class Opening:
+class SnapshotOpener:
     """Opens and unseals snapshots with the backup selection and the keys of a command."""
 
     def __init__(self, backups: ClusterSelection, keys: KeySource, *, quiet: bool) -> None:
         self.backups = backups
         self.keys = keys
         self.quiet = quiet
-        self.snapshots = Snapshots(backups)
+        self.snapshots = SnapshotResolver(backups)
         #: Holds the keys for a failover, because standard input can be read only once.
         self._opener: Callable[[SnapshotSource], Unsealed] | None = None
 
@@ -135,32 +135,32 @@ class Opening:
         This happens afterwards, to show what a damaged backup still has. If a failover is possible it happens
         first, because the retry would repeat the output.
         """
-        with stopped_by_signals() as cancellation, reporter_for(quiet=self.quiet) as reporter:
+        with cancel_on_signals() as cancellation, create_reporter(quiet=self.quiet) as reporter:
             context = RunContext(SystemClock(), cancellation, reporter)
 
             def unseal() -> tuple[OpenSnapshot, ...]:
-                resolved = [self.snapshots.open(name, context, partly=True) for name in names]
+                resolved = [self.snapshots.open(name, context, partial_read=True) for name in names]
                 sources = [source for _, source in resolved]
-                self._opener = self._opener or self.keys.opener(cancellation, reporter)
+                self._opener = self._opener or self.keys.create_opener(cancellation, reporter)
                 unsealed = self.keys.unseal_all(sources, cancellation, reporter, opener=self._opener)
                 return tuple(
                     OpenSnapshot(snapshot, source, keys, reporter)
                     for (snapshot, source), keys in zip(resolved, unsealed, strict=True)
                 )
 
-            opened = self.snapshots.read(unseal)
+            opened = self.snapshots.with_failover(unseal)
             verify_first = any(map(self.snapshots.has_other_targets, names))
             sources = [snapshot.source for snapshot in opened]
             if listing and verify_first:
                 for source in sources:
-                    verify_listed(source)
+                    verify_after_listing(source)
             with ExitStack() as stack:
                 for source in sources:
-                    stack.enter_context(unless_damaged(source, SecretNotInBackupError, SealUnsupportedError))
+                    stack.enter_context(verify_on_error(source, SecretNotInBackupError, SealUnsupportedError))
                 yield opened
             if listing and not verify_first:
                 for source in sources:
-                    verify_listed(source)
+                    verify_after_listing(source)
 
 
 def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -171,30 +171,32 @@ def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
     @functools.wraps(command)
     def with_opening(*, source: ClusterSelection, keys: KeySource, quiet: bool, **options: Any) -> Any:
-        opening = Opening(source, keys, quiet=quiet)
-        return opening.snapshots.read(lambda: command(opening=opening, **options))
+        opening = SnapshotOpener(source, keys, quiet=quiet)
+        return opening.snapshots.with_failover(lambda: command(opening=opening, **options))
 
     return selection_options(identity_option(keys_options(quiet_option(with_opening))))
 
 
-def find_snapshot(what: str, source: ClusterSelection) -> NamedSnapshot:
+def find_snapshot(name: str, source: ClusterSelection) -> SelectedSnapshot:
     """Find the local file `name`, or else the backup with this key (or "latest"), without failover."""
-    identities = identities_in(source.identity_files)
-    if file := _find_file(what, source, identities):
+    identities = load_identities(source.identity_files)
+    if file := _find_file(name, source, identities):
         return file
-    selected = select_backups(source, key=what, stand_in=False)
-    stored = find_object(selected.store, selected.find_readable(what).key, selected.recorder)
-    return NamedSnapshot(selected.store, stored, selected, identities)
+    selected = select_backups(source, key=name, failover=False)
+    stored = find_object(selected.store, selected.find_backup_or_foreign(name).key, selected.recorder)
+    return SelectedSnapshot(selected.store, stored, selected, identities)
 
 
-def _find_file(what: str, source: ClusterSelection, identities: tuple[object, ...]) -> NamedSnapshot | None:
+def _find_file(
+    name: str, source: ClusterSelection, identities: tuple[object, ...]
+) -> SelectedSnapshot | None:
     """Return the local file `name`, or None. Raises ConfigurationError if there is no store either."""
-    if os.path.isfile(what):
-        if has_store(source) and (is_id(what) or what == LATEST):
-            print_message(f"warning: reading the file ./{what}, not a stored backup; for that, give its key")
-        file = SnapshotFile(Path(what))
-        return NamedSnapshot(file, file.head(str(Path(what))), None, identities)
-    require_store(what, source)
+    if os.path.isfile(name):
+        if has_store(source) and (is_id(name) or name == LATEST):
+            print_message(f"warning: reading the file ./{name}, not a stored backup; for that, give its key")
+        file = SnapshotFile(Path(name))
+        return SelectedSnapshot(file, file.head(str(Path(name))), None, identities)
+    require_store(name, source)
     return None
 
 
@@ -203,20 +205,20 @@ def has_store(source: ClusterSelection) -> bool:
     return source.config is not None or source.target is not None or "CLUSTER_NAME" in os.environ
 
 
-def require_store(what: str, source: ClusterSelection) -> None:
+def require_store(name: str, source: ClusterSelection) -> None:
     """Raise ConfigurationError for a name that is not a file, if there is no store to look in."""
     if not has_store(source):
-        if what == "latest":
-            raise missing_configuration()
-        why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
+        if name == "latest":
+            raise missing_configuration_error()
+        why = "it is a folder" if os.path.isdir(name) else "the file does not exist"
         hint = "give an existing file, or name a stored backup together with --config or --target"
-        raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
+        raise ConfigurationError(f"find the snapshot {name}", why, hint=hint)
 
 
-def write_statement(
-    snapshot: NamedSnapshot, kind: AttestationKind, sha256: str, predicate: Predicate
+def attest_snapshot(
+    snapshot: SelectedSnapshot, kind: AttestationKind, sha256: str, predicate: Predicate
 ) -> None:
     """Write an attestation next to a stored backup. If the store rejects it, only print a warning."""
     if snapshot.selected is not None:
-        for warning in attest_beside(snapshot.selected, snapshot.stored.key, kind, sha256, predicate):
+        for warning in record_attestation(snapshot.selected, snapshot.stored.key, kind, sha256, predicate):
             print_message(f"warning: {warning}")

@@ -13,18 +13,18 @@ import msgspec
 
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
-    check_together,
+    check_option_conflicts,
+    load_all_settings,
     load_document,
     load_settings,
-    load_settings_of_all,
 )
-from bao_backup.cli.selection.location import open_url, warn_of_nesting, with_real_target
-from bao_backup.cli.selection.lookup import lookup_in_document, lookup_of
-from bao_backup.cli.selection.without_document import cluster_of_target
-from bao_backup.core.catalog.listing import ClusterBackups, catalogue_of_all
+from bao_backup.cli.selection.location import open_target_url, resolve_target_root, warn_of_nesting
+from bao_backup.cli.selection.lookup import open_document_lookup, open_lookup
+from bao_backup.cli.selection.without_document import cluster_name_for_target
+from bao_backup.core.catalog.listing import ClusterBackups, build_cluster_catalogs
 from bao_backup.core.catalog.name_matching import find_backups
 from bao_backup.core.catalog.names import Task, is_object_name, parse_key
-from bao_backup.core.catalog.unmanaged import other_snapshots
+from bao_backup.core.catalog.unmanaged import foreign_snapshots
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
@@ -32,37 +32,37 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.objects import Stored
-from bao_backup.executor.targets.enclosing import find_enclosing, target_as_written
+from bao_backup.executor.targets.enclosing import find_enclosing_target, infer_original_target
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
-from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_other
+from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_foreign_object
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.long_wait import announcing_wait
+from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.progress import LogReporter
-from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
+from bao_backup.wiring import open_run_store, parse_trusted_keys, read_trusted_keys
 
 if TYPE_CHECKING:
-    from bao_backup.flows.targets.failover import Copies
+    from bao_backup.flows.targets.failover import FailoverCopies
     from bao_backup.flows.targets.listings import ListedTarget
     from bao_backup.flows.targets.lookup import Lookup
 
 __all__ = [
     "OpenTarget",
     "SelectedBackups",
-    "describe_others",
-    "elsewhere",
     "find_copies",
+    "foreign_snapshots_hint",
+    "nested_target_urls",
     "open_target",
+    "readable_signing_file",
+    "select_all_clusters",
     "select_backups",
-    "select_every_cluster",
-    "selected_at",
-    "signing_file_of",
+    "select_in_target",
 ]
 
 #: How many cluster names an error lists.
-NAMED = 20
+MAX_LISTED_NAMES = 20
 #: How many objects are searched for snapshots of other tools. A shared bucket may hold millions.
-_SEARCHED = 5000
+_MAX_SEARCHED_OBJECTS = 5000
 
 
 def select_backups(
@@ -71,8 +71,8 @@ def select_backups(
     *,
     key: str = "",
     tiers: bool = False,
-    stand_in: bool = True,
-    others: bool = True,
+    failover: bool = True,
+    allow_foreign: bool = True,
 ) -> SelectedBackups:
     """Select one cluster's backups in the target, with the credentials of a task if there is one.
 
@@ -85,48 +85,56 @@ def select_backups(
         ConfigurationError: the options contradict each other, or several clusters match.
         ObjectNotFoundError: the target has no backup of the cluster, or of any.
     """
-    check_together(source)
+    check_option_conflicts(source)
     tiers = tiers or key in {OLDEST, RANDOM}
     if source.target is None:
-        selected = _of_configuration(source, task, tiers=tiers)
-        lookup = lookup_of(source, selected, tiers=tiers) if key not in {"", OLDEST, RANDOM} else None
-        return _where_found(source, selected, lookup, key, stand_in=stand_in) if lookup else selected
-    trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
+        selected = _select_from_configuration(source, task, tiers=tiers)
+        lookup = open_lookup(source, selected, tiers=tiers) if key not in {"", OLDEST, RANDOM} else None
+        return (
+            _select_target_with_backup(source, selected, lookup, key, failover=failover)
+            if lookup
+            else selected
+        )
+    trusted = parse_trusted_keys(read_trusted_keys(source.trusted_keys))
     target = replace(open_target(source), tiers=tiers)
     try:
-        with announcing_wait(LogReporter(quiet=not key), lambda: f"{target.location} to list the backups"):
+        with report_long_wait(LogReporter(quiet=not key), lambda: f"{target.location} to list the backups"):
             return replace(_find_in_target(source, target, key), trusted=trusted)
     except (StorageError, ConfigurationError) as error:
         if error.transient:
             raise
         if (
             key
-            and others
+            and allow_foreign
             and isinstance(error, ObjectNotFoundError | StorageDeniedError | ConfigurationError)
         ):
             namespace, _, name = (source.cluster or "unnamed").rpartition("/")
             empty = SelectedBackups(target, namespace or "default", name, trusted=trusted, listed=())
             if _is_cluster_name(source.cluster or name):
-                foreign = find_other(target.store, empty.prefix, key)
+                foreign = find_foreign_object(target.store, empty.prefix, key)
                 if foreign and not _is_in_cluster_folder(target, foreign):
                     return empty
-        resolved = with_real_target(source)
+        resolved = resolve_target_root(source)
         if resolved == source:
             raise
-    return replace(_find_in_target(resolved, replace(open_url(resolved), tiers=tiers), key), trusted=trusted)
+    return replace(
+        _find_in_target(resolved, replace(open_target_url(resolved), tiers=tiers), key), trusted=trusted
+    )
 
 
 def _is_in_cluster_folder(target: OpenTarget, stored: Stored) -> bool:
     """Whether the object is one of our backups, which only looks foreign because the target is too deep."""
     if parse_key(stored.key, stored.key.rpartition("/")[0]) is None:
         return False
-    enclosing = find_enclosing(target)
+    enclosing = find_enclosing_target(target)
     return enclosing is not None and enclosing.confirmed
 
 
-def _of_configuration(source: ClusterSelection, task: Task | None, *, tiers: bool) -> SelectedBackups:
+def _select_from_configuration(
+    source: ClusterSelection, task: Task | None, *, tiers: bool
+) -> SelectedBackups:
     """Select the configured cluster in its primary target, or in the one given by --target-name."""
-    trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
+    trusted = parse_trusted_keys(read_trusted_keys(source.trusted_keys))
     if source.config is None:
         settings = load_settings(None, source.cluster, source.secrets)
         spec = None
@@ -135,50 +143,54 @@ def _of_configuration(source: ClusterSelection, task: Task | None, *, tiers: boo
             source.config, source.cluster, source.secrets, task, source.target_name
         )
     selected = SelectedBackups(
-        replace(_opened(settings), tiers=tiers),
+        replace(_open_run_target(settings), tiers=tiers),
         settings.namespace,
         settings.name,
         settings.retention,
-        trusted or trusted_keys_of(settings.trusted_keys),
-        signing_file_of(settings),
+        trusted or parse_trusted_keys(settings.trusted_keys),
+        readable_signing_file(settings),
         settings,
         spec=spec,
         target_name=source.target_name or PRIMARY,
     )
-    return replace(selected, lookup=cache(partial(lookup_in_document, source, selected)))
+    return replace(selected, lookup=cache(partial(open_document_lookup, source, selected)))
 
 
-def _where_found(
-    source: ClusterSelection, primary: SelectedBackups, lookup: Lookup, key: str, *, stand_in: bool
+def _select_target_with_backup(
+    source: ClusterSelection, primary: SelectedBackups, lookup: Lookup, key: str, *, failover: bool
 ) -> SelectedBackups:
     """Select the cluster in the target that has the backup `key`, or in the primary one if none has."""
-    copies = lookup.find(key, stand_in=stand_in)
+    copies = lookup.find(key, failover=failover)
     targets = lookup.targets
     if copies is None:
         return replace(primary, lookup=lambda: lookup)
-    _say_where(copies)
-    deciding = targets.wait_for(targets.deciding) if key == LATEST else ()
+    _report_source_target(copies)
+    deciding = targets.wait_for(targets.authoritative) if key == LATEST else ()
     return replace(
-        selected_at(source, primary, copies.current.target),
-        found={key: copies.current.backup},
+        select_in_target(source, primary, copies.current.target),
+        resolved={key: copies.current.backup},
         damaged=tuple(backup.key for target in deciding for backup in target.backups if backup.damaged),
         lookup=lambda: lookup,
     )
 
 
-def selected_at(source: ClusterSelection, primary: SelectedBackups, target: ListedTarget) -> SelectedBackups:
+def select_in_target(
+    source: ClusterSelection, primary: SelectedBackups, target: ListedTarget
+) -> SelectedBackups:
     """Select the cluster in one of a lookup's targets, reusing the lookup's listing."""
     if target.name != primary.target_name:
         primary = select_backups(replace(source, target_name=target.name), tiers=primary.target.tiers)
     return replace(primary, listed=target.backups)
 
 
-def _say_where(copies: Copies) -> None:
+def _report_source_target(copies: FailoverCopies) -> None:
     if copies.current is copies.original and copies.current.target.name != PRIMARY:
         print_message(f"the backup is in the target {copies.current.target.name}")
 
 
-def find_copies(source: ClusterSelection, key: str, context: RunContext) -> tuple[SelectedBackups, Copies]:
+def find_copies(
+    source: ClusterSelection, key: str, context: RunContext
+) -> tuple[SelectedBackups, FailoverCopies]:
     """Find the backup `key`, or another tool's snapshot, and the copies that it can fail over to.
 
     Return the cluster's backups in the primary or the selected target, and the copies. Raises the same errors
@@ -188,28 +200,28 @@ def find_copies(source: ClusterSelection, key: str, context: RunContext) -> tupl
         selected = select_backups(source, key=key)
     else:
         selected = select_backups(source)
-        if lookup := lookup_of(source, selected, context):
+        if lookup := open_lookup(source, selected, context):
             if copies := lookup.find(key):
-                _say_where(copies)
+                _report_source_target(copies)
                 return selected, copies
             selected = replace(selected, lookup=lambda: lookup)
-    return selected, selected.only_copy(selected.find_readable(key))
+    return selected, selected.without_failover(selected.find_backup_or_foreign(key))
 
 
-def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:
+def select_all_clusters(source: ClusterSelection) -> list[SelectedBackups]:
     """Select the named cluster, or else all clusters in the target. A cluster may have no backups.
 
     For an empty target, return the cluster that `backup` would write there. Listings include storage tiers.
     """
-    check_together(source)
+    check_option_conflicts(source)
     if source.target is None:
         return [select_backups(source, tiers=True)]
-    trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
-    source = with_real_target(source)
+    trusted = parse_trusted_keys(read_trusted_keys(source.trusted_keys))
+    source = resolve_target_root(source)
     target = replace(open_target(source), tiers=True)
-    clusters = [] if source.cluster else _here(target, _every_cluster(target))
+    clusters = [] if source.cluster else _direct_clusters(target, _list_all_clusters(target))
     if not clusters:
-        return [SelectedBackups(target, *cluster_of_target(source), trusted=trusted)]
+        return [SelectedBackups(target, *cluster_name_for_target(source), trusted=trusted)]
     return [
         SelectedBackups(target, cluster.namespace, cluster.cluster, trusted=trusted, listed=cluster.backups)
         for cluster in clusters
@@ -219,18 +231,18 @@ def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:
 def _find_in_target(source: ClusterSelection, target: OpenTarget, key: str) -> SelectedBackups:
     """Select the cluster named by --cluster, the target's only one, or the one with the backup `key`."""
     if source.cluster:
-        return _named(target, source.cluster)
-    clusters = _every_cluster(target)
-    candidates = _here(target, clusters)
+        return _select_named_cluster(target, source.cluster)
+    clusters = _list_all_clusters(target)
+    candidates = _direct_clusters(target, clusters)
     if not candidates:
-        why, hint = _what_is_there(target, clusters)
+        why, hint = _describe_available_clusters(target, clusters)
         raise ObjectNotFoundError(f"find a cluster in {target.location}", why, hint=hint)
     if len(candidates) > 1:
         with_backup = [cluster for cluster in candidates if find_backups(cluster.backups, key)]
         if len(with_backup) == 1:
             candidates = with_backup
     if len(candidates) > 1:
-        why, hint = _what_is_there(target, clusters)
+        why, hint = _describe_available_clusters(target, clusters)
         raise ConfigurationError(f"choose a cluster of {target.location}", why, hint=hint)
     (match,) = candidates
     return SelectedBackups(target, match.namespace, match.cluster, listed=match.backups)
@@ -242,38 +254,38 @@ def open_target(source: ClusterSelection) -> OpenTarget:
     Raises:
         ConfigurationError: the options contradict each other, or the configuration has several targets.
     """
-    check_together(source)
+    check_option_conflicts(source)
     if source.target is None:
-        return _opened(_settings_of_target(source))
-    opened = open_url(source)
-    _warn(opened.target)
+        return _open_run_target(_load_target_settings(source))
+    opened = open_target_url(source)
+    _print_target_warnings(opened.target)
     return opened
 
 
-def signing_file_of(run: RunSettings) -> str:
+def readable_signing_file(run: RunSettings) -> str:
     """Return the signing key's path, or "" if it is not readable: users need not have the key."""
     return run.signing_key if run.signing_key and os.access(run.signing_key, os.R_OK) else ""
 
 
-def _warn(target: Target) -> None:
+def _print_target_warnings(target: Target) -> None:
     """Print the warnings about this store."""
     for warning in target.warnings:
         print_message(f"warning: {warning}")
 
 
-def _opened(settings: RunSettings) -> OpenTarget:
-    _warn(settings.target)
-    return OpenTarget(store_of(settings), settings.target, settings.credentials)
+def _open_run_target(settings: RunSettings) -> OpenTarget:
+    _print_target_warnings(settings.target)
+    return OpenTarget(open_run_store(settings), settings.target, settings.credentials)
 
 
-def _settings_of_target(source: ClusterSelection) -> RunSettings:
+def _load_target_settings(source: ClusterSelection) -> RunSettings:
     """Load settings that describe the selected target. Without --cluster, all clusters must share it."""
     if source.config is not None and source.target_name:
         return load_document(source.config, source.cluster, source.secrets, None, source.target_name)[0]
     if source.config is None or source.cluster is not None:
         return load_settings(source.config, source.cluster, source.secrets)
-    all_settings = load_settings_of_all(source.config, source.secrets)
-    targets = {_place_of(settings): settings for settings in all_settings}
+    all_settings = load_all_settings(source.config, source.secrets)
+    targets = {_target_identity(settings): settings for settings in all_settings}
     if len(targets) > 1:
         why = f"its clusters have {len(targets)} different targets"
         hint = "select one cluster with --cluster, or give --target"
@@ -281,13 +293,13 @@ def _settings_of_target(source: ClusterSelection) -> RunSettings:
     return all_settings[0]
 
 
-def _place_of(settings: RunSettings) -> tuple[str, ...]:
+def _target_identity(settings: RunSettings) -> tuple[str, ...]:
     target = settings.target
     path_prefix = target.path_prefix.strip("/")
     return (target.provider, target.account, target.endpoint, target.bucket, target.path, path_prefix)
 
 
-def _every_cluster(target: OpenTarget) -> tuple[ClusterBackups, ...]:
+def _list_all_clusters(target: OpenTarget) -> tuple[ClusterBackups, ...]:
     """List all clusters in the target. The least-privilege permissions from `policy` do not allow this."""
     top_level_backups: list[Stored] = []
 
@@ -298,16 +310,20 @@ def _every_cluster(target: OpenTarget) -> tuple[ClusterBackups, ...]:
             yield stored
 
     try:
-        clusters = catalogue_of_all(objects(), target.path_prefix)
+        clusters = build_cluster_catalogs(objects(), target.path_prefix)
     except StorageDeniedError as error:
         hint = f"name the cluster with --cluster, so that only its folder is listed; or {error.hint}"
         raise type(error)(error.doing, error.why, hint=hint, details=error.details) from error
-    if top_level_backups and _here(target, clusters) and (enclosing := find_enclosing(target)):
+    if (
+        top_level_backups
+        and _direct_clusters(target, clusters)
+        and (enclosing := find_enclosing_target(target))
+    ):
         warn_of_nesting(enclosing)
     return clusters
 
 
-def _named(target: OpenTarget, cluster: str) -> SelectedBackups:
+def _select_named_cluster(target: OpenTarget, cluster: str) -> SelectedBackups:
     """Select a cluster by name. An unknown name is an error: a typo must not look like an empty catalog."""
     namespace, _, name = cluster.rpartition("/")
     selected = SelectedBackups(target, namespace or "default", name)
@@ -315,7 +331,7 @@ def _named(target: OpenTarget, cluster: str) -> SelectedBackups:
     if not listed:
         doing = f"find the cluster {selected.namespace}/{name} in {target.location}"
         try:
-            why, hint = _instead_of(target, target.clusters(), name)
+            why, hint = _explain_missing_cluster(target, target.clusters(), name)
         except StorageDeniedError:
             why = "the cluster has no backups, and the credentials lack permission to list other clusters"
             hint = "check the cluster's name and the prefix"
@@ -328,55 +344,62 @@ def _is_cluster_name(cluster: str) -> bool:
     return is_object_name(namespace or "default") and is_object_name(name)
 
 
-def elsewhere(target: OpenTarget, found: Sequence[ClusterBackups]) -> tuple[str, ...]:
+def nested_target_urls(target: OpenTarget, clusters: Sequence[ClusterBackups]) -> tuple[str, ...]:
     """Return quoted --target URLs for the clusters that were found under a longer path prefix."""
 
     def nested_target(cluster: ClusterBackups) -> Target:
         folder = cluster.backups[0].key.rpartition("/")[0]
-        written = target_as_written(target, folder, cluster.backups)
+        written = infer_original_target(target, folder, cluster.backups)
         return written or msgspec.structs.replace(target.target, path_prefix=cluster.path_prefix)
 
     by_prefix = {
-        cluster.path_prefix: cluster for cluster in found if cluster.path_prefix != target.path_prefix
+        cluster.path_prefix: cluster for cluster in clusters if cluster.path_prefix != target.path_prefix
     }
     return tuple(f'"{format_target_url(nested_target(by_prefix[prefix]))}"' for prefix in sorted(by_prefix))
 
 
-def _here(target: OpenTarget, found: Sequence[ClusterBackups]) -> list[ClusterBackups]:
+def _direct_clusters(target: OpenTarget, clusters: Sequence[ClusterBackups]) -> list[ClusterBackups]:
     """Return the clusters directly under the target's path prefix."""
-    return [cluster for cluster in found if cluster.path_prefix == target.path_prefix]
+    return [cluster for cluster in clusters if cluster.path_prefix == target.path_prefix]
 
 
-def _instead_of(target: OpenTarget, found: Sequence[ClusterBackups], name: str) -> tuple[str, str]:
+def _explain_missing_cluster(
+    target: OpenTarget, clusters: Sequence[ClusterBackups], name: str
+) -> tuple[str, str]:
     """Return (why, hint) for a missing cluster. Suggest a namesake in another namespace or prefix."""
-    namesakes = [cluster for cluster in found if cluster.cluster == name.lower()]
+    namesakes = [cluster for cluster in clusters if cluster.cluster == name.lower()]
     if len(namesakes) != 1:
-        return _what_is_there(target, found)
+        return _describe_available_clusters(target, clusters)
     other = f"{namesakes[0].namespace}/{namesakes[0].cluster}"
-    if urls := elsewhere(target, namesakes):
+    if urls := nested_target_urls(target, namesakes):
         why = f"the backups of {other} are below a longer prefix"
         return why, f"give --target {urls[0]} --cluster {other}"
-    return _what_is_there(target, found)[0], f"did you mean --cluster {other}?"
+    return _describe_available_clusters(target, clusters)[0], f"did you mean --cluster {other}?"
 
 
-def _what_is_there(target: OpenTarget, found: Sequence[ClusterBackups]) -> tuple[str, str]:
+def _describe_available_clusters(target: OpenTarget, clusters: Sequence[ClusterBackups]) -> tuple[str, str]:
     """Return (why, hint) that describe what the target holds, when no cluster could be selected."""
-    names = [f"{cluster.namespace}/{cluster.cluster}" for cluster in _here(target, found)]
+    names = [f"{cluster.namespace}/{cluster.cluster}" for cluster in _direct_clusters(target, clusters)]
     if names:
         if len(names) == 1:
             return f"there is {names[0]}", f"select it with --cluster {names[0]}"
-        return f"there are {_some(names)}", "name one of them with --cluster"
-    urls = elsewhere(target, found)
+        return f"there are {_format_names(names)}", "name one of them with --cluster"
+    urls = nested_target_urls(target, clusters)
     if urls:
-        return "the target itself has no backups", f"backups are below {_some(urls)}: give that as --target"
-    hint = describe_others(target) or "check the bucket and the prefix"
+        return (
+            "the target itself has no backups",
+            f"backups are below {_format_names(urls)}: give that as --target",
+        )
+    hint = foreign_snapshots_hint(target) or "check the bucket and the prefix"
     return "the target has no backups of any cluster", hint
 
 
-def describe_others(target: OpenTarget) -> str:
+def foreign_snapshots_hint(target: OpenTarget) -> str:
     """Return a hint about other tools' snapshots, or "" if the start of the listing has none."""
     try:
-        first = next(other_snapshots(islice(target.store.list(target.path_prefix), _SEARCHED)), None)
+        first = next(
+            foreign_snapshots(islice(target.store.list(target.path_prefix), _MAX_SEARCHED_OBJECTS)), None
+        )
     except StorageDeniedError:
         return ""  # least-privilege credentials list only the cluster's folder
     if first is None:
@@ -387,6 +410,6 @@ def describe_others(target: OpenTarget) -> str:
     )
 
 
-def _some(names: Sequence[str]) -> str:
-    more = f" and {len(names) - NAMED} more" if len(names) > NAMED else ""
-    return ", ".join(names[:NAMED]) + more
+def _format_names(names: Sequence[str]) -> str:
+    more = f" and {len(names) - MAX_LISTED_NAMES} more" if len(names) > MAX_LISTED_NAMES else ""
+    return ", ".join(names[:MAX_LISTED_NAMES]) + more

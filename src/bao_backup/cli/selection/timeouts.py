@@ -12,7 +12,7 @@ import click
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.run.settings import DEFAULT_DEADLINE
+from bao_backup.core.run.settings import DEFAULT_DEADLINE_SECONDS
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.flows.leader import LeaderRetryPolicy
 from bao_backup.terminal.confirm import is_terminal
@@ -20,7 +20,7 @@ from bao_backup.terminal.confirm import is_terminal
 P = TypeVar("P", bound=LeaderRetryPolicy)
 #: How long an interactive run waits for a server that refuses connections. It may be starting, but more often
 #: the port is wrong.
-REFUSED_WAIT = 20.0
+REFUSED_WAIT_SECONDS = 20.0
 
 wait_option = click.option(
     "--wait",
@@ -42,23 +42,25 @@ class Seconds(click.FloatRange):
         return super().convert(value, param, ctx)
 
 
-def retry_policy(kind: type[P], wait: str | None) -> P:
+def retry_policy_from_wait(policy_type: type[P], wait: str | None) -> P:
     """Build the retry policy for `--wait`. Without that option, a wrong address fails immediately.
 
     Raises ConfigurationError if `wait` is not a valid duration.
     """
     if wait is None:
-        return kind(wrong_address_wait=0.0, refused_wait=REFUSED_WAIT if is_terminal() else inf)
+        return policy_type(
+            wrong_address_wait=0.0, refused_wait=REFUSED_WAIT_SECONDS if is_terminal() else inf
+        )
     duration = parse_duration(wait)
     if duration < timedelta():
         raise ConfigurationError(
             f"read --wait {wait}", "the duration is negative", hint="give one such as 10m"
         )
     seconds = duration.total_seconds()
-    return kind(leader_wait=seconds, wrong_address_wait=seconds, uninitialized_wait=seconds)
+    return policy_type(leader_wait=seconds, wrong_address_wait=seconds, uninitialized_wait=seconds)
 
 
-def seconds_of(timeout: str | None) -> float | None:
+def parse_timeout(timeout: str | None) -> float | None:
     """Parse `--timeout` into seconds, or return None if unset. Raises ConfigurationError if invalid."""
     if timeout is None:
         return None
@@ -68,11 +70,11 @@ def seconds_of(timeout: str | None) -> float | None:
     return duration.total_seconds()
 
 
-def longest_pause(source: ClusterSelection) -> float:
+def load_stall_timeout(source: ClusterSelection) -> float:
     """Return how many seconds a task may go without progress: the deadline of its cluster's backups."""
     if source.config is not None and source.target is None:
         # The task reports a document that cannot be read.
         with suppress(BaoBackupError), open_document(source.config, source.cluster) as document:
             if document.spec.backup is not None:
                 return document.spec.backup.active_deadline_seconds
-    return DEFAULT_DEADLINE
+    return DEFAULT_DEADLINE_SECONDS

@@ -6,27 +6,27 @@ import os
 from pathlib import Path
 
 from bao_backup.cli.selection.cluster import ClusterSelection
-from bao_backup.cli.selection.location import with_real_target
+from bao_backup.cli.selection.location import resolve_target_root
 from bao_backup.cli.selection.server_options import SelectedServer, ServerOptions, select_server
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.file_names import absolute_name
+from bao_backup.file_names import absolute_unless_secret
 from bao_backup.terminal.output import print_message
 
 #: The cluster of `backup` and `check` with --target, if --cluster is not given. The target may be empty yet.
 DEFAULT_CLUSTER = "default/openbao"
 
 
-def cluster_of_target(source: ClusterSelection) -> tuple[str, str]:
+def cluster_name_for_target(source: ClusterSelection) -> tuple[str, str]:
     """Return the namespace and name of the cluster that is backed up to `--target`."""
     namespace, _, name = (source.cluster or DEFAULT_CLUSTER).rpartition("/")
     return namespace or "default", name
 
 
-def settings_of_target(source: ClusterSelection, options: ServerOptions) -> RunSettings:
+def settings_from_options(source: ClusterSelection, options: ServerOptions) -> RunSettings:
     """Build the settings of a backup to `--target`.
 
     Raises ConfigurationError without a server or a login.
@@ -35,9 +35,9 @@ def settings_of_target(source: ClusterSelection, options: ServerOptions) -> RunS
     if server is None:
         why = "no address is given"
         raise ConfigurationError("back up a server", why, hint="set BAO_ADDR, or give --address URL")
-    source = with_real_target(source, writes=True)
-    namespace, name = cluster_of_target(source)
-    folder = "" if source.credentials is None else absolute_name(source.credentials)
+    source = resolve_target_root(source, writes=True)
+    namespace, name = cluster_name_for_target(source)
+    folder = "" if source.credentials is None else absolute_unless_secret(source.credentials)
     return RunSettings(
         namespace=namespace,
         name=name,

@@ -27,9 +27,9 @@ from bao_backup.core.values import Value
 #: The chart renders patterns into expressions: no quotes, no backslashes, nothing special but `*`.
 Pattern = Annotated[str, Meta(min_length=1, max_length=253, pattern=r"^[A-Za-z0-9._:/@*-]+$")]
 #: The OpenBao operator's names for Secrets that hold the keys to a whole cluster. Never allowed.
-KEYS_OF_CLUSTERS = ("*-root-token", "*-unseal-key", "*-tls-*")
+CLUSTER_KEY_SECRETS = ("*-root-token", "*-unseal-key", "*-tls-*")
 #: The environment variables allowed by default, mainly for proxies and cloud identities.
-_VARIABLES = tuple(
+_DEFAULT_VARIABLES = tuple(
     sorted(
         [
             "*_PROXY",
@@ -43,11 +43,11 @@ _VARIABLES = tuple(
 )
 
 #: Resolvers treat a host whose last label is numeric as an IPv4 address: "10.0.0.1", "127.1", "0x7f000001".
-_NUMBER = re.compile(r"0x[0-9a-f]*|[0-9]+")
-_PLAIN_ADDRESS = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}")
+_NUMERIC_LABEL_PATTERN = re.compile(r"0x[0-9a-f]*|[0-9]+")
+_DOTTED_QUAD_PATTERN = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}")
 #: Labels in the DNS names of Services and Pods, whatever the cluster's domain.
-_OF_CLUSTERS = {"svc", "pod"}
-_METADATA = "metadata.google.internal"
+_CLUSTER_DNS_LABELS = {"svc", "pod"}
+_GCP_METADATA_HOST = "metadata.google.internal"
 #: Metadata services that are not link-local: Amazon's, Azure's, Alibaba's.
 _METADATA_ADDRESSES = {"fd00:ec2::254", "fd00:ec2::23", "168.63.129.16", "100.100.100.200"}
 
@@ -68,7 +68,7 @@ class Allowlist(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "projected",
         "secret",
     )
-    variables: tuple[Pattern, ...] = _VARIABLES
+    variables: tuple[Pattern, ...] = _DEFAULT_VARIABLES
     priority_classes: tuple[Pattern, ...] = ()
     #: Token audiences, in addition to the manager's default one.
     audiences: tuple[Pattern, ...] = ()
@@ -83,7 +83,9 @@ class Allowlist(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     #: Whether `spec.network.egressRules` opens the NetworkPolicy of runs.
     egress_rules: bool = False
 
-    def including(self, *, image: str, audience: str, api_audiences: tuple[str, ...] = ()) -> Allowlist:
+    def with_manager_defaults(
+        self, *, image: str, audience: str, api_audiences: tuple[str, ...] = ()
+    ) -> Allowlist:
         """Return a copy that also allows the manager's own image and audience, and has `api_audiences`."""
         return replace(
             self,
@@ -94,11 +96,11 @@ class Allowlist(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     def allows_audience(self, audience: str) -> bool:
         """Return whether a pod may have a token for this audience."""
-        return matches(audience, self.audiences) and audience not in self.api_audiences
+        return matches_any(audience, self.audiences) and audience not in self.api_audiences
 
     def allows_secret(self, name: str) -> bool:
         """Return whether a document may reference this Secret."""
-        return not matches(name, (*KEYS_OF_CLUSTERS, *self.refused_secrets))
+        return not matches_any(name, (*CLUSTER_KEY_SECRETS, *self.refused_secrets))
 
 
 def parse_allowlist(text: str) -> Allowlist:
@@ -114,13 +116,13 @@ def parse_allowlist(text: str) -> Allowlist:
         raise ConfigurationError("read the allowlist", str(error), hint=hint) from error
 
 
-def matches(text: str, patterns: Iterable[str]) -> bool:
+def matches_any(text: str, patterns: Iterable[str]) -> bool:
     """Return whether the whole text matches one of the patterns."""
-    return _compiled(tuple(patterns)).fullmatch(text) is not None
+    return _compile_patterns(tuple(patterns)).fullmatch(text) is not None
 
 
 @cache
-def _compiled(patterns: tuple[str, ...]) -> re.Pattern[str]:
+def _compile_patterns(patterns: tuple[str, ...]) -> re.Pattern[str]:
     """Compile wildcard patterns into one regular expression, which never matches if there are none."""
     alternatives = (".*".join(map(re.escape, pattern.split("*"))) for pattern in patterns)
     return re.compile("|".join(alternatives) if patterns else "(?!)", re.DOTALL)
@@ -133,11 +135,16 @@ def allows_store(url: str, allowlist: Allowlist) -> bool:
     one or two labels count as inside, because pods first resolve "minio" and "minio.storage" as Services. So
     do IP addresses, because internal and external ones cannot be distinguished.
     """
-    host = _host(url)
-    if not url or matches(host, allowlist.endpoints):
+    host = _parse_host(url)
+    if not url or matches_any(host, allowlist.endpoints):
         return True
     labels = host.split(".")
-    return not (_is_address(host) or len(labels) <= 2 or _is_special(host) or _OF_CLUSTERS & set(labels))
+    return not (
+        _is_ip_address(host)
+        or len(labels) <= 2
+        or _is_localhost_or_metadata(host)
+        or _CLUSTER_DNS_LABELS & set(labels)
+    )
 
 
 def allows_server(url: str, allowlist: Allowlist, namespace: str) -> bool:
@@ -145,47 +152,47 @@ def allows_server(url: str, allowlist: Allowlist, namespace: str) -> bool:
 
     The node, its metadata service, and `.svc` or `.pod` names in other namespaces must be on the allowlist.
     """
-    host = _host(url)
-    if matches(host, allowlist.endpoints):
+    host = _parse_host(url)
+    if matches_any(host, allowlist.endpoints):
         return True
-    if _is_special(host) or (_is_address(host) and not _is_routed(host)):
+    if _is_localhost_or_metadata(host) or (_is_ip_address(host) and not _is_routable(host)):
         return False
     labels = host.split(".")
     for index, label in enumerate(labels):
-        if index > 0 and label in _OF_CLUSTERS:
+        if index > 0 and label in _CLUSTER_DNS_LABELS:
             return labels[index - 1] == namespace
     return True
 
 
-def with_plain_http(spec: Any, part: str, hosts: Sequence[str]) -> Any:
+def with_plain_http(spec: Any, section: str, hosts: Sequence[str]) -> Any:
     """Return the raw `spec` with `allowInsecure` set in the section's target if its host matches `hosts`.
 
     The spec may be invalid. An explicit `allowInsecure` is not overridden.
     """
     with suppress(LookupError, TypeError, AttributeError, ValueError):  # document validation reports it
-        target = spec[part]["target"]
-        if matches(_host(target["endpoint"]), hosts):
-            return spec | {part: spec[part] | {"target": {"allowInsecure": True} | target}}
+        target = spec[section]["target"]
+        if matches_any(_parse_host(target["endpoint"]), hosts):
+            return spec | {section: spec[section] | {"target": {"allowInsecure": True} | target}}
     return spec
 
 
 @lru_cache(maxsize=128)
-def _host(url: str) -> str:
+def _parse_host(url: str) -> str:
     return (urlsplit(url.strip()).hostname or "").removesuffix(".")
 
 
-def _is_special(name: str) -> bool:
+def _is_localhost_or_metadata(host: str) -> bool:
     """Return whether the host name refers to this machine or to a cloud's metadata service."""
-    return name in {"localhost", _METADATA} or name.endswith(".localhost")
+    return host in {"localhost", _GCP_METADATA_HOST} or host.endswith(".localhost")
 
 
-def _is_address(name: str) -> bool:
-    return ":" in name or _NUMBER.fullmatch(name.rpartition(".")[2]) is not None
+def _is_ip_address(host: str) -> bool:
+    return ":" in host or _NUMERIC_LABEL_PATTERN.fullmatch(host.rpartition(".")[2]) is not None
 
 
-def _is_routed(address: str) -> bool:
+def _is_routable(address: str) -> bool:
     """Return whether an IP address is in standard notation and may belong to another machine."""
-    if ":" not in address and _PLAIN_ADDRESS.fullmatch(address) is None:
+    if ":" not in address and _DOTTED_QUAD_PATTERN.fullmatch(address) is None:
         return False
     try:
         parsed = ip_address(address.partition("%")[0])

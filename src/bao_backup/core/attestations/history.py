@@ -14,21 +14,21 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.bounds import decode_json
-from bao_backup.core.catalog.names import HistoryName, history_key, moved_to, parse_history_key
+from bao_backup.core.catalog.names import HistoryName, history_key, parse_history_key, relocate_key
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.storage.settings import MIB
 from bao_backup.core.values import Moment, Value
 
 HISTORY_VERSION = 1
 #: Once a record reaches this size, the next backup starts a new one.
-_FULL = 2 * MIB
+_TARGET_RECORD_BYTES = 2 * MIB
 #: Readers reject a larger record.
-MAXIMUM_RECORD_SIZE = 32 * MIB
+MAX_HISTORY_RECORD_BYTES = 32 * MIB
 #: One prune deletes at most this many records, oldest first.
-_EXPIRED_AT_ONCE = 200
+_MAX_EXPIRED_PER_PRUNE = 200
 
 
-class Entry(Value, frozen=True, kw_only=True, omit_defaults=False):
+class HistoryEntry(Value, frozen=True, kw_only=True, omit_defaults=False):
     """One backup as it was listed, with the contents of its receipt and attestations."""
 
     key: str
@@ -42,37 +42,37 @@ class Entry(Value, frozen=True, kw_only=True, omit_defaults=False):
     objects: dict[str, str]
 
 
-class Record(Value, frozen=True, kw_only=True, omit_defaults=False):
+class HistoryRecord(Value, frozen=True, kw_only=True, omit_defaults=False):
     """The backups of one deletion."""
 
     history: int = HISTORY_VERSION
     time: Moment
     tool: str
-    backups: tuple[Entry, ...]
+    backups: tuple[HistoryEntry, ...]
 
 
-class _Version(msgspec.Struct):
+class _RecordVersion(msgspec.Struct):
     history: int
 
 
-def encode_records(entries: Iterable[Entry], now: datetime, days: int, tool: str) -> dict[str, bytes]:
+def encode_records(entries: Iterable[HistoryEntry], now: datetime, days: int, tool: str) -> dict[str, bytes]:
     """Encode the entries of one folder as history records. Returns each record's body by its key."""
     records = {}
-    for batch in _groups(entries):
-        record = Record(time=now, tool=tool, backups=batch)
+    for batch in _batch_by_size(entries):
+        record = HistoryRecord(time=now, tool=tool, backups=batch)
         body = msgspec.json.format(msgspec.json.encode(record)) + b"\n"
         folder = batch[0].key.rpartition("/")[0]
         records[history_key(HistoryName(folder, now, days, _digest(body)))] = body
     return records
 
 
-def _groups(entries: Iterable[Entry]) -> Iterator[tuple[Entry, ...]]:
-    batch: list[Entry] = []
+def _batch_by_size(entries: Iterable[HistoryEntry]) -> Iterator[tuple[HistoryEntry, ...]]:
+    batch: list[HistoryEntry] = []
     size = 0
     for entry in entries:
         batch.append(entry)
         size += sum(map(len, entry.objects.values()))
-        if size >= _FULL:
+        if size >= _TARGET_RECORD_BYTES:
             yield tuple(batch)
             batch = []
             size = 0
@@ -80,20 +80,20 @@ def _groups(entries: Iterable[Entry]) -> Iterator[tuple[Entry, ...]]:
         yield tuple(batch)
 
 
-def decode_record(body: bytes, name: HistoryName) -> Record:
+def decode_record(body: bytes, name: HistoryName) -> HistoryRecord:
     """Decode a record, and check its digest and time against its name. Raises VerificationError."""
     doing = f"read {history_key(name)}"
-    if len(body) > MAXIMUM_RECORD_SIZE or _digest(body) != name.digest:
+    if len(body) > MAX_HISTORY_RECORD_BYTES or _digest(body) != name.digest:
         raise VerificationError(doing, "the record's digest does not match its name")
     try:
-        if (version := msgspec.json.decode(body, type=_Version).history) != HISTORY_VERSION:
+        if (version := msgspec.json.decode(body, type=_RecordVersion).history) != HISTORY_VERSION:
             raise VerificationError(doing, f"unsupported version {version}, expected {HISTORY_VERSION}")
-        record = decode_json(body, Record)
+        record = decode_json(body, HistoryRecord)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise VerificationError(doing, f"not a history record: {error}") from None
     if record.time.replace(microsecond=0) != name.moment:
         raise VerificationError(doing, "the record's time does not match its name")
-    entries = (replace(entry, key=moved_to(name.prefix, entry.key)) for entry in record.backups)
+    entries = (replace(entry, key=relocate_key(name.prefix, entry.key)) for entry in record.backups)
     return replace(record, backups=tuple(entries))
 
 
@@ -104,7 +104,7 @@ def expired_records(keys: Iterable[str], folder: str, now: datetime, days: int) 
     """
     names = (name for key in keys if (name := parse_history_key(key, folder)))
     expired = (name for name in names if now - name.moment > timedelta(days=max(days, name.days)))
-    return sorted(map(history_key, expired))[:_EXPIRED_AT_ONCE]
+    return sorted(map(history_key, expired))[:_MAX_EXPIRED_PER_PRUNE]
 
 
 def _digest(body: bytes) -> str:

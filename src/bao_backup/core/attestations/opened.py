@@ -11,10 +11,10 @@ from collections.abc import Sequence
 import msgspec
 
 from bao_backup.core.bounds import decode_json
-from bao_backup.core.catalog.names import folder_of, moved_to
+from bao_backup.core.catalog.names import folder_of, relocate_key
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.snapshot.contents import Area
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.core.values import Moment, Value
 
 OPENED_VERSION = 1
@@ -53,12 +53,12 @@ class OpenedRecords(Value, frozen=True, kw_only=True, omit_defaults=False):
         """One warning for each category of records that were not checked."""
         warnings = []
         if self.not_checked:
-            count = count_in_words(self.not_checked, "record")
+            count = format_count(self.not_checked, "record")
             form = "unknown or seal-wrapped" if self.seal_wrapped else "unknown"
             warnings.append(f"not checked: {count} of {form} form: {self.not_checked_names}")
         if self.closed:
-            count = count_in_words(self.closed, "record")
-            namespaces = count_in_words(self.closed_namespaces, "sealed namespace")
+            count = format_count(self.closed, "record")
+            namespaces = format_count(self.closed_namespaces, "sealed namespace")
             warnings.append(f"not checked: {count} of {namespaces}; --namespace-keys opens them")
         return warnings
 
@@ -117,7 +117,7 @@ class OpenedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
         return not self.records.unreadable
 
 
-def decode_opened(body: bytes, key: str) -> OpenedBackup:
+def decode_legacy_opened(body: bytes, key: str) -> OpenedBackup:
     """Decode a legacy `opened` record, which has no envelope. Raises VerificationError."""
     doing = f"read the opened record of {key}"
     hint = "delete the record, and run bao-backup prove again"
@@ -125,7 +125,7 @@ def decode_opened(body: bytes, key: str) -> OpenedBackup:
         opened = decode_json(body, OpenedBackup)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise VerificationError(doing, f"invalid record: {error}", hint=hint) from None
-    if opened.opened != OPENED_VERSION or moved_to(folder_of(key), opened.key) != key:
+    if opened.opened != OPENED_VERSION or relocate_key(folder_of(key), opened.key) != key:
         raise VerificationError(
             doing, "the record has another version, or belongs to another backup", hint=hint
         )

@@ -34,7 +34,7 @@ class SignedReceipt(Value, frozen=True, kw_only=True):
         return self.receipt.finished
 
 
-class ReadBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
+class VerifiedPredicate(Value, frozen=True, kw_only=True, omit_defaults=False):
     """`verified`: every stored byte was read back, and matches the receipt."""
 
     time: Moment

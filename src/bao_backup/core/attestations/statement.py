@@ -18,7 +18,7 @@ from typing import Protocol, TypeVar
 import msgspec
 
 from bao_backup.core.bounds import decode_json
-from bao_backup.core.catalog.names import folder_of, moved_to, plain_key
+from bao_backup.core.catalog.names import folder_of, plain_key, relocate_key
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.values import Value
 
@@ -27,7 +27,7 @@ T = TypeVar("T")
 STATEMENT_TYPE = "https://in-toto.io/Statement/v1"
 PAYLOAD_TYPE = "application/vnd.in-toto+json"
 #: The largest predicate is a receipt. Base64 makes it a third longer.
-MAXIMUM_ATTESTATION_SIZE = 8 * 1024 * 1024
+MAX_ATTESTATION_BYTES = 8 * 1024 * 1024
 
 
 class AttestationKind(StrEnum):
@@ -154,7 +154,7 @@ def encode_attestation(
     payload = msgspec.json.encode(statement)
     signatures: tuple[_Signature, ...] = ()
     if signing_key is not None:
-        signature = signing_key.sign(pre_authentication(payload))
+        signature = signing_key.sign(pre_auth_encoding(payload))
         signatures = (_Signature(keyid=signing_key.key_id, sig=signature),)
     envelope = _Envelope(payload_type=PAYLOAD_TYPE, payload=payload, signatures=signatures)
     return msgspec.json.format(msgspec.json.encode(envelope), indent=2) + b"\n"
@@ -187,10 +187,10 @@ def decode_attestation(
     ):
         raise VerificationError(doing, f"unexpected statement type {statement.predicate_type}")
     # An encrypting copy and a move both keep the original's attestations, so the subject may be its key.
-    subjects = [moved_to(folder_of(key), subject.name) for subject in statement.subject]
+    subjects = [relocate_key(folder_of(key), subject.name) for subject in statement.subject]
     if subjects not in ([key], [plain_key(key)]):
         raise VerificationError(doing, "the attestation belongs to another backup")
-    signed_bytes = pre_authentication(envelope.payload)
+    signed_bytes = pre_auth_encoding(envelope.payload)
     signatures = [signature.sig for signature in envelope.signatures]
     return Attestation(
         key=statement.subject[0].name,
@@ -205,7 +205,7 @@ def decode_attestation(
     )
 
 
-def predicate_of(attestation: Attestation, type_: type[T]) -> T:
+def decode_predicate(attestation: Attestation, type_: type[T]) -> T:
     """Decode the predicate as this type. Raises VerificationError."""
     try:
         return decode_json(attestation.predicate, type_)
@@ -214,7 +214,7 @@ def predicate_of(attestation: Attestation, type_: type[T]) -> T:
         raise VerificationError(doing, f"invalid predicate: {error}") from None
 
 
-def pre_authentication(payload: bytes) -> bytes:
+def pre_auth_encoding(payload: bytes) -> bytes:
     """Return the bytes to sign: DSSE's pre-authentication encoding of the payload and its type."""
     payload_type = PAYLOAD_TYPE.encode()
     return b"DSSEv1 %d %b %d %b" % (len(payload_type), payload_type, len(payload), payload)

@@ -28,7 +28,7 @@ class AesGcm(NamedTuple):
     #: Creates the cipher for a key of 16, 24 or 32 bytes.
     cipher: Callable[[bytes], Cipher]
     #: The exception that its ciphers raise if the tag does not match.
-    refusal: type[Exception]
+    tag_error: type[Exception]
 
     def decrypt(self, key: bytes, sealed: bytes, associated_data: bytes | None = None) -> bytes | None:
         """Decrypt `sealed`, which is nonce, ciphertext and tag. Returns None for a wrong key."""
@@ -36,9 +36,11 @@ class AesGcm(NamedTuple):
             return None
         try:
             return self.cipher(key).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], associated_data)
-        except self.refusal:
+        except self.tag_error:
             return None
 
-    def encrypt(self, key: bytes, nonce: bytes, text: bytes, associated_data: bytes | None = None) -> bytes:
+    def encrypt(
+        self, key: bytes, nonce: bytes, plaintext: bytes, associated_data: bytes | None = None
+    ) -> bytes:
         """Encrypt, and return nonce, ciphertext and tag. Never reuse a nonce."""
-        return nonce + self.cipher(key).encrypt(nonce, text, associated_data)
+        return nonce + self.cipher(key).encrypt(nonce, plaintext, associated_data)

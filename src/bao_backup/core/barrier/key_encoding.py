@@ -17,26 +17,26 @@ from bao_backup.core.errors.keys import KeysUnusableError
 _HEX = re.compile(r"(?:[0-9a-fA-F]{2})+")
 _HEX_DIGITS = re.compile(r"[0-9a-f]+|[0-9A-F]+")
 _BASE64 = re.compile(r"[A-Za-z0-9+/]+")
-_RUN = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|[0-9]+")
+_CHARACTER_RUN = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|[0-9]+")
 #: In names, runs of letters or digits are at least this long on average.
-_LETTERS_IN_WORDS = 3.3
+_MIN_MEAN_RUN_LENGTH = 3.3
 #: Below this length, a key fragment cannot be distinguished from a name.
-_SHORTEST_PART = 12
+_MIN_FRAGMENT_LENGTH = 12
 _SHARE_SIZES = (KEY_SIZE, KEY_SIZE + 1)
 
 #: The first packet of an OpenPGP message: tag, length and version of a session key that is encrypted to a
 #: public key or with a password (RFC 9580, sections 4.2, 5.1 and 5.3).
-_PGP = re.compile(
+_PGP_PACKET = re.compile(
     rb"(?:\xc1(?:[\x00-\xbf]|[\xc0-\xdf].)|\x84.|\x85..)[\x03\x06].{48}|[\x8c\xc3].[\x04-\x06].{48}",
     re.DOTALL,
 )
-_AGE = b"age-encryption.org/"
-_BY_PGP = "is still PGP-encrypted"
-_BY_AGE = "is still encrypted with age"
+_AGE_MAGIC = b"age-encryption.org/"
+_PGP_ENCRYPTED = "is still PGP-encrypted"
+_AGE_ENCRYPTED = "is still encrypted with age"
 #: The header of an encrypted file -> the problem's description, and the command that decrypts it.
-_SIGNS = {
-    b"-----BEGIN PGP MESSAGE-----": (_BY_PGP, "gpg -dq FILE"),
-    b"-----BEGIN AGE ENCRYPTED FILE-----": (_BY_AGE, "age -d -i IDENTITY FILE"),
+_ENCRYPTION_HEADERS = {
+    b"-----BEGIN PGP MESSAGE-----": (_PGP_ENCRYPTED, "gpg -dq FILE"),
+    b"-----BEGIN AGE ENCRYPTED FILE-----": (_AGE_ENCRYPTED, "age -d -i IDENTITY FILE"),
     b"$ANSIBLE_VAULT;": ("is still encrypted with Ansible Vault", "ansible-vault view FILE"),
 }
 
@@ -60,16 +60,16 @@ def resembles_key(word: str) -> bool:
     Random text switches between upper case, lower case and digits about every second character; words do not.
     """
     word = word.rstrip("=")
-    if len(word) < _SHORTEST_PART or not _BASE64.fullmatch(word):
+    if len(word) < _MIN_FRAGMENT_LENGTH or not _BASE64.fullmatch(word):
         return False
     if _HEX_DIGITS.fullmatch(word):
         return True
-    mean_run_length = len(word) / len(_RUN.findall(word) or word)
-    threshold = _LETTERS_IN_WORDS if len(word) < 40 else 4
+    mean_run_length = len(word) / len(_CHARACTER_RUN.findall(word) or word)
+    threshold = _MIN_MEAN_RUN_LENGTH if len(word) < 40 else 4
     return mean_run_length < threshold
 
 
-def read_static_key(raw: bytes) -> bytes:
+def parse_static_key(raw: bytes) -> bytes:
     """Parse the key of a static seal: 32 bytes, raw, in hex or in base64. Raises KeysUnusableError."""
     if len(raw) == KEY_SIZE:
         return raw
@@ -79,48 +79,50 @@ def read_static_key(raw: bytes) -> bytes:
     return key
 
 
-class Wrapping(NamedTuple):
+class KeyProblem(NamedTuple):
     """Why a text cannot be used as a key, and how to fix that."""
 
     #: "is still PGP-encrypted"
-    state: str
+    description: str
     hint: str
 
 
-def wrapping_of_file(raw: bytes) -> Wrapping | None:
+def detect_file_encryption(raw: bytes) -> KeyProblem | None:
     """Return the problem if the whole file is encrypted in a known format, otherwise None."""
     text = decode_text(raw, "replace").encode().lstrip()
     if b"ENC[AES256_GCM," in text:
         description = "is still encrypted with SOPS"
         command = "sops -d FILE"
-    elif _PGP.match(raw):
-        description = _BY_PGP
+    elif _PGP_PACKET.match(raw):
+        description = _PGP_ENCRYPTED
         command = "gpg -dq FILE"
-    elif raw.startswith(_AGE):
-        description = _BY_AGE
+    elif raw.startswith(_AGE_MAGIC):
+        description = _AGE_ENCRYPTED
         command = "age -d -i IDENTITY FILE"
-    elif header := next(filter(text.startswith, _SIGNS), None):
-        description, command = _SIGNS[header]
+    elif header := next(filter(text.startswith, _ENCRYPTION_HEADERS), None):
+        description, command = _ENCRYPTION_HEADERS[header]
     else:
         return None
-    return Wrapping(description, f"decrypt it into a pipe: {command} | bao-backup ... --unseal-keys -")
+    return KeyProblem(description, f"decrypt it into a pipe: {command} | bao-backup ... --unseal-keys -")
 
 
-def wrapping_of_word(word: str) -> Wrapping | None:
+def detect_wrapped_key(word: str) -> KeyProblem | None:
     """Return the problem if a hex or base64 word holds an encrypted or encoded key, otherwise None."""
     for command, decode in (("xxd -r -p", bytes.fromhex), ("base64 -d", b64decode)):
         try:
             decoded = decode(word)
         except ValueError:
             continue
-        if _PGP.match(decoded):
-            return Wrapping(_BY_PGP, f"ask its holder to decrypt it: {command} < FILE | gpg -dq; echo")
-        if decoded.startswith(_AGE):
-            return Wrapping(
-                _BY_AGE, f"ask its holder to decrypt it: {command} < FILE | age -d -i IDENTITY; echo"
+        if _PGP_PACKET.match(decoded):
+            return KeyProblem(
+                _PGP_ENCRYPTED, f"ask its holder to decrypt it: {command} < FILE | gpg -dq; echo"
+            )
+        if decoded.startswith(_AGE_MAGIC):
+            return KeyProblem(
+                _AGE_ENCRYPTED, f"ask its holder to decrypt it: {command} < FILE | age -d -i IDENTITY; echo"
             )
         candidates = re.findall(r"[A-Za-z0-9+/]{43,}=?", decode_text(decoded, "replace"))
         if any(decode_key_text(candidate) for candidate in candidates):
             hint = f"decode it once: {command} < FILE; echo. A complete Kubernetes Secret needs no decoding"
-            return Wrapping("is encoded twice", hint)
+            return KeyProblem("is encoded twice", hint)
     return None

@@ -14,14 +14,14 @@ from collections.abc import Sequence
 import msgspec
 
 from bao_backup.core.barrier.aes_gcm import KEY_SIZE, NONCE_SIZE, AesGcm, Cipher
-from bao_backup.core.barrier.record_forms import unwrap
+from bao_backup.core.barrier.record_forms import strip_seal_wrap
 
 KEYRING_PATH = b"core/keyring"
 #: Term and version, before the nonce.
-HEAD_SIZE = 5
+HEADER_SIZE = 5
 TERM_SIZE = 4
-_WITHOUT_PATH = b"\1"
-_WITH_PATH = b"\2"
+_VERSION_WITHOUT_PATH = b"\1"
+_VERSION_WITH_PATH = b"\2"
 
 
 class _Key(msgspec.Struct, rename="pascal"):
@@ -46,31 +46,33 @@ class Keyring:
         self.prefix = prefix
         self.aes = aes
         ciphers = {term.to_bytes(TERM_SIZE, "big"): aes.cipher(key) for term, key in keys.items()}
-        self._with_path = {term + _WITH_PATH: cipher for term, cipher in ciphers.items()}
-        self._without_path = {term + _WITHOUT_PATH: cipher for term, cipher in ciphers.items()}
-        self._newest = max(ciphers, default=b"")
-        self._refusals = (aes.refusal, ValueError)  # ValueError: the value is shorter than a nonce
+        self._v2_ciphers = {term + _VERSION_WITH_PATH: cipher for term, cipher in ciphers.items()}
+        self._v1_ciphers = {term + _VERSION_WITHOUT_PATH: cipher for term, cipher in ciphers.items()}
+        self._newest_term = max(ciphers, default=b"")
+        self._decrypt_errors = (aes.tag_error, ValueError)  # ValueError: the value is shorter than a nonce
 
     def decrypt(self, path: bytes, value: bytes) -> bytes | None:
         """Decrypt the value of the record at `path`. Returns None if none of the keys decrypts it."""
-        cipher: Cipher | None = self._with_path.get(value[:HEAD_SIZE])
+        cipher: Cipher | None = self._v2_ciphers.get(value[:HEADER_SIZE])
         associated_data: bytes | None = path
         if cipher is None:
-            cipher = self._without_path.get(value[:HEAD_SIZE])
+            cipher = self._v1_ciphers.get(value[:HEADER_SIZE])
             associated_data = None
             if cipher is None:
                 return None
         try:
             return cipher.decrypt(
-                value[HEAD_SIZE : HEAD_SIZE + NONCE_SIZE], value[HEAD_SIZE + NONCE_SIZE :], associated_data
+                value[HEADER_SIZE : HEADER_SIZE + NONCE_SIZE],
+                value[HEADER_SIZE + NONCE_SIZE :],
+                associated_data,
             )
-        except self._refusals:
+        except self._decrypt_errors:
             return None
 
-    def encrypt(self, path: bytes, nonce: bytes, text: bytes) -> bytes:
+    def encrypt(self, path: bytes, nonce: bytes, plaintext: bytes) -> bytes:
         """Encrypt a value for `path` with the newest key. Never reuse a nonce."""
-        header = self._newest + _WITH_PATH
-        return header + nonce + self._with_path[header].encrypt(nonce, text, path)
+        header = self._newest_term + _VERSION_WITH_PATH
+        return header + nonce + self._v2_ciphers[header].encrypt(nonce, plaintext, path)
 
 
 class Keyrings:
@@ -90,7 +92,7 @@ class Keyrings:
         plaintext = self.current.decrypt(path, value)
         if plaintext is not None:
             return plaintext
-        value = unwrap(value)
+        value = strip_seal_wrap(value)
         for keyring in self._keyrings:
             plaintext = keyring.decrypt(path, value)
             if plaintext is not None:
@@ -99,7 +101,7 @@ class Keyrings:
         return None
 
 
-def read_root_key(unsealed: bytes) -> bytes | None:
+def parse_root_key(unsealed: bytes) -> bytes | None:
     """Parse the root key from the decrypted seal blob, a JSON list of one base64 string. None if invalid."""
     try:
         (encoded,) = msgspec.json.decode(unsealed, type=list[str])
@@ -110,9 +112,9 @@ def read_root_key(unsealed: bytes) -> bytes | None:
 
 def decrypt_keyring(value: bytes, root_key: bytes, aes: AesGcm, prefix: bytes = b"") -> bytes | None:
     """Decrypt the stored keyring of the namespace at `prefix`. Returns None if authentication fails."""
-    value = unwrap(value)
-    associated_data = prefix + KEYRING_PATH if value[TERM_SIZE:HEAD_SIZE] == _WITH_PATH else None
-    return aes.decrypt(root_key, value[HEAD_SIZE:], associated_data)
+    value = strip_seal_wrap(value)
+    associated_data = prefix + KEYRING_PATH if value[TERM_SIZE:HEADER_SIZE] == _VERSION_WITH_PATH else None
+    return aes.decrypt(root_key, value[HEADER_SIZE:], associated_data)
 
 
 def open_keyring(value: bytes, root_key: bytes, aes: AesGcm, prefix: bytes = b"") -> Keyring | None:

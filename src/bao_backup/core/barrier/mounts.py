@@ -21,14 +21,14 @@ _AUTH_TABLES = (b"core/auth", b"core/local-auth")
 _NAMESPACES = b"core/namespaces/"
 #: The first byte of a value that is compressed with gzip (`sdk/helper/compressutil`).
 _GZIP_CANARY = b"G"
-_GZIP = 31
+_GZIP_WBITS = 31
 #: A table of 100,000 mounts has some 50 MB.
-_TABLE_LIMIT = 256 << 20
+_MAX_TABLE_BYTES = 256 << 20
 #: The engines whose secrets can be read by name.
 KV_TYPES = frozenset({"kv", "generic", "ns_kv"})
 #: The engines that every namespace has.
-_BUILT_IN = frozenset({"system", "identity", "cubbyhole", "agent_registry"})
-_LIFETIMES = ("default_lease_ttl", "max_lease_ttl")
+_BUILT_IN_TYPES = frozenset({"system", "identity", "cubbyhole", "agent_registry"})
+_TTL_FIELDS = ("default_lease_ttl", "max_lease_ttl")
 #: The API's path of ACL policies.
 POLICIES = "sys/policies/acl/"
 
@@ -62,7 +62,7 @@ class Mount(Value, frozen=True, kw_only=True):
     @property
     def is_built_in(self) -> bool:
         """Whether every namespace has it."""
-        return self.type in _BUILT_IN
+        return self.type in _BUILT_IN_TYPES
 
     @property
     def is_policies(self) -> bool:
@@ -110,7 +110,7 @@ class _Entry(msgspec.Struct):
 
 
 #: The fields of an entry that users set when they enable or tune the mount.
-_CHOSEN = (
+_SETTING_FIELDS = (
     "description",
     "options",
     "config",
@@ -147,21 +147,21 @@ class MountCollector:
         """Whether the record at this path describes mounts or namespaces."""
         return path[len(namespace_prefix(path)) :].startswith((*_TABLES, *_AUTH_TABLES, _NAMESPACES))
 
-    def take(self, path: bytes, text: bytes) -> int:
+    def add(self, path: bytes, plaintext: bytes) -> int:
         """Parse a decrypted record that `wants` selected. Returns the number of entries it had to skip."""
         prefix = namespace_prefix(path)
         name = path[len(prefix) :]
-        text = decompress(text)
+        plaintext = decompress(plaintext)
         entries = self._auth_entries if name.startswith(_AUTH_TABLES) else self._entries
         try:
             if name.startswith(_NAMESPACES):
                 folder = b"namespaces/" + name[len(_NAMESPACES) :] + b"/"
-                namespace = msgspec.json.decode(text, type=_Namespace)
+                namespace = msgspec.json.decode(plaintext, type=_Namespace)
                 self._namespaces[folder] = namespace.path
                 self._tainted[folder] = namespace.tainted
                 self.metadata[namespace.path] = namespace.custom_metadata or {}
             elif name in _TABLES or name in _AUTH_TABLES:
-                table = msgspec.json.decode(text, type=_Table).entries or []
+                table = msgspec.json.decode(plaintext, type=_Table).entries or []
                 # Vault Enterprise has the mounts of all namespaces in one table, and their data elsewhere.
                 supported = [
                     (prefix, entry) for entry in table if prefix or entry.namespace_id in ("", "root")
@@ -169,7 +169,7 @@ class MountCollector:
                 entries += supported
                 return len(table) - len(supported)
             else:
-                entries.append((prefix, msgspec.json.decode(text, type=_Entry)))
+                entries.append((prefix, msgspec.json.decode(plaintext, type=_Entry)))
         except (ValueError, RecursionError):
             return 1
         return 0
@@ -182,7 +182,9 @@ class MountCollector:
     @property
     def mounts(self) -> tuple[Mount, ...]:
         """All secrets engines, sorted by namespace and path."""
-        mounts = [self._mount(prefix, entry) for prefix, entry in self._entries if prefix in self._namespaces]
+        mounts = [
+            self._build_mount(prefix, entry) for prefix, entry in self._entries if prefix in self._namespaces
+        ]
         return tuple(sorted(mounts, key=lambda mount: (mount.namespace, mount.path)))
 
     @property
@@ -190,7 +192,7 @@ class MountCollector:
         """All auth methods, sorted by namespace and path. Their paths begin with "auth/"."""
         mounts = [
             replace(
-                self._mount(prefix, entry),
+                self._build_mount(prefix, entry),
                 path=f"auth/{entry.path}",
                 folder=prefix + f"auth/{entry.uuid}/".encode(),
             )
@@ -208,34 +210,37 @@ class MountCollector:
             if mount.type == "system"
         )
 
-    def settings_of(self, mount: Mount) -> dict[str, Any]:
+    def mount_settings(self, mount: Mount) -> dict[str, Any]:
         """Return the settings that an engine or auth method was enabled and tuned with, as stored."""
         uuid = mount.engine_folder.decode().split("/")[-2]
         entry = next(
             candidate for _, candidate in (*self._entries, *self._auth_entries) if candidate.uuid == uuid
         )
-        return {name: getattr(entry, name) for name in _CHOSEN}
+        return {name: getattr(entry, name) for name in _SETTING_FIELDS}
 
     def all_settings(self) -> dict[bytes, dict[str, Any]]:
         """Return the `mount_settings` of all engines and auth methods, by their `engine_folder`."""
         entries = {
-            self._mount(prefix, entry).engine_folder: entry
+            self._build_mount(prefix, entry).engine_folder: entry
             for prefix, entry in self._entries
             if prefix in self._namespaces
         }
         for prefix, entry in self._auth_entries:
             if prefix in self._namespaces:
                 entries[prefix + f"auth/{entry.uuid}/".encode()] = entry
-        return {folder: {name: getattr(entry, name) for name in _CHOSEN} for folder, entry in entries.items()}
+        return {
+            folder: {name: getattr(entry, name) for name in _SETTING_FIELDS}
+            for folder, entry in entries.items()
+        }
 
-    def _mount(self, prefix: bytes, entry: _Entry) -> Mount:
+    def _build_mount(self, prefix: bytes, entry: _Entry) -> Mount:
         versioned = str((entry.options or {}).get("version", "")) == "2"
         folder = prefix + b"logical/" + entry.uuid.encode() + b"/"
         if versioned:
             folder += entry.backend_aware_uuid.encode() + b"/"
         if entry.path == "sys/":
             folder = prefix + b"sys/"
-        ttls = {name: entry.config.get(name) for name in _LIFETIMES}
+        ttls = {name: entry.config.get(name) for name in _TTL_FIELDS}
         return Mount(
             namespace=self._namespaces[prefix],
             path=entry.path,
@@ -249,13 +254,13 @@ class MountCollector:
         )
 
 
-def decompress(text: bytes) -> bytes:
+def decompress(value: bytes) -> bytes:
     """Decompress a value. Returns it unchanged if it is not compressed, or with another algorithm."""
-    if not text.startswith(_GZIP_CANARY):
-        return text
+    if not value.startswith(_GZIP_CANARY):
+        return value
     try:
-        decompressor = zlib.decompressobj(_GZIP)
-        decompressed = decompressor.decompress(text[1:], _TABLE_LIMIT)
+        decompressor = zlib.decompressobj(_GZIP_WBITS)
+        decompressed = decompressor.decompress(value[1:], _MAX_TABLE_BYTES)
     except zlib.error:
-        return text
-    return decompressed if decompressor.eof else text
+        return value
+    return decompressed if decompressor.eof else value

@@ -17,14 +17,14 @@ from bao_backup.core.barrier.keyring import Keyring
 from bao_backup.core.barrier.sealed import SealedBarrier
 from bao_backup.core.barrier.shamir import split
 from bao_backup.core.snapshot.entries import Entry
-from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY
+from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_CONFIG_KEY
 from bao_backup.core.snapshot.writer import varint
 from bao_backup.core.values import Value
 
 #: The record with the seal key. Servers with a Shamir seal store it behind the barrier.
 SHAMIR_KEY_PATH = b"core/shamir-kek"
 #: Records about the former seal and its keys.
-_FORMER_PATHS = (
+_OLD_SEAL_PATHS = (
     b"core/recovery-config",
     b"core/recovery-key",
     b"core/recovery-keys-backup",
@@ -32,7 +32,7 @@ _FORMER_PATHS = (
     b"core/seal-gen-info",
 )
 #: Settings for the former keys. A server refuses a seal that has another number of PGP keys than of shares.
-_FORMER_SETTINGS = ("pgp_keys", "backup", "nonce")
+_OLD_KEY_SETTINGS = ("pgp_keys", "backup", "nonce")
 
 
 class ShareScheme(Value, frozen=True, kw_only=True):
@@ -66,7 +66,7 @@ class ShamirSeal:
             else split(self._key, scheme.shares, scheme.threshold, coefficients)
         )
 
-    def replace_records(
+    def replacements(
         self, barrier: SealedBarrier, unsealed: bytes, keyring: Keyring
     ) -> Mapping[bytes, bytes | None]:
         """Return the changes that install this seal: storage path -> new value, or None to remove it.
@@ -74,19 +74,19 @@ class ShamirSeal:
         `unsealed` is the decrypted blob of the old seal.
         """
         config: dict[str, Any] = msgspec.json.decode(barrier.seal_config, type=dict[str, Any])
-        config = {name: value for name, value in config.items() if name not in _FORMER_SETTINGS} | {
+        config = {name: value for name, value in config.items() if name not in _OLD_KEY_SETTINGS} | {
             "type": "shamir",
             "secret_shares": self._scheme.shares,
             "secret_threshold": self._scheme.threshold,
         }
         return {
-            SEAL_KEY: msgspec.json.encode(config),
-            SEAL_BLOB_KEY: self._encrypt(self._nonces[0], unsealed),
+            SEAL_CONFIG_KEY: msgspec.json.encode(config),
+            SEAL_BLOB_KEY: self._build_blob(self._nonces[0], unsealed),
             SHAMIR_KEY_PATH: keyring.encrypt(barrier.prefix + SHAMIR_KEY_PATH, self._nonces[1], self._key),
-            **dict.fromkeys(_FORMER_PATHS),
+            **dict.fromkeys(_OLD_SEAL_PATHS),
         }
 
-    def replace_namespace_records(
+    def namespace_replacements(
         self, barrier: SealedBarrier, unsealed: bytes, keyring: Keyring, parent: Keyring
     ) -> Mapping[bytes, bytes | None]:
         """Return the changes that install this seal in a sealable namespace.
@@ -95,26 +95,28 @@ class ShamirSeal:
         `ShamirSeal`, which seals nothing else.
         """
         prefix = barrier.prefix
-        records = self.replace_records(barrier, unsealed, keyring)
-        config = parent.encrypt(prefix + SEAL_KEY, self._nonces[2], records[SEAL_KEY] or b"")
-        return {prefix + path: value for path, value in {**records, SEAL_KEY: config}.items()}
+        records = self.replacements(barrier, unsealed, keyring)
+        config = parent.encrypt(prefix + SEAL_CONFIG_KEY, self._nonces[2], records[SEAL_CONFIG_KEY] or b"")
+        return {prefix + path: value for path, value in {**records, SEAL_CONFIG_KEY: config}.items()}
 
     def seal_sums(self, sums: bytes) -> bytes:
         """Encrypt `SHA256SUMS` into the new archive's `SHA256SUMS.sealed`."""
-        return self._encrypt(self._nonces[2], sums)
+        return self._build_blob(self._nonces[2], sums)
 
-    def _encrypt(self, nonce: bytes, text: bytes) -> bytes:
+    def _build_blob(self, nonce: bytes, plaintext: bytes) -> bytes:
         """Encrypt a value into a seal blob, as `core.snapshot.seal_blob` reads it."""
-        sealed = self._aes.encrypt(self._key, nonce, text)
+        sealed = self._aes.encrypt(self._key, nonce, plaintext)
         return b"\x0a" + varint(len(sealed)) + sealed
 
 
-def with_replaced(entries: Iterable[Entry], replaced: Mapping[bytes, bytes | None]) -> Iterator[Entry]:
+def apply_replacements(
+    entries: Iterable[Entry], replacements: Mapping[bytes, bytes | None]
+) -> Iterator[Entry]:
     """Yield the records with `replacements` applied, still sorted by storage path. None removes a record."""
-    pending = sorted((path, value) for path, value in replaced.items() if value is not None)
+    pending = sorted((path, value) for path, value in replacements.items() if value is not None)
     for entry in entries:
         while pending and pending[0][0] <= entry[0]:
             yield pending.pop(0)
-        if entry[0] not in replaced:
+        if entry[0] not in replacements:
             yield entry
     yield from pending

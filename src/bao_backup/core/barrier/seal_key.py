@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.plain_http import is_exposed
+from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.core.values import Value
@@ -90,14 +90,14 @@ def parse_transit_url(url: str) -> TransitKey:
     mount, _, name = parts.path.strip("/").rpartition("/")
     if not mount or not name or parts.query or parts.fragment:
         raise ConfigurationError(doing, "the URL does not end with the mount and the key name", hint=hint)
-    address = check_confidential(f"{parts.scheme}://{parts.netloc}")
+    address = require_secure_address(f"{parts.scheme}://{parts.netloc}")
     return TransitKey(address=address, mount=mount, name=name)
 
 
-def check_confidential(address: str) -> str:
+def require_secure_address(address: str) -> str:
     """Return a key service's normalised address. Raises ConfigurationError for plain HTTP to another host."""
     endpoint = parse_address(address)
-    if is_exposed(endpoint.address):
+    if is_remote_plain_http(endpoint.address):
         why = "plain HTTP would expose keys to anyone on the network path"
         raise ConfigurationError(f"use the key service at {address}", why, hint="use https")
     return endpoint.address

@@ -14,12 +14,12 @@ from bao_backup.core.barrier.keyring import (
     Keyring,
     decrypt_keyring,
     open_keyring,
-    read_root_key,
+    parse_root_key,
 )
-from bao_backup.core.barrier.record_forms import Form, form_of
+from bao_backup.core.barrier.record_forms import RecordForm, classify_record
 from bao_backup.core.errors.keys import RecordsUnreadableError, SealUnsupportedError
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY, read_seal
+from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_CONFIG_KEY, parse_seal_config
 from bao_backup.core.snapshot.seal_blob import SealBlob, read_seal_blobs
 from bao_backup.core.values import Value
 
@@ -50,7 +50,7 @@ class SealedBarrier(Value, frozen=True, kw_only=True):
     @property
     def seal(self) -> Seal | None:
         """The seal's type and shares. None if its configuration is missing or encrypted."""
-        return read_seal(self.seal_config)
+        return parse_seal_config(self.seal_config)
 
     @property
     def blobs(self) -> tuple[SealBlob, ...]:
@@ -58,7 +58,7 @@ class SealedBarrier(Value, frozen=True, kw_only=True):
         return read_seal_blobs(self.seal_blob)
 
     @property
-    def is_whole(self) -> bool:
+    def is_complete(self) -> bool:
         """Whether it has all records that are needed to open it."""
         return bool(self.seal_blob and self.keyring)
 
@@ -69,11 +69,11 @@ class BarrierCollector:
     def __init__(self) -> None:
         self._stored: dict[bytes, dict[bytes, bytes]] = {}
 
-    def take(self, path: bytes, value: bytes) -> None:
+    def add(self, path: bytes, value: bytes) -> None:
         """Keep the value if it belongs to a barrier."""
         prefix = namespace_prefix(path)
         name = path[len(prefix) :]
-        if name in {SEAL_KEY, SEAL_BLOB_KEY, KEYRING_PATH}:
+        if name in {SEAL_CONFIG_KEY, SEAL_BLOB_KEY, KEYRING_PATH}:
             self._stored.setdefault(prefix, {})[name] = value
 
     @property
@@ -87,7 +87,7 @@ class BarrierCollector:
         return {
             prefix: SealedBarrier(
                 prefix=prefix,
-                seal_config=parts.get(SEAL_KEY, b""),
+                seal_config=parts.get(SEAL_CONFIG_KEY, b""),
                 seal_blob=parts.get(SEAL_BLOB_KEY, b""),
                 keyring=parts.get(KEYRING_PATH, b""),
             )
@@ -98,13 +98,13 @@ class BarrierCollector:
 
 def check_supported(barrier: SealedBarrier, doing: str) -> None:
     """Raise SealUnsupportedError if bao-backup cannot open this barrier, even with the right keys."""
-    form = form_of(KEYRING_PATH, barrier.keyring)
-    if form is Form.SEAL_WRAPPED:
+    form = classify_record(KEYRING_PATH, barrier.keyring)
+    if form is RecordForm.SEAL_WRAPPED:
         why = "the keyring uses Vault Enterprise's seal wrap, which is not supported"
         raise SealUnsupportedError(doing, why, hint=SEAL_WRAP_HINT)
     if not barrier.keyring:
         raise SealUnsupportedError(doing, "the backup has no keyring", hint=_UNKNOWN_HINT)
-    if form is not Form.BARRIER:
+    if form is not RecordForm.BARRIER:
         raise SealUnsupportedError(doing, "the keyring has an unknown format", hint=_UNKNOWN_HINT)
     if not barrier.blobs:
         why = "the backup has no stored root key, which is typical of clusters initialised before Vault 1.3"
@@ -119,7 +119,7 @@ def open_barrier(barrier: SealedBarrier, unsealed: bytes, aes: AesGcm) -> Keyrin
     format.
     """
     doing = "decrypt the backup"
-    root_key = read_root_key(unsealed)
+    root_key = parse_root_key(unsealed)
     if root_key is None:
         raise SealUnsupportedError(doing, "the root key has an unknown format", hint=_UNKNOWN_HINT)
     keyring = open_keyring(barrier.keyring, root_key, aes, barrier.prefix)

@@ -17,14 +17,14 @@ from bao_backup.core.attestations.opened import KeyCheck, describe_keys
 from bao_backup.core.barrier.aes_gcm import KEY_SIZE
 from bao_backup.core.errors.keys import KeysUnusableError
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 
 _POLYNOMIAL = 0x11B
 #: x is one byte, and never 0.
-MOST_SHARES = 255
+MAX_SHARES = 255
 
 #: The search takes a few seconds at this limit. It covers every combination of up to 19 keys.
-COMBINATION_LIMIT = 100_000
+MAX_COMBINATIONS = 100_000
 _DOING = "combine the unseal keys"
 
 
@@ -40,8 +40,8 @@ def combine(shares: Sequence[bytes]) -> bytes:
         raise ValueError("the same share is there twice")
     secret = 0
     for share in shares:
-        weight = _weight(share[-1], x_values)
-        secret ^= int.from_bytes(share[:-1].translate(_products(weight)))
+        weight = _lagrange_weight(share[-1], x_values)
+        secret ^= int.from_bytes(share[:-1].translate(_product_table(weight)))
     return secret.to_bytes(len(shares[0]) - 1)
 
 
@@ -54,29 +54,29 @@ def split(secret: bytes, shares: int, threshold: int, random: bytes) -> list[byt
         threshold: how many are needed.
         random: secret random bytes. Use them only here: `(threshold - 1) * len(secret)` of them.
     """
-    if not 1 <= threshold <= shares <= MOST_SHARES or len(random) != (threshold - 1) * len(secret):
+    if not 1 <= threshold <= shares <= MAX_SHARES or len(random) != (threshold - 1) * len(secret):
         raise ValueError("shares, threshold and random bytes do not go together")
     size = len(secret)
     coefficients = [secret, *(random[start : start + size] for start in range(0, len(random), size))]
     return [
-        bytes(_evaluate(column, x) for column in zip(*coefficients, strict=True)) + bytes([x])
+        bytes(_evaluate_polynomial(column, x) for column in zip(*coefficients, strict=True)) + bytes([x])
         for x in range(1, shares + 1)
     ]
 
 
-def _weight(place: int, places: Sequence[int]) -> int:
+def _lagrange_weight(x: int, x_values: Sequence[int]) -> int:
     """Evaluate the Lagrange basis polynomial of the point `x` at 0."""
     weight = 1
-    for other in places:
-        if other != place:
-            weight = _products(weight)[_products(other)[_invert(other ^ place)]]
+    for other in x_values:
+        if other != x:
+            weight = _product_table(weight)[_product_table(other)[_invert(other ^ x)]]
     return weight
 
 
-def _evaluate(coefficients: Sequence[int], place: int) -> int:
+def _evaluate_polynomial(coefficients: Sequence[int], x: int) -> int:
     value = 0
     for coefficient in reversed(coefficients):
-        value = _multiply(value, place) ^ coefficient
+        value = _multiply(value, x) ^ coefficient
     return value
 
 
@@ -94,13 +94,13 @@ def _multiply(a: int, b: int) -> int:
 
 
 @cache
-def _products(a: int) -> bytes:
+def _product_table(a: int) -> bytes:
     """Return the product of `a` with every byte. Cached: a search combines shares thousands of times."""
     return bytes(_multiply(a, b) for b in range(256))
 
 
 def _invert(a: int) -> int:
-    return _products(a).index(1)
+    return _product_table(a).index(1)
 
 
 def find_seal_key(
@@ -112,16 +112,16 @@ def find_seal_key(
     KeysUnusableError if there are too few shares, or too many combinations.
     """
     threshold = max(seal.threshold, 1)
-    choices = _choices(_candidates(shares, threshold), threshold)
-    for chosen in islice(choices, COMBINATION_LIMIT):
-        key = _combine(chosen)
+    choices = _share_combinations(_usable_shares(shares, threshold), threshold)
+    for chosen in islice(choices, MAX_COMBINATIONS):
+        key = _try_combine(chosen)
         if key is not None and opens(key):
             break
     else:
         if next(choices, None) is None:
             return None
         why = (
-            f"none of {COMBINATION_LIMIT:,} combinations of {threshold} keys opens the seal, and there are "
+            f"none of {MAX_COMBINATIONS:,} combinations of {threshold} keys opens the seal, and there are "
             "too many to try them all"
         )
         raise KeysUnusableError(
@@ -131,7 +131,7 @@ def find_seal_key(
     wrong: list[int] = []
     repeated: list[int] = []
     for position, share in enumerate(shares, 1):
-        if share not in chosen and _combine((share, *chosen[1:])) != key:
+        if share not in chosen and _try_combine((share, *chosen[1:])) != key:
             wrong.append(position)
         elif share in shares[: position - 1]:
             repeated.append(position)
@@ -146,14 +146,14 @@ def find_seal_key(
     )
 
 
-def check_whole_keys(opens: Sequence[bool]) -> KeyCheck:
+def summarize_auto_seal_keys(opens: Sequence[bool]) -> KeyCheck:
     """Build the `KeyCheck` of an automatic seal. `opens` says for each key whether it opens the seal."""
     right = tuple(position for position, is_right in enumerate(opens, 1) if is_right)
     wrong = tuple(position for position, is_right in enumerate(opens, 1) if not is_right)
     return KeyCheck(shares=1, right=right, wrong=wrong)
 
 
-def _candidates(shares: Sequence[bytes], threshold: int) -> list[bytes]:
+def _usable_shares(shares: Sequence[bytes], threshold: int) -> list[bytes]:
     """Return the distinct shares of the right size. Raises KeysUnusableError if there are too few."""
     if len(shares) < threshold:
         why = f"got only {len(shares)} of the {threshold} required"
@@ -167,11 +167,11 @@ def _candidates(shares: Sequence[bytes], threshold: int) -> list[bytes]:
     repeated = [position for position, share in numbered if share in shares[: position - 1]]
     problems = ((wrong_size, f"not {size} bytes long"), (repeated, "repeated"))
     why = ", and ".join(describe_keys(positions, state) for positions, state in problems if positions)
-    needed = count_in_words(threshold, "different key")
+    needed = format_count(threshold, "different key")
     raise KeysUnusableError(_DOING, why, hint=f"provide {needed} of the cluster that made the backup")
 
 
-def _choices(shares: Sequence[bytes], threshold: int) -> Iterator[tuple[bytes, ...]]:
+def _share_combinations(shares: Sequence[bytes], threshold: int) -> Iterator[tuple[bytes, ...]]:
     """Yield every combination of `threshold` shares.
 
     Combinations of earlier shares come first, so that a few wrong shares cost few attempts.
@@ -181,7 +181,7 @@ def _choices(shares: Sequence[bytes], threshold: int) -> Iterator[tuple[bytes, .
             yield (*others, shares[last])
 
 
-def _combine(shares: Sequence[bytes]) -> bytes | None:
+def _try_combine(shares: Sequence[bytes]) -> bytes | None:
     """Combine shares into a key. Returns None if they cannot be shares of one key."""
     if len(shares) == 1:
         return shares[0]

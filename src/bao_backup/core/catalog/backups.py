@@ -5,12 +5,12 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.values import Moment, Value
 
 #: How far the time in a key may be ahead of the object's modification time. A backup is stored after its
 #: slot, but clocks differ a little. A key that is further ahead comes from a wrong clock, or was planted.
-LATEST_SLOT = timedelta(hours=1)
+MAX_SLOT_SKEW = timedelta(hours=1)
 
 
 #: The expiry of a pin that never expires.
@@ -93,7 +93,7 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     @property
     def misdated(self) -> bool:
         """Whether the key names a time well after the object was stored: it never counts as newest."""
-        return self.taken - self.modified > LATEST_SLOT
+        return self.taken - self.modified > MAX_SLOT_SKEW
 
     @property
     def marked(self) -> bool:
@@ -103,7 +103,7 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     @property
     def id(self) -> str:
         """The ID that `list` shows."""
-        return short_name(self.key)
+        return display_id(self.key)
 
     @property
     def good(self) -> bool:

@@ -22,7 +22,7 @@ class Doubt(Value, frozen=True, kw_only=True):
     keep: bool = False
 
 
-def doubt_about(
+def find_doubt(
     backup: StoredBackup, receipt: Receipt, *, cluster_id: str = "", count_adopted: bool = False
 ) -> Doubt | None:
     """Compare a backup with its receipt. Returns None if the backup counts.

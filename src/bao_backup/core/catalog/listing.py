@@ -22,7 +22,7 @@ from bao_backup.core.values import Value
 
 #: Modification times closer than this belong to the same write. Some stores report an object's time in whole
 #: seconds, but more precisely in a LIST.
-SAME_OBJECT = timedelta(seconds=2)
+MTIME_TOLERANCE = timedelta(seconds=2)
 
 
 class ClusterBackups(Value, frozen=True, kw_only=True):
@@ -35,7 +35,7 @@ class ClusterBackups(Value, frozen=True, kw_only=True):
     backups: tuple[StoredBackup, ...]
 
 
-def catalogue(objects: Iterable[Stored], prefix: str) -> tuple[StoredBackup, ...]:
+def build_catalog(objects: Iterable[Stored], prefix: str) -> tuple[StoredBackup, ...]:
     """Find the backups among the objects of one LIST, newest first. Other objects are ignored.
 
     A backup is proven if its receipt is among the objects.
@@ -43,16 +43,18 @@ def catalogue(objects: Iterable[Stored], prefix: str) -> tuple[StoredBackup, ...
     return _backups_by_folder(objects, lambda folder: folder == prefix).get(prefix, ())
 
 
-def catalogue_of_all(objects: Iterable[Stored], path_prefix: str) -> tuple[ClusterBackups, ...]:
+def build_cluster_catalogs(objects: Iterable[Stored], path_prefix: str) -> tuple[ClusterBackups, ...]:
     """Group the backups in one LIST of `path_prefix` by cluster, sorted by name.
 
     A deeper folder may belong to a longer path prefix. It is returned with that prefix, after those of
     `path_prefix` itself.
     """
-    by_folder = _backups_by_folder(objects, lambda folder: _split(folder, path_prefix) is not None)
+    by_folder = _backups_by_folder(
+        objects, lambda folder: _split_cluster_folder(folder, path_prefix) is not None
+    )
     clusters = []
     for folder, backups in by_folder.items():
-        parts = _split(folder, path_prefix)
+        parts = _split_cluster_folder(folder, path_prefix)
         if parts is not None:
             folder_prefix, namespace, name = parts
             clusters.append(
@@ -62,7 +64,7 @@ def catalogue_of_all(objects: Iterable[Stored], path_prefix: str) -> tuple[Clust
     return tuple(sorted(by_name, key=lambda cluster: cluster.path_prefix != path_prefix))
 
 
-def _split(folder: str, path_prefix: str) -> tuple[str, str, str] | None:
+def _split_cluster_folder(folder: str, path_prefix: str) -> tuple[str, str, str] | None:
     """Split a folder into path prefix, namespace and cluster.
 
     Returns None unless it is a cluster's folder at or below `path_prefix`.
@@ -76,7 +78,7 @@ def _split(folder: str, path_prefix: str) -> tuple[str, str, str] | None:
 
 
 def _backups_by_folder(
-    objects: Iterable[Stored], wanted: Callable[[str], bool]
+    objects: Iterable[Stored], include_folder: Callable[[str], bool]
 ) -> dict[str, tuple[StoredBackup, ...]]:
     """Map each included folder to its backups, newest first, in a single pass over the objects."""
     by_folder: dict[str, list[StoredBackup]] = {}
@@ -87,7 +89,7 @@ def _backups_by_folder(
     for stored in objects:
         folder = stored.key.rpartition("/")[0]
         if folder not in is_included:
-            is_included[folder] = wanted(folder)
+            is_included[folder] = include_folder(folder)
         if not is_included[folder]:
             continue
         if (name := parse_key(stored.key, folder)) is not None:
@@ -119,7 +121,7 @@ def _backups_by_folder(
         ]
     snapshot_keys = {backup.key for backups in by_folder.values() for backup in backups}
     for key in receipts.keys() - snapshot_keys:
-        _add_lost(by_folder, key, receipts[key].modified)
+        _add_lost_backup(by_folder, key, receipts[key].modified)
     return {
         folder: _sorted_with_states(backups, receipts, attestations)
         for folder, backups in by_folder.items()
@@ -132,37 +134,40 @@ def _sorted_with_states(
 ) -> tuple[StoredBackup, ...]:
     """Return the backups newest first, with the state that their receipts and attestations give them."""
     result = []
-    for backup in sorted(backups, key=age_order, reverse=True):
+    for backup in sorted(backups, key=age_sort_key, reverse=True):
         if backup.key in receipts or backup.key in attestations:
             has_receipt = not backup.lost and backup.key in receipts
-            result.append(_with_statements(backup, has_receipt, attestations.get(backup.key, [])))
+            result.append(_with_attestations(backup, has_receipt, attestations.get(backup.key, [])))
         else:
             result.append(backup)
     return tuple(result)
 
 
-def _add_lost(named: dict[str, list[StoredBackup]], key: str, modified: datetime) -> None:
+def _add_lost_backup(by_folder: dict[str, list[StoredBackup]], key: str, modified: datetime) -> None:
     """Add a lost backup for a receipt whose snapshot object is missing."""
     folder = key.rpartition("/")[0]
     if (name := parse_key(key, folder)) is not None:
         lost = StoredBackup(
             key=key, taken=name.taken, size=0, modified=modified, proven=False, kind=name.kind, lost=True
         )
-        named.setdefault(folder, []).append(lost)
+        by_folder.setdefault(folder, []).append(lost)
 
 
-def _with_statements(backup: StoredBackup, receipt: bool, attested: list[AttestationName]) -> StoredBackup:
+def _with_attestations(
+    backup: StoredBackup, has_receipt: bool, attestations: list[AttestationName]
+) -> StoredBackup:
     """Return the backup with the marks, check times and pin that the keys of its attestations record."""
     times_by_kind: dict[str, list[datetime]] = {}
-    for attestation in attested:
-        times_by_kind.setdefault(attestation.what, []).append(attestation.moment)
+    for attestation in attestations:
+        times_by_kind.setdefault(attestation.kind, []).append(attestation.moment)
     verified = tuple(sorted(times_by_kind.get("verified", ())))
-    damaged = receipt and not all(
-        _is_outdated(mark_time, backup, verified) for mark_time in times_by_kind.get("damaged", ())
+    damaged = has_receipt and not all(
+        _is_damage_mark_outdated(mark_time, backup, verified)
+        for mark_time in times_by_kind.get("damaged", ())
     )
     return replace(
         backup,
-        proven=receipt and not damaged,
+        proven=has_receipt and not damaged,
         damaged=damaged,
         shrunk="shrunk" in times_by_kind,
         forked="forked" in times_by_kind,
@@ -171,17 +176,21 @@ def _with_statements(backup: StoredBackup, receipt: bool, attested: list[Attesta
         verified=verified,
         opened=tuple(sorted(times_by_kind.get("opened", ()))),
         pinned_until=max(times_by_kind.get("pinned", ()), default=None),
-        attestations=tuple(attestation_key(*attestation) for attestation in attested),
+        attestations=tuple(attestation_key(*attestation) for attestation in attestations),
     )
 
 
-def _is_outdated(damaged: datetime, backup: StoredBackup, verified: Sequence[datetime]) -> bool:
+def _is_damage_mark_outdated(
+    mark_time: datetime, backup: StoredBackup, verified_times: Sequence[datetime]
+) -> bool:
     """Whether the object was rewritten after it was marked as damaged, and has been verified since.
 
     A later time alone proves no repair: `cp -r` and the move of a bucket give the same bytes a new time.
     """
     written = backup.modified.replace(microsecond=0)
-    return backup.modified - damaged >= SAME_OBJECT and any(moment >= written for moment in verified)
+    return backup.modified - mark_time >= MTIME_TOLERANCE and any(
+        moment >= written for moment in verified_times
+    )
 
 
 def count_damaged(backups: Iterable[StoredBackup]) -> int:
@@ -189,6 +198,6 @@ def count_damaged(backups: Iterable[StoredBackup]) -> int:
     return sum(backup.damaged or backup.lost for backup in backups)
 
 
-def age_order(backup: StoredBackup) -> tuple[datetime, datetime, str]:
+def age_sort_key(backup: StoredBackup) -> tuple[datetime, datetime, str]:
     """Return the key that sorts backups oldest first: by slot, then by modification time."""
     return backup.taken, backup.modified, backup.key

@@ -15,32 +15,32 @@ from bao_backup.core.catalog.names import (
     SNAPSHOT_SUFFIX,
     backup_key_of_companion,
     backup_key_of_receipt,
+    display_id,
     parse_key,
     plain_key,
-    short_name,
 )
 from bao_backup.core.catalog.selection import parse_instant
-from bao_backup.core.text import time_in_words
+from bao_backup.core.text import format_time
 
 #: The shortest prefix of a file name that selects a backup. A year alone ("2026") is too short.
 _MIN_NAME_PREFIX = 5
-_ID_PREFIX = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,7}}", re.IGNORECASE)
-_ID = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,8}}", re.IGNORECASE)
+_ID_PREFIX_PATTERN = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,7}}", re.IGNORECASE)
+_ID_PATTERN = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,8}}", re.IGNORECASE)
 #: How many candidates an error lists.
 _MAX_CANDIDATES = 10
 
 
 def is_id_prefix(text: str) -> bool:
     """Whether the text looks like a prefix of an ID, shorter than a full one."""
-    return _ID_PREFIX.fullmatch(text) is not None
+    return _ID_PREFIX_PATTERN.fullmatch(text) is not None
 
 
 def is_id(text: str) -> bool:
     """Whether the text looks like an ID, or a prefix of one."""
-    return _ID.fullmatch(text) is not None
+    return _ID_PATTERN.fullmatch(text) is not None
 
 
-def backup_path(text: str) -> str:
+def parse_backup_path(text: str) -> str:
     """Return a backup's key, URL or path, given that of its snapshot, receipt or other companion object.
 
     Returns "" for any other text.
@@ -53,12 +53,12 @@ def backup_path(text: str) -> str:
     return f"{folder}{slash}{backup[1:]}" if backup else ""
 
 
-def key_in(prefix: str, text: str) -> str:
+def qualify_key(prefix: str, text: str) -> str:
     """Expand a name from the user into a key below the cluster's `prefix`. It may still end in an ID.
 
     The key or the URL of an object in another folder keeps its folder.
     """
-    path = backup_path(text) or (text if "://" in text else text.strip("/"))
+    path = parse_backup_path(text) or (text if "://" in text else text.strip("/"))
     folder, _, name = path.rpartition("/")
     is_absolute = "://" in folder or folder.startswith("/")
     if not folder or (is_absolute and folder.endswith(f"/{prefix}")):
@@ -69,18 +69,18 @@ def key_in(prefix: str, text: str) -> str:
 def find_backups(backups: Iterable[StoredBackup], text: str) -> tuple[StoredBackup, ...]:
     """Return the backups that the text names: several if it is ambiguous. The strictest match wins."""
     backups = tuple(backups)
-    for matcher in _readings(text):
+    for matcher in _matchers(text):
         if matching := tuple(filter(matcher, backups)):
             return _without_break_glass_copies(matching)
     return ()
 
 
-def _readings(text: str) -> Iterator[Callable[[StoredBackup], bool]]:
+def _matchers(text: str) -> Iterator[Callable[[StoredBackup], bool]]:
     """Yield predicates that match the text against a backup, from the strictest to the loosest."""
     yield lambda backup: text in (backup.key, backup.key.rpartition("/")[2])
     # A backup has one name, whether this target encrypts it or not.
     yield lambda backup: f"/{plain_key(backup.key)}".endswith(f"/{plain_key(text)}")
-    yield lambda backup: _is_part(text, _stem(backup.key))
+    yield lambda backup: _is_prefix_or_suffix(text, _stem(backup.key))
     yield lambda backup: _is_loose_match(text, backup)
     if moment := parse_instant(text):
         yield lambda backup: backup.taken == moment.replace(microsecond=0)
@@ -89,18 +89,18 @@ def _readings(text: str) -> Iterator[Callable[[StoredBackup], bool]]:
 def _is_loose_match(text: str, backup: StoredBackup) -> bool:
     """Whether the text is the backup's URL, key, name or ID prefix, ignoring case."""
     prefix = backup.key.rpartition("/")[0]
-    folder, _, name = key_in(prefix, text).lower().rpartition("/")
+    folder, _, name = qualify_key(prefix, text).lower().rpartition("/")
     if not name or not f"/{prefix.lower()}".endswith(f"/{folder}"):
         return False
     stem = _stem(name)
-    backup_id = short_name(backup.key)
+    backup_id = display_id(backup.key)
     if is_id_prefix(stem):
         digits = backup_id.rpartition("-")[2]
         return (backup_id if "-" in stem else digits).startswith(stem)
-    return stem == backup_id or _is_part(stem, _stem(backup.key).lower())
+    return stem == backup_id or _is_prefix_or_suffix(stem, _stem(backup.key).lower())
 
 
-def _is_part(text: str, stem: str) -> bool:
+def _is_prefix_or_suffix(text: str, stem: str) -> bool:
     return len(text) >= _MIN_NAME_PREFIX and (stem.startswith(text) or stem.endswith(f"-{text}"))
 
 
@@ -108,21 +108,21 @@ def _stem(key: str) -> str:
     return plain_key(key).rpartition("/")[2].removesuffix(SNAPSHOT_SUFFIX)
 
 
-def _without_break_glass_copies(found: Sequence[StoredBackup]) -> tuple[StoredBackup, ...]:
+def _without_break_glass_copies(matches: Sequence[StoredBackup]) -> tuple[StoredBackup, ...]:
     """Drop each break-glass copy whose original also matches.
 
     A copy shares the time and the hex digits of its original, and these select the original.
     """
-    copy_ids = {f"{BREAK_GLASS_KIND}-{short_name(backup.key)}" for backup in found}
-    return tuple(backup for backup in found if short_name(backup.key) not in copy_ids)
+    copy_ids = {f"{BREAK_GLASS_KIND}-{display_id(backup.key)}" for backup in matches}
+    return tuple(backup for backup in matches if display_id(backup.key) not in copy_ids)
 
 
 def describe_candidates(backups: Sequence[StoredBackup]) -> str:
     """Format ambiguous matches for an error: IDs with their times, or file names if IDs repeat."""
     by_key = {plain_key(backup.key): backup for backup in backups}
-    ids_are_unique = len(set(map(short_name, by_key))) == len(by_key)
+    ids_are_unique = len(set(map(display_id, by_key))) == len(by_key)
     names = [
-        f"{short_name(key)} ({time_in_words(backup.taken)})" if ids_are_unique else key.rpartition("/")[2]
+        f"{display_id(key)} ({format_time(backup.taken)})" if ids_are_unique else key.rpartition("/")[2]
         for key, backup in by_key.items()
     ]
     more = f" and {len(names) - _MAX_CANDIDATES} more" if len(names) > _MAX_CANDIDATES else ""
@@ -136,6 +136,6 @@ def similar_backups(backups: Sequence[StoredBackup], text: str) -> tuple[StoredB
     moment = parse_instant(text)
     if moment is not None and backups:
         return (min(backups, key=lambda backup: abs(backup.taken - moment)),)
-    digits = _stem(backup_path(text) or text).rpartition("-")[2].lower()
+    digits = _stem(parse_backup_path(text) or text).rpartition("-")[2].lower()
     close_ids = get_close_matches(digits, {_stem(backup.key)[-8:] for backup in backups}, cutoff=0.75)
     return tuple(backup for backup in backups if _stem(backup.key)[-8:] in close_ids)

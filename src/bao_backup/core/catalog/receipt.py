@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
-from bao_backup.core.catalog.names import folder_of, is_encrypted, moved_to, plain_key, stored_key
+from bao_backup.core.catalog.names import folder_of, is_encrypted, plain_key, relocate_key, stored_key
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
@@ -24,7 +24,7 @@ from bao_backup.core.values import Moment, Value
 
 RECEIPT_VERSION = 1
 #: A receipt has a few kilobytes. A larger object is not a receipt.
-MAXIMUM_RECEIPT_SIZE = 4 * 1024 * 1024
+MAX_RECEIPT_BYTES = 4 * 1024 * 1024
 
 
 class ClusterIdentity(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -68,7 +68,7 @@ class EncryptedContents(Contents, frozen=True, kw_only=True):
     recipients: tuple[str, ...]
 
 
-def stored_as(contents: Contents) -> Fingerprint:
+def stored_fingerprint(contents: Contents) -> Fingerprint:
     """Return the fingerprint of the stored object: of the ciphertext, if the snapshot is encrypted."""
     if isinstance(contents, EncryptedContents):
         return contents.stored
@@ -126,7 +126,7 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
         """Return the receipt as it is stored and signed: for a moved backup, with its original keys."""
         if self.moved_from is msgspec.UNSET:
             return self
-        return replace(_in_folder(self, self.moved_from), moved_from=msgspec.UNSET)
+        return replace(_relocate_receipt(self, self.moved_from), moved_from=msgspec.UNSET)
 
     @property
     def taken(self) -> datetime | None:
@@ -168,14 +168,14 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
         return replace(self, key=key, size=size, sha256=sha256, encryption=encryption)
 
 
-def _in_folder(receipt: Receipt, folder: str) -> Receipt:
+def _relocate_receipt(receipt: Receipt, folder: str) -> Receipt:
     previous = receipt.previous
     if previous:
-        previous = moved_to(folder, previous)
-    return replace(receipt, key=moved_to(folder, receipt.key), previous=previous)
+        previous = relocate_key(folder, previous)
+    return replace(receipt, key=relocate_key(folder, receipt.key), previous=previous)
 
 
-def identity_of(namespace: str, name: str, leader: Leader | None) -> ClusterIdentity:
+def build_cluster_identity(namespace: str, name: str, leader: Leader | None) -> ClusterIdentity:
     """Build a cluster's identity, with the ID, name and version from its leader if there is one."""
     return ClusterIdentity(
         namespace=namespace,
@@ -209,7 +209,7 @@ def encode_receipt(receipt: Receipt) -> bytes:
     return msgspec.json.format(msgspec.json.encode(receipt.as_written()), indent=2) + b"\n"
 
 
-class _Version(msgspec.Struct):
+class _ReceiptVersion(msgspec.Struct):
     receipt: int
 
 
@@ -217,7 +217,7 @@ class _ReceiptLock(msgspec.Struct, rename="camel"):
     locked_until: Moment | None = None
 
 
-def locked_until(body: bytes) -> datetime | None:
+def parse_lock_expiry(body: bytes) -> datetime | None:
     """Return the lock's expiry from an encoded receipt. None without a lock, or if it cannot be decoded."""
     try:
         return decode_json(body, _ReceiptLock).locked_until
@@ -229,19 +229,19 @@ def decode_receipt(body: bytes, key: str) -> Receipt:
     """Decode the receipt of the backup `key`, which may be moved. Raises VerificationError if invalid."""
     doing = f"read the receipt of {key}"
     hint = "delete the receipt; bao-backup verify then reads the backup and writes a new one"
-    if len(body) > MAXIMUM_RECEIPT_SIZE:
-        raise VerificationError(doing, f"not a receipt: larger than {MAXIMUM_RECEIPT_SIZE} bytes", hint=hint)
+    if len(body) > MAX_RECEIPT_BYTES:
+        raise VerificationError(doing, f"not a receipt: larger than {MAX_RECEIPT_BYTES} bytes", hint=hint)
     try:
-        version = msgspec.json.decode(body, type=_Version).receipt
+        version = msgspec.json.decode(body, type=_ReceiptVersion).receipt
         if version != RECEIPT_VERSION:
             raise ReceiptVersionError(doing, f"unsupported version {version}, expected {RECEIPT_VERSION}")
         receipt = decode_json(body, Receipt)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise VerificationError(doing, f"not a receipt: {error}", hint=hint) from error
-    if moved_to(folder_of(key), receipt.key) != key:
+    if relocate_key(folder_of(key), receipt.key) != key:
         raise VerificationError(doing, f"the receipt belongs to another backup, {receipt.key}", hint=hint)
     if is_encrypted(key) != (receipt.encryption is not None):
         raise VerificationError(doing, "receipt and file name disagree on whether it is encrypted", hint=hint)
     if receipt.key == key:
         return replace(receipt, moved_from=msgspec.UNSET)
-    return replace(_in_folder(receipt, folder_of(key)), moved_from=folder_of(receipt.key))
+    return replace(_relocate_receipt(receipt, folder_of(key)), moved_from=folder_of(receipt.key))

@@ -8,14 +8,14 @@ from datetime import UTC, datetime, time, timedelta
 from itertools import chain, groupby, islice, takewhile
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import KINDS_BY_NAME, checked_kind, is_encrypted
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, is_encrypted, validate_kind
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
 
 #: The name of the class that has no prefix in keys.
-ORDINARY = "ordinary"
+ORDINARY_CLASS = "ordinary"
 EXPECTED_TIME = (
     'expected a time as "2026-11-22T02:00:00Z", a date as "2026-11-22" (in UTC), '
     'or how long ago as "36h" or "3d"'
@@ -24,26 +24,28 @@ EXPECTED_TIME = (
 EXPECTED_FUTURE = EXPECTED_TIME.replace("how long ago", "how long from now")
 
 # RFC 3339. A space instead of the T is also allowed, since `list` prints it.
-_TIME = re.compile(r"\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(?:\.\d{1,9})?(?:[Zz]|[+-]\d{2}:\d{2})", re.ASCII)
+_RFC3339_PATTERN = re.compile(
+    r"\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(?:\.\d{1,9})?(?:[Zz]|[+-]\d{2}:\d{2})", re.ASCII
+)
 #: The timestamp in a backup's key. Valid in both Python and RE2.
-KEY_TIME = r"^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$"
+KEY_TIME_PATTERN = r"^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$"
 _TIME_HINT = "write the time in one of these forms"
-_DATE = re.compile(r"\d{4}-\d{2}-\d{2}", re.ASCII)
+_DATE_PATTERN = re.compile(r"\d{4}-\d{2}-\d{2}", re.ASCII)
 # An age as tables print it: "2d 3h ago".
-_AGE = re.compile(r"[0-9.]+[a-z]+(?: [0-9]+[a-z]+)?(?: ago)?")
-_LONGEST_TEXT = 100
+_AGE_PATTERN = re.compile(r"[0-9.]+[a-z]+(?: [0-9]+[a-z]+)?(?: ago)?")
+_MAX_QUOTED_CHARS = 100
 
 
-def with_colons(text: str) -> str:
+def key_time_to_rfc3339(text: str) -> str:
     """Convert the timestamp of a backup's key to RFC 3339. Any other text is returned unchanged."""
-    return re.sub(KEY_TIME, r"\1:\2:\3Z", text)
+    return re.sub(KEY_TIME_PATTERN, r"\1:\2:\3Z", text)
 
 
 def parse_instant(text: str) -> datetime | None:
     """Parse a time in RFC 3339, as tables print it, or as in a key. Returns None for any other text."""
-    text = with_colons(text.upper().replace(" UTC", "Z"))
+    text = key_time_to_rfc3339(text.upper().replace(" UTC", "Z"))
     try:
-        return datetime.fromisoformat(text).astimezone(UTC) if _TIME.fullmatch(text) else None
+        return datetime.fromisoformat(text).astimezone(UTC) if _RFC3339_PATTERN.fullmatch(text) else None
     except (ValueError, OverflowError):
         return None
 
@@ -59,25 +61,25 @@ def parse_moment(text: str, now: datetime, *, end_of_day: bool = False) -> datet
     if moment := parse_instant(text):
         return moment
     try:
-        if _DATE.fullmatch(text):
+        if _DATE_PATTERN.fullmatch(text):
             day = datetime.fromisoformat(text).date()
             return datetime.combine(day, time.max if end_of_day else time.min, UTC)
-        duration_text = text.removesuffix(" ago").replace(" ", "") if _AGE.fullmatch(text) else text
+        duration_text = text.removesuffix(" ago").replace(" ", "") if _AGE_PATTERN.fullmatch(text) else text
         ago = parse_duration(duration_text)
         if ago >= timedelta():
             return now - ago
     except (ValueError, OverflowError, ConfigurationError):
         pass
-    raise ConfigurationError(f"read the time {text[:_LONGEST_TEXT]!r}", EXPECTED_TIME, hint=_TIME_HINT)
+    raise ConfigurationError(f"read the time {text[:_MAX_QUOTED_CHARS]!r}", EXPECTED_TIME, hint=_TIME_HINT)
 
 
-def parse_future(text: str, now: datetime) -> datetime:
+def parse_future_time(text: str, now: datetime) -> datetime:
     """Parse the end of a period: RFC 3339, a date in UTC (its end), or a duration from `now`.
 
     Raises:
         ConfigurationError: the text is not a time, or the time is not in the future.
     """
-    doing = f"read the time {text[:_LONGEST_TEXT]!r}"
+    doing = f"read the time {text[:_MAX_QUOTED_CHARS]!r}"
     try:
         end = now + parse_duration(text)
     except (ConfigurationError, OverflowError):
@@ -92,7 +94,7 @@ def parse_future(text: str, now: datetime) -> datetime:
     return end
 
 
-def encryption_stopped(backups: Iterable[StoredBackup]) -> StoredBackup | None:
+def find_encryption_stop(backups: Iterable[StoredBackup]) -> StoredBackup | None:
     """Return the first plaintext backup after the last encrypted one, if encryption stopped recently.
 
     `backups` are newest first. A CRD that drops the field, or a forgotten option, turns encryption off by
@@ -103,7 +105,7 @@ def encryption_stopped(backups: Iterable[StoredBackup]) -> StoredBackup | None:
     if (
         not plaintext
         or len(plaintext) == len(good)
-        or plaintext[0].taken - plaintext[-1].taken > _STOP_IS_NEWS
+        or plaintext[0].taken - plaintext[-1].taken > _ENCRYPTION_STOP_ALERT_PERIOD
     ):
         return None
     return plaintext[-1]
@@ -115,13 +117,13 @@ def parse_class(text: str) -> str:
     Raises:
         ConfigurationError: it is not lower-case words joined by single dashes.
     """
-    return "" if text == ORDINARY else checked_kind(text)
+    return "" if text == ORDINARY_CLASS else validate_kind(text)
 
 
 #: How far the clock of a run may be ahead of the watchdog's.
 CLOCK_TOLERANCE = timedelta(minutes=2)
 #: How long it is a finding that encryption stopped. Retention may keep encrypted backups for years.
-_STOP_IS_NEWS = timedelta(days=30)
+_ENCRYPTION_STOP_ALERT_PERIOD = timedelta(days=30)
 ENCRYPTION_STOPPED = "backups are stored in plaintext, though earlier ones in this target are encrypted"
 
 
@@ -145,7 +147,7 @@ class Selection(Value, frozen=True, kw_only=True):
         """Whether everything is selected."""
         return self == Selection()
 
-    def wants(self, backup: StoredBackup) -> bool:
+    def matches(self, backup: StoredBackup) -> bool:
         """Whether the backup's time, class and state match."""
         return (
             (self.since is None or backup.taken >= self.since)
@@ -154,9 +156,9 @@ class Selection(Value, frozen=True, kw_only=True):
             and (self.proven is None or backup.proven == self.proven)
         )
 
-    def of(self, backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
+    def apply(self, backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
         """Return the selected backups of one cluster. `backups` must be sorted newest first."""
-        matching = tuple(backup for backup in backups if self.wants(backup))
+        matching = tuple(backup for backup in backups if self.matches(backup))
         if self.latest:
             return newest_good(matching, any_class=self.kind is not None)
         return matching[: self.limit]
@@ -173,10 +175,12 @@ def good_backups(backups: Iterable[StoredBackup], *, any_class: bool = False) ->
     "latest" never selects a `pre-restore` backup, which holds the data that a restore replaced, nor a
     `break-glass` backup, which other keys open.
     """
-    return (backup for backup in backups if backup.good and (any_class or backup.kind not in KINDS_BY_NAME))
+    return (
+        backup for backup in backups if backup.good and (any_class or backup.kind not in EXPLICIT_ONLY_KINDS)
+    )
 
 
-def of_one_slot(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
+def find_slot_duplicates(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
     """Return two good backups from each of the two newest slots that have duplicates. Empty if none has.
 
     A cluster has one good backup per slot, so duplicates probably come from two clusters or two managers.
@@ -189,7 +193,7 @@ def of_one_slot(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
     return tuple(chain.from_iterable(islice(duplicates, 2)))
 
 
-def describe_newer(
+def describe_skipped_newer(
     chosen: StoredBackup, backups: Iterable[StoredBackup], before: datetime | None = None
 ) -> tuple[str, ...]:
     """Return warnings about the newer backups that "latest" skipped, one per kind of fault.
@@ -199,7 +203,7 @@ def describe_newer(
     skipped: dict[str, list[StoredBackup]] = {}
     for backup in backups:
         is_newer = backup.taken > chosen.taken and (before is None or backup.taken <= before)
-        if is_newer and not backup.good and backup.kind not in KINDS_BY_NAME:
+        if is_newer and not backup.good and backup.kind not in EXPLICIT_ONLY_KINDS:
             skipped.setdefault(describe_fault(backup), []).append(backup)
     warnings = []
     for fault, faulty in skipped.items():
@@ -229,6 +233,6 @@ def describe_fault(backup: StoredBackup) -> str:
     return "it has no receipt (bao-backup verify writes one)"
 
 
-def candidates(backups: Iterable[StoredBackup], now: datetime) -> Iterator[StoredBackup]:
+def latest_candidates(backups: Iterable[StoredBackup], now: datetime) -> Iterator[StoredBackup]:
     """Yield the backups that may count as the latest, newest first, except those dated in the future."""
     return (backup for backup in good_backups(backups) if backup.taken <= now + CLOCK_TOLERANCE)

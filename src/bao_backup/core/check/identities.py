@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from bao_backup.core.check.report import CheckLine, failed, passed, skipped, warned
+from bao_backup.core.check.report import CheckLine, failed_line, passed_line, skipped_line, warning_line
 from bao_backup.core.errors.keys import IdentityError
-from bao_backup.core.text import short_recipient
+from bao_backup.core.text import shorten_recipient
 from bao_backup.core.values import Value
 
-_GIVE_ANOTHER = "pass a recipient's private key, or add this identity's public key to the recipients"
+_WRONG_IDENTITY_HINT = "pass a recipient's private key, or add this identity's public key to the recipients"
 
 
 class IdentityTrial(Value, frozen=True, kw_only=True):
@@ -27,24 +27,24 @@ class IdentityTrial(Value, frozen=True, kw_only=True):
     hint: str = ""
 
 
-def judge_identities(trials: Sequence[IdentityTrial], recipients: Sequence[str]) -> Iterator[CheckLine]:
+def evaluate_identities(trials: Sequence[IdentityTrial], recipients: Sequence[str]) -> Iterator[CheckLine]:
     """Yield a line for each identity, and a warning for the recipients that no identity matches."""
     matched = {recipient for trial in trials for recipient in trial.recipients}
     any_identity_fits = bool(matched) if recipients else any(trial.backup for trial in trials)
     for number, trial in enumerate(trials, 1):
         name = "identity" if number == 1 else f"identity {number}"
-        yield _judge_identity(name, trial, recipients, is_served=any_identity_fits)
+        yield _evaluate_identity(name, trial, recipients, any_identity_fits=any_identity_fits)
     unmatched = [recipient for recipient in recipients if recipient not in matched]
     if unmatched:
-        message = f"none of the given identities matches {_listed(unmatched)}"
+        message = f"none of the given identities matches {_format_recipients(unmatched)}"
         remedy = (
             "ask the key's owner to run this check with --identity; replace any recipient whose key is lost"
         )
-        yield warned("unproven", message, remedy)
+        yield warning_line("unproven", message, remedy)
 
 
-def _judge_identity(
-    name: str, trial: IdentityTrial, recipients: Sequence[str], *, is_served: bool
+def _evaluate_identity(
+    name: str, trial: IdentityTrial, recipients: Sequence[str], *, any_identity_fits: bool
 ) -> CheckLine:
     """Return the line for one identity.
 
@@ -53,32 +53,34 @@ def _judge_identity(
     stored_backup = f"the beginning of {trial.backup}" if trial.backup else ""
     problems = "".join(f"; {problem}" for problem in trial.problems)
     if trial.recipients or (stored_backup and not recipients):
-        new_backups = f"new backups, as {_listed(trial.recipients)}" if trial.recipients else ""
+        new_backups = f"new backups, as {_format_recipients(trial.recipients)}" if trial.recipients else ""
         decrypted = ", and ".join(filter(None, (new_backups, stored_backup)))
-        return passed(name, f"{trial.name} decrypts {decrypted}{problems}")
-    if is_served and stored_backup:
+        return passed_line(name, f"{trial.name} decrypts {decrypted}{problems}")
+    if any_identity_fits and stored_backup:
         message = f"{trial.name} decrypts {stored_backup}, but not new backups{problems}"
-        return warned(
+        return warning_line(
             name, message, "keep this identity until retention has deleted the last backup that needs it"
         )
-    if is_served and trial.other_targets:
-        return skipped(name, f"{trial.name} is for the target {', '.join(trial.other_targets)}")
+    if any_identity_fits and trial.other_targets:
+        return skipped_line(name, f"{trial.name} is for the target {', '.join(trial.other_targets)}")
     if recipients:
         doing = "decrypt new backups"
-        why = f"the identity matches none of the target's recipients: {_listed(recipients)}"
+        why = f"the identity matches none of the target's recipients: {_format_recipients(recipients)}"
     else:
         doing = "decrypt stored backups"
         why = "the identity decrypts neither the newest nor the oldest encrypted backup"
-    error = IdentityError(f"{doing} with {trial.name}", why + problems, hint=trial.hint or _GIVE_ANOTHER)
-    return failed(name, error)
+    error = IdentityError(
+        f"{doing} with {trial.name}", why + problems, hint=trial.hint or _WRONG_IDENTITY_HINT
+    )
+    return failed_line(name, error)
 
 
-def drill_without_identity(cluster: str) -> CheckLine:
+def missing_drill_identity_line(cluster: str) -> CheckLine:
     """Return the failed line for a cluster whose drills have no identity for its encrypted backups."""
     why = "the backups are encrypted, but spec.backup.restoreTest has no identity, so every drill will fail"
     hint = "set spec.backup.restoreTest.identitySecretRef to a Secret with a recipient's private key"
-    return failed("drill identity", IdentityError(f"run drills for {cluster}", why, hint=hint))
+    return failed_line("drill identity", IdentityError(f"run drills for {cluster}", why, hint=hint))
 
 
-def _listed(recipients: Sequence[str]) -> str:
-    return ", ".join(map(short_recipient, recipients))
+def _format_recipients(recipients: Sequence[str]) -> str:
+    return ", ".join(map(shorten_recipient, recipients))

@@ -7,23 +7,23 @@ from collections.abc import Iterator, Sequence
 from bao_backup.core.admission.allowlist import Allowlist
 from bao_backup.core.admission.violations import cluster_violations
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.check.identities import drill_without_identity
-from bao_backup.core.check.report import CheckLine, failed, passed, skipped, warned
+from bao_backup.core.check.identities import missing_drill_identity_line
+from bao_backup.core.check.report import CheckLine, failed_line, passed_line, skipped_line, warning_line
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.health.manager import ROLE_MISSING
-from bao_backup.core.reconcile.backup.conditions import CONDITION
+from bao_backup.core.reconcile.backup.conditions import DOCUMENT_VALID
 from bao_backup.core.reconcile.backup.observed import Observed
 from bao_backup.core.reconcile.backup.preflight import describe_problems, preflight
 from bao_backup.core.values import Value
 
 #: The operator's CRD drops dozens of fields. The outermost ones are named.
-_MOST_NAMED = 8
+_MAX_LISTED_FIELDS = 8
 
 
-class Definition(Value, frozen=True, kw_only=True):
+class InstalledCrd(Value, frozen=True, kw_only=True):
     """An installed CRD."""
 
     #: Plural and group, as in "openbaoclusters.openbao.org".
@@ -32,84 +32,88 @@ class Definition(Value, frozen=True, kw_only=True):
     dropped: tuple[str, ...]
 
 
-class ForeignPolicy(Value, frozen=True, kw_only=True):
+class ThirdPartyPolicy(Value, frozen=True, kw_only=True):
     """A third-party admission policy or webhook that applies to objects that a manager writes."""
 
     name: str
     #: The plural names of those resources.
     resources: tuple[str, ...]
     #: Whether it checks the permissions of whoever changes a document.
-    asks_for_rights: bool = False
+    checks_permissions: bool = False
 
 
-def judge_definition(found: Definition) -> CheckLine:
+def evaluate_crd(crd: InstalledCrd) -> CheckLine:
     """Report whether the CRD has all fields of this release."""
-    if not found.dropped:
-        return passed("crd", f"{found.name} has all fields")
-    listed_fields = sorted(found.dropped, key=lambda path: path.count("."))[:_MOST_NAMED]
-    unlisted_count = len(found.dropped) - len(listed_fields)
+    if not crd.dropped:
+        return passed_line("crd", f"{crd.name} has all fields")
+    listed_fields = sorted(crd.dropped, key=lambda path: path.count("."))[:_MAX_LISTED_FIELDS]
+    unlisted_count = len(crd.dropped) - len(listed_fields)
     suffix = f" and {unlisted_count} more" if unlisted_count else ""
-    origin = f"{found.name} comes from the OpenBao operator or an older release"
+    origin = f"{crd.name} comes from the OpenBao operator or an older release"
     remedy = (
         "if the CRD is the operator's, keep it with crds.install=false; if it is from an older bao-backup, "
         "replace it"
     )
-    if any(path.endswith("backup.target.encryption") for path in found.dropped):
+    if any(path.endswith("backup.target.encryption") for path in crd.dropped):
         suffix += "; a target's encryption setting is also dropped, so its backups are stored in plaintext"
-    return passed("crd", f"{origin}; it drops {', '.join(listed_fields)}{suffix}", remedy)
+    return passed_line("crd", f"{origin}; it drops {', '.join(listed_fields)}{suffix}", remedy)
 
 
-def no_definition(groups: Sequence[str]) -> CheckLine:
+def missing_crd_line(groups: Sequence[str]) -> CheckLine:
     """Return the failed line for a Kubernetes cluster without the OpenBaoCluster CRD."""
     why = f"the CRD is not installed in {' or '.join(groups)}"
     hint = "install the Helm chart, or apply the output of bao-backup crds"
-    return failed("crd", ConfigurationError("find the OpenBaoCluster CRD", why, hint=hint))
+    return failed_line("crd", ConfigurationError("find the OpenBaoCluster CRD", why, hint=hint))
 
 
-def judge_policies(found: Sequence[ForeignPolicy]) -> Iterator[CheckLine]:
+def evaluate_admission_policies(policies: Sequence[ThirdPartyPolicy]) -> Iterator[CheckLine]:
     """Yield a line for each policy. None fails: only the API server knows whether one rejects a write."""
-    for policy in found:
+    for policy in policies:
         message = f"{policy.name} applies to {', '.join(policy.resources)}"
-        if policy.asks_for_rights:
+        if policy.checks_permissions:
             remedy = "users who run trigger may need these permissions; the manager does not"
-            yield passed("policy", f"{message}, and checks the permissions of whoever changes them", remedy)
+            yield passed_line(
+                "policy", f"{message}, and checks the permissions of whoever changes them", remedy
+            )
         else:
-            yield passed("policy", message)
-    if not found:
-        yield passed(
+            yield passed_line("policy", message)
+    if not policies:
+        yield passed_line(
             "policy", "no third-party admission policy or webhook applies to what the manager writes"
         )
 
 
-def judge_operators(running: Sequence[str]) -> CheckLine:
+def evaluate_operators(running: Sequence[str]) -> CheckLine:
     """Warn if the OpenBao operator is running. `running` names its Deployments that have replicas."""
     if not running:
-        return passed("operator", "the OpenBao operator is not running: none of its Deployments has replicas")
+        return passed_line(
+            "operator", "the OpenBao operator is not running: none of its Deployments has replicas"
+        )
     remedy = (
         "a cluster that both manage is backed up twice: stop the operator, or assign each namespace to "
         "only one of them"
     )
-    return warned("operator", f"the OpenBao operator is running: {', '.join(running)}", remedy)
+    return warning_line("operator", f"the OpenBao operator is running: {', '.join(running)}", remedy)
 
 
-def judge_manager(fleet: Fleet) -> Iterator[CheckLine]:
+def evaluate_manager(fleet: Fleet) -> Iterator[CheckLine]:
     """Report whether a manager is running for each cluster.
 
     A missing manager is only a warning, since this check is run before installing one.
     """
     for finding in fleet.findings:
         if finding.reason == ROLE_MISSING:
-            yield failed("manager", missing_role_error("use the manager", finding))
+            yield failed_line("manager", missing_role_error("use the manager", finding))
         else:
-            yield warned("manager", f"{finding.code}: {finding.message}", finding.remedy)
+            yield warning_line("manager", f"{finding.code}: {finding.message}", finding.remedy)
     for reason in dict.fromkeys(reason for _, reason in fleet.unchecked):
-        yield skipped("manager", f"not checked: {reason}")
+        yield skipped_line("manager", f"not checked: {reason}")
     if fleet.findings or fleet.unchecked:
         return
     if fleet.clusters:
-        yield passed("manager", "a manager is running for each cluster")
+        yield passed_line("manager", "a manager is running for each cluster")
     else:
-        yield skipped("manager", "not checked: there is no cluster to manage")
+        yield skipped_line("manager", "not checked: there is no cluster to manage")
 
 
 def missing_role_error(doing: str, finding: Finding) -> KubernetesDeniedError:
@@ -117,7 +121,7 @@ def missing_role_error(doing: str, finding: Finding) -> KubernetesDeniedError:
     return KubernetesDeniedError(doing, finding.message, hint=finding.remedy)
 
 
-def judge_document(observed: Observed, groups: Sequence[str], defaults: Allowlist) -> Iterator[CheckLine]:
+def evaluate_document(observed: Observed, groups: Sequence[str], defaults: Allowlist) -> Iterator[CheckLine]:
     """Yield the lines for one cluster's document.
 
     Args:
@@ -128,37 +132,43 @@ def judge_document(observed: Observed, groups: Sequence[str], defaults: Allowlis
     name = f"{observed.namespace}/{observed.name}"
     document = observed.document
     if document is None:
-        yield failed("cluster", DocumentError(f"read the document {name}", observed.problems))
+        yield failed_line("cluster", DocumentError(f"read the document {name}", observed.problems))
         return
     label = f"{name} in {groups[0]}" + "".join(f" (the one in {other} is ignored)" for other in groups[1:])
     if document.spec.backup is None:
-        yield skipped("cluster", f"{label} has no spec.backup")
+        yield skipped_line("cluster", f"{label} has no spec.backup")
         return
-    condition = observed.status.condition(CONDITION)
+    condition = observed.status.condition(DOCUMENT_VALID)
     is_managed = observed.status.observed_generation == observed.generation
     if is_managed and condition is not None and condition.status == "False":
         hint = "correct the document, or the chart value `allowed`"
-        yield failed("cluster", ConfigurationError(f"back up {label}", condition.message, hint=hint))
+        yield failed_line("cluster", ConfigurationError(f"back up {label}", condition.message, hint=hint))
     elif blocked := preflight(observed, Trigger.SCHEDULED):
         message = f"{label} is not being backed up: {blocked.message}"
-        yield warned(
+        yield warning_line(
             "cluster",
             message,
             f"backups resume once {blocked.reason} is resolved; bao-backup status shows the current state",
         )
     else:
-        yield passed("cluster", f"{label} is valid" + ("" if is_managed else "; no manager has seen it yet"))
+        yield passed_line(
+            "cluster", f"{label} is valid" + ("" if is_managed else "; no manager has seen it yet")
+        )
     if not is_managed and (violations := cluster_violations(document, defaults)):
         message = f"{name}: {describe_problems(violations)}"
-        yield warned("allowed", message, "remove the field, or add its value to the chart value `allowed`")
+        yield warning_line(
+            "allowed", message, "remove the field, or add its value to the chart value `allowed`"
+        )
     backup = document.spec.backup
     if backup.drills and backup.target.recipients and not backup.drills.identity_secret:
-        yield drill_without_identity(name)
+        yield missing_drill_identity_line(name)
     if document.warnings:
-        yield warned("mistake", f"{name}: {describe_problems(document.warnings)}", "correct the document")
+        yield warning_line(
+            "mistake", f"{name}: {describe_problems(document.warnings)}", "correct the document"
+        )
     if document.ignored:
         message = f"{name}: these fields have no effect in bao-backup: {', '.join(document.ignored)}"
-        yield warned(
+        yield warning_line(
             "ignored",
             message,
             "remove these fields unless the OpenBao operator still needs them; bao-backup schema lists "

@@ -17,24 +17,24 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import ServerClockError
 from bao_backup.core.errors.storage import StorageClockError
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.core.schedule.credential_expiry import Credential, Expiry, is_due
-from bao_backup.core.text import age_in_words, duration_in_words, time_in_words
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, is_warning_due
+from bao_backup.core.text import format_age, format_time, humanize_duration
 from bao_backup.core.values import Value
 
 if TYPE_CHECKING:
     from bao_backup.core.schedule.cron import Schedule
 
 #: Clock skew above this is not an error yet, but needs attention.
-SUSPICIOUS = timedelta(seconds=30)
+CLOCK_SKEW_WARNING = timedelta(seconds=30)
 #: The skew that servers tolerate in JWT logins (OpenBao documentation, "JWT/OIDC auth method",
 #: `clock_skew_leeway`); S3 tolerates 15 minutes.
-TOLERATED = timedelta(seconds=60)
+MAX_CLOCK_SKEW = timedelta(seconds=60)
 #: Probes of other checks that are older than this belong to killed checks.
-DEAD_AFTER = timedelta(minutes=15)
+STALE_PROBE_AGE = timedelta(minutes=15)
 
 SLOTS_SHOWN = 5
 #: More than one slot an hour is probably a mistake in the schedule.
-MOST_A_DAY = 24
+MAX_SLOTS_PER_DAY = 24
 
 
 class LineState(StrEnum):
@@ -87,17 +87,17 @@ class CheckReport(Value, frozen=True, kw_only=True):
 # --- lines -------------------------------------------------------------------------------------
 
 
-def passed(name: str, words: str, remedy: str = "") -> CheckLine:
+def passed_line(name: str, message: str, remedy: str = "") -> CheckLine:
     """Build a passed line. With a `remedy`, it still needs attention."""
-    return CheckLine(name=name, state=LineState.PASSED, words=words, remedy=remedy)
+    return CheckLine(name=name, state=LineState.PASSED, words=message, remedy=remedy)
 
 
-def warned(name: str, words: str, remedy: str) -> CheckLine:
+def warning_line(name: str, message: str, remedy: str) -> CheckLine:
     """Build a warning: something works now, but will break or go unnoticed unless the user acts."""
-    return CheckLine(name=name, state=LineState.WARNING, words=words, remedy=remedy)
+    return CheckLine(name=name, state=LineState.WARNING, words=message, remedy=remedy)
 
 
-def failed(name: str, error: BaoBackupError) -> CheckLine:
+def failed_line(name: str, error: BaoBackupError) -> CheckLine:
     """Build a failed line from an error."""
     return CheckLine(
         name=name,
@@ -109,17 +109,17 @@ def failed(name: str, error: BaoBackupError) -> CheckLine:
     )
 
 
-def not_permitted(name: str, words: str, remedy: str = "") -> CheckLine:
+def not_permitted_line(name: str, message: str, remedy: str = "") -> CheckLine:
     """Build a line for something that the identity has no permission for, and that runs do not need."""
-    return CheckLine(name=name, state=LineState.NOT_PERMITTED, words=words, remedy=remedy)
+    return CheckLine(name=name, state=LineState.NOT_PERMITTED, words=message, remedy=remedy)
 
 
-def skipped(name: str, words: str) -> CheckLine:
+def skipped_line(name: str, message: str) -> CheckLine:
     """Build a line for something that was not checked."""
-    return CheckLine(name=name, state=LineState.SKIPPED, words=words)
+    return CheckLine(name=name, state=LineState.SKIPPED, words=message)
 
 
-def judge_copies(lines: Sequence[CheckLine]) -> CheckLine:
+def summarize_copy_target(lines: Sequence[CheckLine]) -> CheckLine:
     """Reduce the secondary target's lines to one: its first failure, or else the line with its location."""
     failures = (line for line in lines if line.state is LineState.FAILED)
     return replace(next(failures, lines[0]), name="copies")
@@ -128,37 +128,39 @@ def judge_copies(lines: Sequence[CheckLine]) -> CheckLine:
 # --- findings ----------------------------------------------------------------------------
 
 
-def judge_server_clock(offset: timedelta | None) -> CheckLine:
+def evaluate_server_clock(offset: timedelta | None) -> CheckLine:
     """Report whether clock skew will break logins. `offset` is None if the server reports no time."""
     doing = "compare this machine's clock with the server's"
-    return _judge_clock("serverClock", "server", offset, lambda why: ServerClockError(doing, why))
+    return _evaluate_clock("serverClock", "server", offset, lambda why: ServerClockError(doing, why))
 
 
-def judge_store_clock(offset: timedelta) -> CheckLine:
+def evaluate_store_clock(offset: timedelta) -> CheckLine:
     """Report whether clock skew will break requests to the store."""
     doing = "compare this machine's clock with the store's"
-    return _judge_clock("storeClock", "store", offset, lambda why: StorageClockError(doing, why))
+    return _evaluate_clock("storeClock", "store", offset, lambda why: StorageClockError(doing, why))
 
 
-def _judge_clock(
-    name: str, whose: str, offset: timedelta | None, error: Callable[[str], BaoBackupError]
+def _evaluate_clock(
+    name: str, peer: str, offset: timedelta | None, build_error: Callable[[str], BaoBackupError]
 ) -> CheckLine:
     if offset is None:
-        return skipped(name, f"the {whose} does not report its time")
+        return skipped_line(name, f"the {peer} does not report its time")
     skew = abs(offset)
     if skew < timedelta(seconds=2):
-        return passed(name, f"the clocks of this machine and the {whose} agree")
+        return passed_line(name, f"the clocks of this machine and the {peer} agree")
     direction = "ahead of" if offset > timedelta() else "behind"
-    message = f"the {whose}'s clock is {duration_in_words(skew)} {direction} this machine's"
-    if skew > TOLERATED:
-        return failed(name, error(message))
+    message = f"the {peer}'s clock is {humanize_duration(skew)} {direction} this machine's"
+    if skew > MAX_CLOCK_SKEW:
+        return failed_line(name, build_error(message))
     remedy = (
-        "synchronize both clocks (NTP): with a larger skew, logins are rejected" if skew > SUSPICIOUS else ""
+        "synchronize both clocks (NTP): with a larger skew, logins are rejected"
+        if skew > CLOCK_SKEW_WARNING
+        else ""
     )
-    return passed(name, message, remedy)
+    return passed_line(name, message, remedy)
 
 
-def with_expiries(
+def add_expiry_warnings(
     lines: Sequence[CheckLine], expiries: Sequence[Expiry], schedule: Schedule | None, now: datetime
 ) -> list[CheckLine]:
     """Return the lines, with a warning for each credential that expires soon.
@@ -167,9 +169,11 @@ def with_expiries(
     """
     result = list(lines)
     for expiry in expiries:
-        if not is_due(expiry, schedule, now):
+        if not is_warning_due(expiry, schedule, now):
             continue
-        warning = warned("expiry", f"{expiry.describe(now)}, {age_in_words(expiry.time, now)}", expiry.remedy)
+        warning = warning_line(
+            "expiry", f"{expiry.describe(now)}, {format_age(expiry.time, now)}", expiry.remedy
+        )
         if expiry.subject == Credential.TOKEN:
             result = [replace(warning, name="login") if line.name == "login" else line for line in result]
         else:
@@ -177,29 +181,32 @@ def with_expiries(
     return result
 
 
-def judge_slots(schedule: Schedule | None, now: datetime, *, suspended: bool = False) -> CheckLine:
+def evaluate_schedule(schedule: Schedule | None, now: datetime, *, suspended: bool = False) -> CheckLine:
     """Report the times of the next backups, with a remedy if they are suspended or too frequent."""
     if schedule is None:
-        return skipped("nextSlot", "no schedule is configured: only a document can set one")
-    first, *later = schedule.next_starts(now, MOST_A_DAY + 1)
-    later_times = ", ".join(time_in_words(start) for start in later[: SLOTS_SHOWN - 1])
-    message = f"{time_in_words(first)}, {age_in_words(first, now)}; then {later_times}"
+        return skipped_line("nextSlot", "no schedule is configured: only a document can set one")
+    first, *later = schedule.next_starts(now, MAX_SLOTS_PER_DAY + 1)
+    later_times = ", ".join(format_time(start) for start in later[: SLOTS_SHOWN - 1])
+    message = f"{format_time(first)}, {format_age(first, now)}; then {later_times}"
     if suspended:
         remedy = "set spec.backup.suspend to false to take backups"
-        return passed("nextSlot", f"none, because spec.backup.suspend is true; otherwise {message}", remedy)
+        return passed_line(
+            "nextSlot", f"none, because spec.backup.suspend is true; otherwise {message}", remedy
+        )
     if later[-1] - first < timedelta(days=1):
         remedy = (
-            f"that is more than {MOST_A_DAY} backups a day: check the schedule's minute and hour fields (* "
+            f"that is more than {MAX_SLOTS_PER_DAY} backups a day: "
+            "check the schedule's minute and hour fields (* "
             "*/6 * * * means every minute of every sixth hour)"
         )
-        return passed("nextSlot", message, remedy)
-    return passed("nextSlot", message)
+        return passed_line("nextSlot", message, remedy)
+    return passed_line("nextSlot", message)
 
 
 # --- the result of a check that runs as a Job ---------------------------------------------------
 
 
-def result_of(report: CheckReport, *, started: datetime, finished: datetime) -> Result:
+def report_to_result(report: CheckReport, *, started: datetime, finished: datetime) -> Result:
     """Convert the report to an executor's result: all failures with their remedies, or a success."""
     failures = report.failed
     labels = {
@@ -212,17 +219,17 @@ def result_of(report: CheckReport, *, started: datetime, finished: datetime) -> 
     return Result(
         outcome=Outcome.FAILED if failures else Outcome.SUCCEEDED,
         reason=failures[0].reason if failures else "ConfigurationProven",
-        message=in_one_line(failures) if failures else f"the configuration passed the check: {counts}",
+        message=join_check_lines(failures) if failures else f"the configuration passed the check: {counts}",
         exit_code=report.exit_code,
         started=started,
         finished=finished,
         trigger=Trigger.MANUAL,
         expiries=report.expiries,
-        warnings=tuple(in_one_line([line]) for line in report.lines if line.state is LineState.WARNING),
+        warnings=tuple(join_check_lines([line]) for line in report.lines if line.state is LineState.WARNING),
     )
 
 
-def in_one_line(lines: Sequence[CheckLine]) -> str:
+def join_check_lines(lines: Sequence[CheckLine]) -> str:
     """Format check lines and their remedies as one line of text."""
     parts = (
         f"{line.name}: {line.words}; {line.remedy}" if line.remedy else f"{line.name}: {line.words}"

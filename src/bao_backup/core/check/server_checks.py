@@ -5,52 +5,59 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import timedelta
 
-from bao_backup.core.check.report import CheckLine, not_permitted, passed, warned
+from bao_backup.core.check.report import CheckLine, not_permitted_line, passed_line, warning_line
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities, reaches_leader
-from bao_backup.core.server.auth_methods import ALLOW_LOOKUP, END_UNKNOWN, AuthMethod, LoginFacts
+from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities, always_reaches_leader
+from bao_backup.core.server.auth_methods import (
+    ALLOW_LOOKUP_HINT,
+    EXPIRY_UNKNOWN_WARNING,
+    AuthMethod,
+    TokenInfo,
+)
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.server.routes import Balancing, Route
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.core.text import count_in_words, duration_in_words
+from bao_backup.core.text import format_count, humanize_duration
 
 #: The hint for tokens that expire.
-_LASTING_LOGIN = "use a periodic token, or an auth method that logs in on each run (AppRole, JWT)"
+_LOGIN_EXPIRY_HINT = "use a periodic token, or an auth method that logs in on each run (AppRole, JWT)"
 #: A follower is reported if it lags by more Raft entries than this. Autopilot has the same limit.
-LATE_ENTRIES = 1000
+MAX_RAFT_LAG = 1000
 
 
-def judge_token(facts: LoginFacts) -> CheckLine:
+def evaluate_token(facts: TokenInfo) -> CheckLine:
     """Report how long a configured token will keep working."""
-    if facts.known is None:
-        return warned("login", END_UNKNOWN, ALLOW_LOOKUP)
-    if not facts.known:
-        return passed("login", "a token is configured; the next line shows whether it is valid")
+    if facts.valid is None:
+        return warning_line("login", EXPIRY_UNKNOWN_WARNING, ALLOW_LOOKUP_HINT)
+    if not facts.valid:
+        return passed_line("login", "a token is configured; the next line shows whether it is valid")
     if facts.uses_left is not None:
-        message = f"the token has {count_in_words(facts.uses_left, 'use')} left"
-        return warned("login", message, f"each backup takes several uses; {_LASTING_LOGIN}")
+        message = f"the token has {format_count(facts.uses_left, 'use')} left"
+        return warning_line("login", message, f"each backup takes several uses; {_LOGIN_EXPIRY_HINT}")
     if facts.seconds_left is None:
-        return passed("login", "the token does not expire")
-    time_left = duration_in_words(timedelta(seconds=facts.seconds_left))
+        return passed_line("login", "the token does not expire")
+    time_left = humanize_duration(timedelta(seconds=facts.seconds_left))
     if facts.periodic:
-        return passed(
+        return passed_line(
             "login", f"the token is periodic, and each run renews it; without a run it expires in {time_left}"
         )
-    return passed(
-        "login", f"the token expires in {time_left}", f"after that, every backup will fail: {_LASTING_LOGIN}"
+    return passed_line(
+        "login",
+        f"the token expires in {time_left}",
+        f"after that, every backup will fail: {_LOGIN_EXPIRY_HINT}",
     )
 
 
-def judge_login(method: AuthMethod | None, address: str) -> CheckLine:
+def accepted_login_line(method: AuthMethod | None, address: str) -> CheckLine:
     """Return the line for an accepted login. Servers do not report how many uses a secret id has left."""
     message = f"{address} accepted the login"
     if method is AuthMethod.APPROLE:
         message += "; if the secret ID has limited uses, this check consumed one, as each run does"
-    return passed("login", message)
+    return passed_line("login", message)
 
 
-def judge_rights(capabilities: Capabilities, leader_check: LeaderCheck) -> CheckLine:
+def evaluate_capabilities(capabilities: Capabilities, leader_check: LeaderCheck) -> CheckLine:
     """Report whether a login that can read snapshots has more capabilities than it needs.
 
     Args:
@@ -59,7 +66,7 @@ def judge_rights(capabilities: Capabilities, leader_check: LeaderCheck) -> Check
     """
     granted = (capabilities or {}).get(SNAPSHOT_PATH, frozenset({"read"}))
     if granted <= {"read"}:
-        return passed(
+        return passed_line(
             "snapshot",
             f"the login can read {SNAPSHOT_PATH}, and the server sends a snapshot",
             "; ".join(leader_check.warnings),
@@ -67,28 +74,28 @@ def judge_rights(capabilities: Capabilities, leader_check: LeaderCheck) -> Check
     excess = ", ".join(sorted(granted - {"read"}))
     message = f"the login can read {SNAPSHOT_PATH}, but has more permissions than a backup needs: {excess}"
     remedy = "use a dedicated login for backups; bao-backup policy prints least-privilege permissions"
-    return passed("snapshot", message, "; ".join((*leader_check.warnings, remedy)))
+    return passed_line("snapshot", message, "; ".join((*leader_check.warnings, remedy)))
 
 
-def judge_seal(seal: Seal, keys: tuple[str, ...], *, whole: bool) -> CheckLine:
+def evaluate_seal(seal: Seal, keys: tuple[str, ...], *, is_complete: bool) -> CheckLine:
     """Report which seal and key will be needed to open the backups.
 
     Args:
         seal: the server's.
         keys: the names of the seal's keys, as the snapshot has them.
-        whole: whether the snapshot was read to its end, where the server uses the seal.
+        is_complete: whether the snapshot was read to its end, where the server uses the seal.
     """
     message = f"{seal.describe(keys)} will open the backups"
-    if not seal.automatic or whole:
-        return passed("seal", message)
+    if not seal.automatic or is_complete:
+        return passed_line("seal", message)
     remedy = (
         "the server uses the seal's key only at the end of a snapshot, and this snapshot is too large for "
         "the check to read completely: confirm that the first backup succeeds"
     )
-    return passed("seal", message, remedy)
+    return passed_line("seal", message, remedy)
 
 
-def judge_nodes(
+def evaluate_nodes(
     nodes: Sequence[Node], members: Sequence[str] | None, leader: Leader, route: Route
 ) -> CheckLine:
     """Report the health of the nodes. Backups only need the leader, so a broken follower is not a failure.
@@ -100,13 +107,13 @@ def judge_nodes(
         route: how the leader's address reaches it, such as through a load balancer.
     """
     newest_index = max((node.applied_index for node in nodes), default=0)
-    remedies = [remedy for node in nodes if (remedy := _trouble(node, newest_index))]
-    message = f"{count_in_words(len(nodes), 'node')} queried, the leader is {leader.address}"
+    remedies = [remedy for node in nodes if (remedy := _node_remedy(node, newest_index))]
+    message = f"{format_count(len(nodes), 'node')} queried, the leader is {leader.address}"
     has_unlisted_members = members is not None and len(members) > len(nodes)
     if members is not None and has_unlisted_members:
         message = f"{message}; the cluster has {len(members)}"
     message = f"{message}; that address is {route.describe()}"
-    if not reaches_leader(route, nodes, members):
+    if not always_reaches_leader(route, nodes, members):
         remedy = "backups work through this address, but a restore needs the leader's own address"
         if route.leader_address:
             remedy += f", {route.leader_address}"
@@ -115,16 +122,16 @@ def judge_nodes(
         remedies.append(remedy)
     elif has_unlisted_members and route.balancing is Balancing.NONE:
         remedies.append("list the address of every node, or backups will stop when the leader changes")
-    return passed("nodes", message, "; ".join(remedies))
+    return passed_line("nodes", message, "; ".join(remedies))
 
 
-def _trouble(node: Node, newest: int) -> str:
+def _node_remedy(node: Node, newest_index: int) -> str:
     """Return the remedy for an unhealthy node, or "" for a healthy one."""
     name = f"{node.address} ({node.ip})" if node.ip and node.ip not in node.address else node.address
     match node.state:
         case NodeState.ACTIVE | NodeState.STANDBY:
-            lag = newest - node.applied_index if node.applied_index else 0
-            return f"{name} is {lag} entries behind: check its disk and network" if lag > LATE_ENTRIES else ""
+            lag = newest_index - node.applied_index if node.applied_index else 0
+            return f"{name} is {lag} entries behind: check its disk and network" if lag > MAX_RAFT_LAG else ""
         case NodeState.SEALED:
             return f"{name} is sealed: unseal it"
         case NodeState.NOT_INITIALISED:
@@ -133,7 +140,7 @@ def _trouble(node: Node, newest: int) -> str:
             return f"{name}: {node.description}"
 
 
-def judge_unrevoked(error: BaoBackupError) -> CheckLine:
+def unrevoked_token_line(error: BaoBackupError) -> CheckLine:
     """Return the line for a token that could not be revoked. This does not fail backups."""
     remedy = 'the policy needs: path "auth/token/revoke-self" { capabilities = ["update"] }'
-    return not_permitted("revoke", f"the login token was not revoked: {error.why}", remedy)
+    return not_permitted_line("revoke", f"the login token was not revoked: {error.why}", remedy)

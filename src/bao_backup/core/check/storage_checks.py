@@ -9,22 +9,29 @@ from itertools import chain
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
-from bao_backup.core.check.report import CheckLine, failed, not_permitted, passed, skipped, warned
+from bao_backup.core.check.report import (
+    CheckLine,
+    failed_line,
+    not_permitted_line,
+    passed_line,
+    skipped_line,
+    warning_line,
+)
 from bao_backup.core.errors.storage import StorageError
-from bao_backup.core.policies.lifecycle import CENTURY
-from bao_backup.core.retention.holds import SPARE_PINS, expires, spares
+from bao_backup.core.policies.lifecycle import CENTURY_PREFIX
+from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin, rule_deletes_before
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
-from bao_backup.core.text import count_in_words, size_in_words
+from bao_backup.core.text import format_count, format_size
 from bao_backup.core.values import Value
 
 #: The names of the lines that `evaluate_store_facts` returns, in order.
-FACTS = ("versioning", "lock", "lifecycle", "uploads", "encryption", "space")
-_DAY = 24 * 3600
+FACT_LINE_NAMES = ("versioning", "lock", "lifecycle", "uploads", "encryption", "space")
+_SECONDS_PER_DAY = 24 * 3600
 #: Backups up to this age should be readable immediately.
 _RECENT_DAYS = 7
 #: The maximum number of days for each unit of a keep rule.
-_LENGTHS = {"hourly": 1 / 24, "daily": 1, "weekly": 7, "monthly": 31, "yearly": 366}
+_DAYS_PER_PERIOD = {"hourly": 1 / 24, "daily": 1, "weekly": 7, "monthly": 31, "yearly": 366}
 
 
 class StoreExpectations(Value, frozen=True, kw_only=True):
@@ -40,11 +47,11 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     #: The requested encryption of uploads. Empty: the store's default.
     encryption: str = ""
     #: A backup that was stored in the folder. Empty: none is known.
-    earlier: str = ""
+    known_backup: str = ""
     #: The time limit of a run, in seconds.
     deadline_seconds: float = 0
     #: The size of the largest backup in bytes. 0: there is none.
-    largest: int = 0
+    largest_size: int = 0
     #: The backups that are pinned now.
     pinned: tuple[StoredBackup, ...] = ()
     #: Whether the store reported a lock on a new object. None: no object was written.
@@ -53,104 +60,104 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     may_delete: bool = False
 
 
-def judge_facts(facts: StoreFacts, expected: StoreExpectations) -> tuple[CheckLine, ...]:
+def evaluate_store_facts(facts: StoreFacts, expected: StoreExpectations) -> tuple[CheckLine, ...]:
     """Return a line for each of `FACT_LINE_NAMES`."""
     return (
-        _versioning(facts, expected),
-        _unknown_lock(facts, expected) or _lock(facts, expected),
-        _lifecycle(facts, expected),
-        _uploads(facts, expected),
-        _encryption(facts, expected),
-        _space(facts, expected),
+        _evaluate_versioning(facts, expected),
+        _unreadable_lock_warning(facts, expected) or _evaluate_lock(facts, expected),
+        _evaluate_lifecycle(facts, expected),
+        _evaluate_upload_cleanup(facts, expected),
+        _evaluate_encryption(facts, expected),
+        _evaluate_space(facts, expected),
     )
 
 
-def _unseen(name: str, what: str, why: UnknownFact) -> CheckLine:
+def _unknown_fact_line(name: str, setting: str, why: UnknownFact) -> CheckLine:
     if why is UnknownFact.NOT_PERMITTED:
-        return not_permitted(
+        return not_permitted_line(
             name,
-            f"the identity has no permission to read {what}",
+            f"the identity has no permission to read {setting}",
             "only this check needs that permission; ask the store's owner about the setting",
         )
-    return skipped(name, f"the store does not report {what}")
+    return skipped_line(name, f"the store does not report {setting}")
 
 
-def _versioning(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+def _evaluate_versioning(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "versioning"
     if isinstance(facts.versioning, UnknownFact):
-        return _unseen(name, "the versioning status", facts.versioning)
+        return _unknown_fact_line(name, "the versioning status", facts.versioning)
     if not facts.versioning:
-        return passed(name, "off: deleted objects cannot be recovered")
-    if not drops(expected.retention):
-        return passed(name, "on")
+        return passed_line(name, "off: deleted objects cannot be recovered")
+    if not deletes_backups(expected.retention):
+        return passed_line(name, "on")
     remedy = "add a lifecycle rule that removes old versions after a few days"
-    return passed(name, "on: deleted backups remain as old versions", remedy)
+    return passed_line(name, "on: deleted backups remain as old versions", remedy)
 
 
-def _unknown_lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine | None:
+def _unreadable_lock_warning(facts: StoreFacts, expected: StoreExpectations) -> CheckLine | None:
     """Return a warning if runs cannot see the locks that the bucket sets by default, otherwise None."""
     if expected.lock_days:
         return None
     if expected.locked_by_default and expected.lock_seen is False:
         remedy = "set a default retention on the bucket, and grant the identity s3:GetObjectRetention"
-        return warned("lock", "s3.objectLock is set, but no lock was found on the test object", remedy)
+        return warning_line("lock", "s3.objectLock is set, but no lock was found on the test object", remedy)
     if (
         not facts.locks_unreadable
         or facts.lock is False
-        or not (expected.may_delete or drops(expected.retention))
+        or not (expected.may_delete or deletes_backups(expected.retention))
     ):
         return None
     remedy = "grant the identity s3:GetObjectRetention, which bao-backup policy store includes for retention"
     if facts.locks_expected or facts.lock_default:
         message = "the store locks objects, but the identity cannot read locks, so retention deletes nothing"
-        return warned("lock", message, remedy)
+        return warning_line("lock", message, remedy)
     message = "the identity cannot read locks, so retention would hide a locked backup behind a delete marker"
-    return warned("lock", message, remedy)
+    return warning_line("lock", message, remedy)
 
 
-def _lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+def _evaluate_lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "lock"
     if isinstance(facts.lock, UnknownFact):
-        line = _unseen(name, "the object lock configuration", facts.lock)
+        line = _unknown_fact_line(name, "the object lock configuration", facts.lock)
         if not expected.lock_days:
             return line
-        return not_permitted(name, line.words, "the first backup will show whether objectLock works")
+        return not_permitted_line(name, line.words, "the first backup will show whether objectLock works")
     if not facts.lock:
         if not expected.lock_days:
-            return passed(name, "off: anyone with delete permission can delete backups")
+            return passed_line(name, "off: anyone with delete permission can delete backups")
         why = (
-            f"objectLock is set to {count_in_words(expected.lock_days, 'day')}, but object lock is not "
+            f"objectLock is set to {format_count(expected.lock_days, 'day')}, but object lock is not "
             "enabled in the store"
         )
         hint = "create a bucket with object lock, or remove objectLock from spec.backup.target"
-        return failed(name, StorageError("use object lock", why, hint=hint))
+        return failed_line(name, StorageError("use object lock", why, hint=hint))
     default_note = (
         f"; the store also locks each object by default: {facts.lock_default}" if facts.lock_default else ""
     )
     if expected.lock_days:
-        state = f"on, and each backup is locked for {count_in_words(expected.lock_days, 'day')}"
-        return passed(
+        state = f"on, and each backup is locked for {format_count(expected.lock_days, 'day')}"
+        return passed_line(
             name,
             f"{state}{default_note}; the first backup will show whether the identity has permission to lock",
         )
-    return passed(name, f"on{default_note or ', but not used'}")
+    return passed_line(name, f"on{default_note or ', but not used'}")
 
 
-def _lifecycle(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+def _evaluate_lifecycle(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "lifecycle"
     if isinstance(facts.lifecycle, UnknownFact):
-        return _unseen(name, "the lifecycle rules", facts.lifecycle)
-    rules = [rule for rule in facts.lifecycle if rule.concerns(f"{expected.prefix}/")]
+        return _unknown_fact_line(name, "the lifecycle rules", facts.lifecycle)
+    rules = [rule for rule in facts.lifecycle if rule.applies_to(f"{expected.prefix}/")]
     if not rules:
-        return passed(name, "no lifecycle rule removes backups")
-    summary = ", ".join(rule.words for rule in rules)
-    if risk := next(_dangers(rules, expected), None):
+        return passed_line(name, "no lifecycle rule removes backups")
+    summary = ", ".join(rule.description for rule in rules)
+    if risk := next(_lifecycle_risks(rules, expected), None):
         problem, remedy = risk
-        return warned(name, f"{summary}: {problem}", remedy)
-    conflicts_by_rule = {rule: _too_early(rule, expected) for rule in rules}
+        return warning_line(name, f"{summary}: {problem}", remedy)
+    conflicts_by_rule = {rule: _retention_conflicts(rule, expected) for rule in rules}
     early_rules = [rule for rule in rules if conflicts_by_rule[rule]]
     if not early_rules:
-        return passed(name, f"{summary}: no earlier than retention would")
+        return passed_line(name, f"{summary}: no earlier than retention would")
     remedy = (
         "set the rule to act later than retention, or remove the rule: it could delete the last good backup"
     )
@@ -160,10 +167,10 @@ def _lifecycle(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
             "receipts (.json) readable"
         )
     conflicts = dict.fromkeys(chain.from_iterable(conflicts_by_rule.values()))
-    return passed(name, f"{summary}, but {'; '.join(conflicts)}", remedy)
+    return passed_line(name, f"{summary}, but {'; '.join(conflicts)}", remedy)
 
 
-def _dangers(rules: Sequence[ExpiryRule], expected: StoreExpectations) -> Iterator[tuple[str, str]]:
+def _lifecycle_risks(rules: Sequence[ExpiryRule], expected: StoreExpectations) -> Iterator[tuple[str, str]]:
     """Yield a problem and its remedy for each way that the rules affect recent or pinned backups."""
     for rule in rules:
         if rule.date:
@@ -173,77 +180,84 @@ def _dangers(rules: Sequence[ExpiryRule], expected: StoreExpectations) -> Iterat
             yield problem, f"set the rule to archive after {_RECENT_DAYS} days or more"
         for backup in expected.pinned:
             until = backup.pinned_until
-            if until is not None and expires(rule, backup, until) and not spares(rule, until):
-                yield f"this also affects the pinned backup {backup.key}", SPARE_PINS
+            if (
+                until is not None
+                and rule_deletes_before(rule, backup, until)
+                and not can_exempt_pin(rule, until)
+            ):
+                yield f"this also affects the pinned backup {backup.key}", PIN_EXEMPTION_HINT
 
 
-def _too_early(rule: ExpiryRule, expected: StoreExpectations) -> list[str]:
+def _retention_conflicts(rule: ExpiryRule, expected: StoreExpectations) -> list[str]:
     """Return a message for each class of backups that retention keeps longer than this lifecycle rule."""
     retention = expected.retention
-    classes: list[tuple[str, str, ClassPolicy | None]] = [("", CENTURY, retention)]
+    classes: list[tuple[str, str, ClassPolicy | None]] = [("", CENTURY_PREFIX, retention)]
     if retention is not None and retention.pre_upgrade is not None:
         classes.append((f" of the class {PRE_UPGRADE_KIND}", f"{PRE_UPGRADE_KIND}-", retention.pre_upgrade))
     conflicts: list[str] = []
     for label, key_prefix, policy in classes:
-        if not rule.concerns(f"{expected.prefix}/{key_prefix}"):
+        if not rule.applies_to(f"{expected.prefix}/{key_prefix}"):
             continue
-        days = kept_days(policy)
+        days = max_retention_days(policy)
         if days is None:
             conflicts.append(f"retention keeps backups{label} with no age limit")
         elif rule.days < days:
-            conflicts.append(f"retention keeps backups{label} for {count_in_words(math.ceil(days), 'day')}")
+            conflicts.append(f"retention keeps backups{label} for {format_count(math.ceil(days), 'day')}")
     return conflicts
 
 
-def kept_days(policy: ClassPolicy | None) -> float | None:
+def max_retention_days(policy: ClassPolicy | None) -> float | None:
     """Return how many days the policy may keep a backup, or None if there is no limit."""
     if policy is None or not (policy.has_limit or policy.keep_rules):
         return None
     if policy.has_limit and policy.max_age is None:
         return None  # only maxCount: the age is unknown
     by_age = policy.max_age / timedelta(days=1) if policy.max_age is not None else 0.0
-    return max([by_age, *(_LENGTHS[rule] * count for rule, count, _ in policy.keep_rules)])
+    return max([by_age, *(_DAYS_PER_PERIOD[rule] * count for rule, count, _ in policy.keep_rules)])
 
 
-def _uploads(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+def _evaluate_upload_cleanup(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "uploads"
     if isinstance(facts.abandoned, UnknownFact):
-        return _unseen(name, "the rules for unfinished uploads", facts.abandoned)
-    rule_days = [rule.days for rule in facts.abandoned if rule.concerns(f"{expected.prefix}/")]
+        return _unknown_fact_line(name, "the rules for unfinished uploads", facts.abandoned)
+    rule_days = [rule.days for rule in facts.abandoned if rule.applies_to(f"{expected.prefix}/")]
     if not rule_days:
-        return passed(
+        return passed_line(
             name, "no lifecycle rule removes unfinished uploads; each run removes those of its own cluster"
         )
     days = min(rule_days)
-    message = f"unfinished uploads are removed after {count_in_words(days, 'day')}"
-    if days * _DAY < expected.deadline_seconds:
-        return passed(name, message, "a run can take longer than that: set the rule to remove them later")
-    return passed(name, message)
+    message = f"unfinished uploads are removed after {format_count(days, 'day')}"
+    if days * _SECONDS_PER_DAY < expected.deadline_seconds:
+        return passed_line(
+            name, message, "a run can take longer than that: set the rule to remove them later"
+        )
+    return passed_line(name, message)
 
 
-def _encryption(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+def _evaluate_encryption(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "encryption"
     if expected.encryption:
-        return passed(name, f"requested with each upload: {expected.encryption}")
+        return passed_line(name, f"requested with each upload: {expected.encryption}")
     if isinstance(facts.encryption, UnknownFact):
-        return _unseen(name, "the encryption settings", facts.encryption)
-    return passed(name, f"the store's default: {facts.encryption}" if facts.encryption else "none")
+        return _unknown_fact_line(name, "the encryption settings", facts.encryption)
+    return passed_line(name, f"the store's default: {facts.encryption}" if facts.encryption else "none")
 
 
-def _space(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+def _evaluate_space(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "space"
     if facts.free is None:
-        return skipped(name, "the store does not report its free space")
-    message = "; ".join(part for part in (f"{size_in_words(facts.free)} free", facts.access) if part)
-    if facts.free < expected.largest:
+        return skipped_line(name, "the store does not report its free space")
+    message = "; ".join(part for part in (f"{format_size(facts.free)} free", facts.access) if part)
+    if facts.free < expected.largest_size:
         remedy = (
-            f"the largest backup is {size_in_words(expected.largest)}: free up space, or keep fewer backups"
+            f"the largest backup is {format_size(expected.largest_size)}: "
+            "free up space, or keep fewer backups"
         )
-        return passed(name, message, remedy)
-    return passed(name, message)
+        return passed_line(name, message, remedy)
+    return passed_line(name, message)
 
 
-def drops(retention: RetentionPolicy | None) -> bool:
+def deletes_backups(retention: RetentionPolicy | None) -> bool:
     """Whether the retention policy ever deletes a backup."""
     if retention is None:
         return False

@@ -13,29 +13,31 @@ from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.connection import check_address
 from bao_backup.core.documents.schema.checks import TextRule, check_endpoint
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
-from bao_backup.core.plain_http import is_exposed
+from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.core.schedule.duration import format_duration
 
 #: Why settings are not carried over.
-NAMES = "backup names have a fixed format"
-VERIFIED = "certificates are always verified; set the server's CA in spec.connection.caFile or caSecretRef"
-NO_TIMEOUT = "the timeout of a backup is spec.backup.activeDeadlineSeconds, 4 hours by default"
-UNKNOWN = "bao-backup has no such setting"
-OF_THE_POD = "it configures the agent's pod; add what runs need to spec.backup.jobTemplate"
+FIXED_NAMES_REASON = "backup names have a fixed format"
+ALWAYS_VERIFIED_REASON = (
+    "certificates are always verified; set the server's CA in spec.connection.caFile or caSecretRef"
+)
+TIMEOUT_REASON = "the timeout of a backup is spec.backup.activeDeadlineSeconds, 4 hours by default"
+UNKNOWN_SETTING_REASON = "bao-backup has no such setting"
+POD_SETTING_REASON = "it configures the agent's pod; add what runs need to spec.backup.jobTemplate"
 
 #: The placeholder for an unknown value. It is no valid bucket, path or URL, so the document is rejected until
 #: the user fills it in.
 FILL_IN = "<FILL IN>"
-ADDRESSES = "spec.connection.addresses"
-AUTH = "spec.backup.auth"
-SCHEDULE = "spec.backup.schedule"
-TARGET = "spec.backup.target"
-RETENTION = "spec.backup.retention"
+ADDRESSES_FIELD = "spec.connection.addresses"
+AUTH_FIELD = "spec.backup.auth"
+SCHEDULE_FIELD = "spec.backup.schedule"
+TARGET_FIELD = "spec.backup.target"
+RETENTION_FIELD = "spec.backup.retention"
 
-_VARIABLE = "env://"
-_FILE = "file://"
+_ENV_SCHEME = "env://"
+_FILE_SCHEME = "file://"
 #: Template expressions of envsubst, Helm, Ansible or an Argo CD plugin.
-_TEMPLATE = re.compile(r"\$\{.*\}|^\$[A-Z_]+$|\{\{.*\}\}|<path:.*>")
+_TEMPLATE_PATTERN = re.compile(r"\$\{.*\}|^\$[A-Z_]+$|\{\{.*\}\}|<path:.*>")
 
 
 class SecretValue(NamedTuple):
@@ -50,7 +52,7 @@ class SecretValue(NamedTuple):
     source: str = ""
 
 
-class Mark(NamedTuple):
+class FieldNote(NamedTuple):
     """A note for the user, and the document field that it refers to."""
 
     message: str
@@ -60,18 +62,18 @@ class Mark(NamedTuple):
     document: int | None
 
 
-def secret_value(text: str) -> SecretValue:
+def parse_secret_value(text: str) -> SecretValue:
     """Parse a secret setting: a literal, a template, or an "env://NAME" or "file://PATH" reference."""
-    if text.startswith(_VARIABLE):
-        return SecretValue(variable=text.removeprefix(_VARIABLE))
-    if text.startswith(_FILE):
-        return SecretValue(file=text.removeprefix(_FILE))
-    if _TEMPLATE.fullmatch(text):
+    if text.startswith(_ENV_SCHEME):
+        return SecretValue(variable=text.removeprefix(_ENV_SCHEME))
+    if text.startswith(_FILE_SCHEME):
+        return SecretValue(file=text.removeprefix(_FILE_SCHEME))
+    if _TEMPLATE_PATTERN.fullmatch(text):
         return SecretValue(source="the value that the template inserted")
     return SecretValue(text=text)
 
 
-def every(seconds: int) -> str:
+def interval_schedule(seconds: int) -> str:
     """Return the `@every` schedule for an interval."""
     return f"@every {format_duration(timedelta(seconds=seconds))}"
 
@@ -82,29 +84,29 @@ class Conversion:
 
     #: The server addresses from --address, and those from the user's shell.
     addresses: tuple[str, ...] = ()
-    shell: tuple[str, ...] = ()
+    shell_addresses: tuple[str, ...] = ()
     documents: list[dict[str, Any]] = field(default_factory=list)
     #: Name of the Secret -> key -> value.
     secrets: dict[str, dict[str, SecretValue]] = field(default_factory=dict)
-    marks: list[Mark] = field(default_factory=list)
+    field_notes: list[FieldNote] = field(default_factory=list)
     #: Whether a document is invalid until the user completes it.
     incomplete: bool = False
 
     @property
     def notes(self) -> list[str]:
         """The distinct messages, such as "snapshots.nameSuffix: not carried over: ..."."""
-        return list(dict.fromkeys(note.message for note in self.marks))
+        return list(dict.fromkeys(note.message for note in self.field_notes))
 
     def note(self, message: str, field: str = "", document: int | None = None) -> None:
         """Add a note for the user, attached to `field`.
 
         Documents differ in their targets, so a note on the target is for the one that is added next.
         """
-        if document is None and field.startswith(TARGET):
+        if document is None and field.startswith(TARGET_FIELD):
             document = len(self.documents)
-        note = Mark(message, field, document)
-        if note not in self.marks:
-            self.marks.append(note)
+        note = FieldNote(message, field, document)
+        if note not in self.field_notes:
+            self.field_notes.append(note)
 
     def fill_in(self, why: str, field: str) -> str:
         """Note that the user must fill in `field`, and return the placeholder for it."""
@@ -117,7 +119,7 @@ class Conversion:
         self.incomplete = True
         placeholder_fields = {
             note.field
-            for note in self.marks
+            for note in self.field_notes
             if "; fill in " in note.message and note.document in (None, document)
         }
         for problem in problems:
@@ -128,44 +130,46 @@ class Conversion:
         """Leave these settings out, with a note for each that is set."""
         for name in names:
             if settings.ignore(name):
-                self.note(f"{settings.place(name)}: not carried over: {why}", field)
+                self.note(f"{settings.full_path(name)}: not carried over: {why}", field)
 
     def drop_unread(self, settings: Settings) -> None:
         """Add a note for each setting that is invalid or was never read."""
-        for message in settings.wrong():
+        for message in settings.problems():
             self.note(message)
-        for path in settings.unread():
-            self.note(f"{path}: not carried over: {UNKNOWN}")
+        for path in settings.unread_paths():
+            self.note(f"{path}: not carried over: {UNKNOWN_SETTING_REASON}")
 
-    def plain(self, settings: Settings, name: str, field: str, *, needed: bool = False) -> str:
+    def read_literal(self, settings: Settings, name: str, field: str, *, required: bool = False) -> str:
         """Return the literal value of a non-secret setting.
 
         If it refers to a variable, a file or a template, add a note and return "", or FILL_IN if `required`.
         """
         text = settings.text(name)
-        if not (text.startswith((_VARIABLE, _FILE)) or _TEMPLATE.search(text)):
+        if not (text.startswith((_ENV_SCHEME, _FILE_SCHEME)) or _TEMPLATE_PATTERN.search(text)):
             return text
-        source = text if text.startswith((_VARIABLE, _FILE)) else "a template"
-        why = f"{settings.place(name)}: its value came from {source}"
-        if needed:
+        source = text if text.startswith((_ENV_SCHEME, _FILE_SCHEME)) else "a template"
+        why = f"{settings.full_path(name)}: its value came from {source}"
+        if required:
             return self.fill_in(why, field)
         self.note(f"{why}; set it in {field}", field)
         return ""
 
-    def servers(self, named: tuple[str, ...], default: str = "") -> tuple[str, ...]:
+    def choose_addresses(self, configured: tuple[str, ...], default: str = "") -> tuple[str, ...]:
         """Return the server addresses from --address, the configuration, the shell or `default`, in order."""
         if self.addresses:
-            if named and named != self.addresses:
-                self.note(f"{ADDRESSES}: --address replaces the servers in the configuration", ADDRESSES)
+            if configured and configured != self.addresses:
+                self.note(
+                    f"{ADDRESSES_FIELD}: --address replaces the servers in the configuration", ADDRESSES_FIELD
+                )
             return self.addresses
-        if named:
-            return named
+        if configured:
+            return configured
         why = "the configuration names no server"
-        if not (self.shell or default):
-            return (self.fill_in(why, ADDRESSES),)
-        source = "BAO_ADDR or VAULT_ADDR from this shell" if self.shell else "the tool's default"
-        self.note(f"{ADDRESSES}: {why}, so this is {source}", ADDRESSES)
-        return self.shell or (default,)
+        if not (self.shell_addresses or default):
+            return (self.fill_in(why, ADDRESSES_FIELD),)
+        source = "BAO_ADDR or VAULT_ADDR from this shell" if self.shell_addresses else "the tool's default"
+        self.note(f"{ADDRESSES_FIELD}: {why}, so this is {source}", ADDRESSES_FIELD)
+        return self.shell_addresses or (default,)
 
     def note_service_account(self, values: Settings) -> None:
         """Note that runs use a different ServiceAccount than the chart's agent."""
@@ -173,15 +177,15 @@ class Conversion:
         for name in ("create", "name", "extraLabels"):
             account.ignore(name)
         why = "runs have their own ServiceAccount: bind the role to it, as `bao-backup policy server` shows"
-        self.note(f"{AUTH}: {why}", AUTH)
+        self.note(f"{AUTH_FIELD}: {why}", AUTH_FIELD)
         self.drop(account, "annotations", why="set a cloud identity in target.workloadIdentity or roleArn")
 
-    def secret(self, name: str, values: dict[str, SecretValue]) -> dict[str, str]:
+    def add_secret(self, name: str, values: dict[str, SecretValue]) -> dict[str, str]:
         """Add values to the Secret `name`, and return a reference to it."""
         self.secrets.setdefault(name, {}).update(values)
         return {"name": name}
 
-    def add(
+    def add_document(
         self,
         name: str,
         addresses: tuple[str, ...],
@@ -203,18 +207,22 @@ class Conversion:
             retention: `spec.backup.retention`. Rules of 0 are left out.
             namespace: the document's namespace. Empty: none is written.
         """
-        urls = [self._url(address, check_address, ADDRESSES) for address in addresses]
+        urls = [self._url_or_placeholder(address, check_address, ADDRESSES_FIELD) for address in addresses]
         connection: dict[str, Any] = {"addresses": urls}
-        if any(is_exposed(url) for url in urls):
-            connection["allowInsecure"] = self._allow_insecure(ADDRESSES)
+        if any(is_remote_plain_http(url) for url in urls):
+            connection["allowInsecure"] = self._allow_insecure(ADDRESSES_FIELD)
         if "endpoint" in target:
-            endpoint = self._url(target["endpoint"], check_endpoint, f"{TARGET}.endpoint")
+            endpoint = self._url_or_placeholder(
+                target["endpoint"], check_endpoint, f"{TARGET_FIELD}.endpoint"
+            )
             target = target | {"endpoint": endpoint}
-            if is_exposed(target["endpoint"]):
-                target["allowInsecure"] = self._allow_insecure(f"{TARGET}.endpoint")
+            if is_remote_plain_http(target["endpoint"]):
+                target["allowInsecure"] = self._allow_insecure(f"{TARGET_FIELD}.endpoint")
         if target.get("bucket", FILL_IN) != FILL_IN and "credentialsSecretRef" not in target:
             why = "the old tool used variables such as AWS_ACCESS_KEY_ID, or a cloud identity"
-            self.note(f"{TARGET}: there are no credentials: {why}; runs need one of these too", TARGET)
+            self.note(
+                f"{TARGET_FIELD}: there are no credentials: {why}; runs need one of these too", TARGET_FIELD
+            )
         backup = {"schedule": schedule, **login, "target": target}
         if any(retention.values()):
             backup["retention"] = retention
@@ -230,7 +238,7 @@ class Conversion:
             }
         )
 
-    def _url(self, url: str, check: TextRule, field: str) -> str:
+    def _url_or_placeholder(self, url: str, check: TextRule, field: str) -> str:
         """Return the URL if it is valid, else a placeholder, since an invalid one may contain a password."""
         try:
             if url != FILL_IN:

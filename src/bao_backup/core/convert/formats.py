@@ -6,9 +6,9 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from bao_backup.core.convert.conversion import Conversion
-from bao_backup.core.convert.legacy_agent import STORAGES, convert_older_agent
+from bao_backup.core.convert.legacy_agent import REQUIRED_STORAGE_SETTINGS, convert_legacy_agent
 from bao_backup.core.convert.openbao_chart import convert_openbao_chart
-from bao_backup.core.convert.settings import DOING, Settings
+from bao_backup.core.convert.settings import CONVERT_ACTION, Settings
 from bao_backup.core.convert.snapshot_agent import convert_agent_chart, convert_snapshot_agent
 from bao_backup.core.convert.vault_enterprise import convert_vault_enterprise
 from bao_backup.core.documents.cluster import parse_cluster
@@ -21,19 +21,22 @@ Converter = Callable[[Conversion, Settings, str], None]
 _FORMATS: dict[str, Converter] = {
     "storage_type": convert_vault_enterprise,
     "snapshots": convert_snapshot_agent,
-    **dict.fromkeys(("addr", *STORAGES), convert_older_agent),
+    **dict.fromkeys(("addr", *REQUIRED_STORAGE_SETTINGS), convert_legacy_agent),
 }
-EXPECTED = (
+UNKNOWN_FORMAT_MESSAGE = (
     "expected a configuration of Vault's automated snapshots (it has storage_type), of"
     " vault-raft-snapshot-agent (snapshots) or vault_raft_snapshot_agent (addr), or Helm values"
     " (snapshotAgent, or config.snapshots)"
 )
 #: Argo CD has values as deep as spec.source.helm.valuesObject.CHART.
-_DEEPEST = 5
+_MAX_CHART_DEPTH = 5
 
 
 def convert(
-    content: Mapping[str, Any], name: str, addresses: tuple[str, ...] = (), shell: tuple[str, ...] = ()
+    content: Mapping[str, Any],
+    name: str,
+    addresses: tuple[str, ...] = (),
+    shell_addresses: tuple[str, ...] = (),
 ) -> Conversion:
     """Convert a decoded configuration. Whatever is missing or wrong in it becomes a note.
 
@@ -46,8 +49,8 @@ def convert(
     Raises ConfigurationError for an unknown format, and for an invalid name.
     """
     check_object_name(name)
-    converter, settings = _recognise(content)
-    conversion = Conversion(addresses=addresses, shell=shell)
+    converter, settings = _detect_format(content)
+    conversion = Conversion(addresses=addresses, shell_addresses=shell_addresses)
     converter(conversion, settings, name)
     for number, document in enumerate(conversion.documents):
         try:
@@ -57,29 +60,31 @@ def convert(
     return conversion
 
 
-def _recognise(content: Mapping[str, Any]) -> tuple[Converter, Settings]:
+def _detect_format(content: Mapping[str, Any]) -> tuple[Converter, Settings]:
     """Return the converter for a configuration's format, and its settings. Raises ConfigurationError."""
     data = content.get("data")
     settings = Settings(data if isinstance(data, Mapping) and "storage_type" in data else content)
     for marker, converter in _FORMATS.items():
         if marker in settings:
             return converter, settings
-    charts = _find_charts(content, "", _DEEPEST)
+    charts = _find_charts(content, "", _MAX_CHART_DEPTH)
     if len(charts) > 1:
         why = f"the file has the values of {len(charts)} charts"
-        raise ConfigurationError(DOING, why, hint="put the values of one chart in a separate file")
+        raise ConfigurationError(CONVERT_ACTION, why, hint="put the values of one chart in a separate file")
     if charts:
         return charts[0]
-    if _has(content.get("vault"), "auth", "nodes", "url"):
+    if _has_any_setting(content.get("vault"), "auth", "nodes", "url"):
         return convert_snapshot_agent, settings  # the rest was in its environment
-    raise ConfigurationError(DOING, EXPECTED, hint="pass a file in one of these formats")
+    raise ConfigurationError(
+        CONVERT_ACTION, UNKNOWN_FORMAT_MESSAGE, hint="pass a file in one of these formats"
+    )
 
 
 def _find_charts(content: Mapping[str, Any], path: str, depth: int) -> list[tuple[Converter, Settings]]:
     """Find the values of known charts, even if nested in a parent chart or a Flux or Argo CD document."""
-    if _has(content, "snapshotAgent"):
+    if _has_any_setting(content, "snapshotAgent"):
         return [(convert_openbao_chart, Settings(content, path))]
-    if _has(content.get("config"), "snapshots", "vault"):
+    if _has_any_setting(content.get("config"), "snapshots", "vault"):
         return [(convert_agent_chart, Settings(content, path))]
     charts: list[tuple[Converter, Settings]] = []
     for name, child in content.items():
@@ -89,5 +94,5 @@ def _find_charts(content: Mapping[str, Any], path: str, depth: int) -> list[tupl
     return charts
 
 
-def _has(content: object, *names: str) -> bool:
+def _has_any_setting(content: object, *names: str) -> bool:
     return isinstance(content, Mapping) and any(content.get(name) for name in names)

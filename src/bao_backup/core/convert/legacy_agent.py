@@ -8,26 +8,26 @@ from __future__ import annotations
 from typing import Any
 
 from bao_backup.core.convert.conversion import (
-    NAMES,
-    NO_TIMEOUT,
-    VERIFIED,
+    ALWAYS_VERIFIED_REASON,
+    FIXED_NAMES_REASON,
+    TIMEOUT_REASON,
     Conversion,
-    every,
-    secret_value,
+    interval_schedule,
+    parse_secret_value,
 )
 from bao_backup.core.convert.settings import Settings
 from bao_backup.core.convert.targets import (
     TargetNames,
     bucket_target,
     folder_target,
-    join_storages,
-    unknown_target,
+    merge_storages,
+    placeholder_target,
 )
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.providers import Provider
 
-_HOUR = 3600
-_ADDRESS = "https://127.0.0.1:8200"
+_DEFAULT_INTERVAL_SECONDS = 3600
+_DEFAULT_ADDRESS = "https://127.0.0.1:8200"
 #: Section -> the names of its settings. Without a bucket there, the agent ignores it.
 _BUCKETS = {
     "aws_storage": TargetNames(
@@ -48,34 +48,48 @@ _BUCKETS = {
     ),
     "google_storage": TargetNames(Provider.GCS, {"bucket": "bucket"}),
 }
-STORAGES = {**{kind: names.texts["bucket"] for kind, names in _BUCKETS.items()}, "local_storage": "path"}
+REQUIRED_STORAGE_SETTINGS = {
+    **{kind: names.texts["bucket"] for kind, names in _BUCKETS.items()},
+    "local_storage": "path",
+}
 
 
-def convert_older_agent(conversion: Conversion, settings: Settings, name: str) -> None:
+def convert_legacy_agent(conversion: Conversion, settings: Settings, name: str) -> None:
     """Convert the configuration. Further storages become secondary targets."""
-    servers = conversion.servers(settings.texts("addr"), _ADDRESS)
+    servers = conversion.choose_addresses(settings.texts("addr"), _DEFAULT_ADDRESS)
     if servers[0].startswith("https:"):
-        conversion.note(f"addr: the agent did not verify its certificate; {VERIFIED}", "spec.connection")
-    login = _login(conversion, settings, f"{name}-login")
-    sections = {kind: settings.section(kind) for kind in STORAGES}
-    kinds = [kind for kind, required_setting in STORAGES.items() if required_setting in sections[kind]]
-    interval = settings.seconds("frequency", _HOUR)
+        conversion.note(
+            f"addr: the agent did not verify its certificate; {ALWAYS_VERIFIED_REASON}", "spec.connection"
+        )
+    login = _convert_login(conversion, settings, f"{name}-login")
+    sections = {kind: settings.section(kind) for kind in REQUIRED_STORAGE_SETTINGS}
+    kinds = [
+        kind
+        for kind, required_setting in REQUIRED_STORAGE_SETTINGS.items()
+        if required_setting in sections[kind]
+    ]
+    interval = settings.seconds("frequency", _DEFAULT_INTERVAL_SECONDS)
     retain = settings.count("retain", 0)
-    conversion.drop(settings, "snapshot_timeout", why=NO_TIMEOUT)
+    conversion.drop(settings, "snapshot_timeout", why=TIMEOUT_REASON)
     for kind in kinds or [""]:
         document_name = name if len(kinds) <= 1 else f"{name}-{kind.partition('_')[0]}"
         if kind:
-            target = _target(conversion, kind, sections[kind], f"{document_name}-store")
+            target = _convert_target(conversion, kind, sections[kind], f"{document_name}-store")
         else:
-            target = unknown_target(conversion, "the configuration names no storage")
-        conversion.add(
-            document_name, servers, login, target, schedule=every(interval), retention={"maxCount": retain}
+            target = placeholder_target(conversion, "the configuration names no storage")
+        conversion.add_document(
+            document_name,
+            servers,
+            login,
+            target,
+            schedule=interval_schedule(interval),
+            retention={"maxCount": retain},
         )
-    join_storages(conversion, name, {kind.partition("_")[0]: interval for kind in kinds})
+    merge_storages(conversion, name, {kind.partition("_")[0]: interval for kind in kinds})
     conversion.drop_unread(settings)
 
 
-def _login(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
+def _convert_login(conversion: Conversion, settings: Settings, secret_name: str) -> dict[str, Any]:
     """Convert the login: Kubernetes auth if the agent is configured for it, else AppRole."""
     role = settings.text("k8s_auth_role") or settings.text("vault_auth_role")
     mount = settings.text("k8s_auth_path") or settings.text("vault_auth_path")
@@ -85,17 +99,19 @@ def _login(conversion: Conversion, settings: Settings, secret: str) -> dict[str,
         )
         fields: dict[str, Any] = {"method": AuthMethod.KUBERNETES.value, "role": role}
     else:
-        values = {key: secret_value(settings.text(key)) for key in ("role_id", "secret_id")}
-        fields = {"method": AuthMethod.APPROLE.value, "secretRef": conversion.secret(secret, values)}
+        values = {key: parse_secret_value(settings.text(key)) for key in ("role_id", "secret_id")}
+        fields = {"method": AuthMethod.APPROLE.value, "secretRef": conversion.add_secret(secret_name, values)}
         mount = settings.text("approle") or mount
     if mount:
         fields["mountPath"] = mount
     return {"auth": fields}
 
 
-def _target(conversion: Conversion, kind: str, settings: Settings, secret: str) -> dict[str, Any]:
+def _convert_target(
+    conversion: Conversion, kind: str, settings: Settings, secret_name: str
+) -> dict[str, Any]:
     if kind not in _BUCKETS:
         return folder_target(conversion, settings, "path")
     if kind == "aws_storage":
-        conversion.drop(settings, "s3_static_snapshot_name", why=NAMES)
-    return bucket_target(conversion, settings, _BUCKETS[kind], secret)
+        conversion.drop(settings, "s3_static_snapshot_name", why=FIXED_NAMES_REASON)
+    return bucket_target(conversion, settings, _BUCKETS[kind], secret_name)

@@ -9,13 +9,13 @@ import re
 from typing import Any
 
 from bao_backup.core.convert.conversion import (
-    ADDRESSES,
-    AUTH,
-    OF_THE_POD,
-    RETENTION,
-    SCHEDULE,
-    TARGET,
-    VERIFIED,
+    ADDRESSES_FIELD,
+    ALWAYS_VERIFIED_REASON,
+    AUTH_FIELD,
+    POD_SETTING_REASON,
+    RETENTION_FIELD,
+    SCHEDULE_FIELD,
+    TARGET_FIELD,
     Conversion,
     SecretValue,
 )
@@ -33,16 +33,16 @@ _CONFIG = {
     "baoRole": ("BAO_ROLE", "snapshot"),
     "baoSecretPath": ("BAO_SECRET_PATH", ""),
 }
-_CREDENTIALS = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
-_AMAZON = re.compile(r"(?:https://)?s3(?:[.-]([a-z]{2}(?:-[a-z]+)+-\d))?\.amazonaws\.com")
+_CREDENTIAL_VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
+_AMAZON_HOST_PATTERN = re.compile(r"(?:https://)?s3(?:[.-]([a-z]{2}(?:-[a-z]+)+-\d))?\.amazonaws\.com")
 #: An option of s3cmd, and its value.
-_OPTION = re.compile(r"(?<!\S)(--?[a-z][a-z0-9_-]*)(?:(?:=| +(?!-))(\S+))?")
+_OPTION_PATTERN = re.compile(r"(?<!\S)(--?[a-z][a-z0-9_-]*)(?:(?:=| +(?!-))(\S+))?")
 #: Option of s3cmd -> the field of the target.
-_FIELDS = {"--region": "region", "--bucket-location": "region", "--storage-class": "storageClass"}
-_WITHOUT_EFFECT = ("-v", "--verbose", "-q", "--quiet", "-d", "--debug", "--no-progress", "--ssl", "--no-ssl")
+_OPTION_FIELDS = {"--region": "region", "--bucket-location": "region", "--storage-class": "storageClass"}
+_IGNORED_OPTIONS = ("-v", "--verbose", "-q", "--quiet", "-d", "--debug", "--no-progress", "--ssl", "--no-ssl")
 
 
-class _Job:
+class _CronJobSettings:
     """The settings of the agent's CronJob. Extra environment variables override those from `config`."""
 
     def __init__(self, conversion: Conversion, agent: Settings) -> None:
@@ -59,16 +59,16 @@ class _Job:
     def text(self, name: str, field: str) -> str:
         """Return the effective value of a setting for `field`, or FILL_IN with a note if it is external."""
         variable, default = _CONFIG[name]
-        path = self.config.place(name)
-        is_set = self.config.mentions(name)
+        path = self.config.full_path(name)
+        is_set = self.config.is_present(name)
         self.config.ignore(name)
         if variable in self.from_secrets:
             return self.conversion.fill_in(f"{path}: it came from {self.from_secrets.pop(variable)}", field)
         if variable in self.variables:
-            return self.conversion.plain(self.variables, variable, field, needed=True)
+            return self.conversion.read_literal(self.variables, variable, field, required=True)
         if not is_set and name in ("s3Host", "s3Uri"):
             self.conversion.note(f"{path}: not set, so this is the chart's default, {default}", field)
-        return self.conversion.plain(self.config, name, field, needed=True) if is_set else default
+        return self.conversion.read_literal(self.config, name, field, required=True) if is_set else default
 
 
 def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -> None:
@@ -76,41 +76,47 @@ def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -
     agent = values.section("snapshotAgent")
     if not agent.flag("enabled"):
         conversion.note(
-            f"{agent.place('enabled')}: the agent is disabled in these values, but the document enables "
+            f"{agent.full_path('enabled')}: the agent is disabled in these values, but the document enables "
             "backups"
         )
-    job = _Job(conversion, agent)
-    login = {"method": "kubernetes", "role": job.text("baoRole", f"{AUTH}.role")}
-    if (mount := job.text("baoAuthPath", f"{AUTH}.mountPath").strip("/")) != "kubernetes":
+    job = _CronJobSettings(conversion, agent)
+    login = {"method": "kubernetes", "role": job.text("baoRole", f"{AUTH_FIELD}.role")}
+    if (mount := job.text("baoAuthPath", f"{AUTH_FIELD}.mountPath").strip("/")) != "kubernetes":
         login["mountPath"] = mount
     conversion.note_service_account(agent)
-    target = _target(conversion, job)
-    target |= _credentials(conversion, agent, job, f"{name}-store")
-    days = job.text("s3ExpireDays", f"{RETENTION}.maxAge")
+    target = _convert_target(conversion, job)
+    target |= _convert_credentials(conversion, agent, job, f"{name}-store")
+    days = job.text("s3ExpireDays", f"{RETENTION_FIELD}.maxAge")
     max_age = f"{days}d" if days.isdecimal() else days
-    conversion.add(
+    conversion.add_document(
         name,
-        _addresses(conversion, values, job),
+        _convert_addresses(conversion, values, job),
         {"auth": login},
         target,
-        schedule=conversion.plain(agent, "schedule", SCHEDULE, needed=True) or "*/15 * * * *",
+        schedule=conversion.read_literal(agent, "schedule", SCHEDULE_FIELD, required=True) or "*/15 * * * *",
         retention={"maxAge": max_age} if max_age else {},
         namespace=values.section("global").text("namespace"),
     )
     conversion.drop(
-        job.config, "baoNamespace", "baoAuthNamespace", why="log in to the root namespace", field=AUTH
+        job.config, "baoNamespace", "baoAuthNamespace", why="log in to the root namespace", field=AUTH_FIELD
     )
-    conversion.drop(job.config, "tokenPath", why="each run gets a token for its ServiceAccount", field=AUTH)
-    conversion.drop(job.variables, "BAO_CACERT", "BAO_SKIP_VERIFY", why=VERIFIED, field="spec.connection")
-    conversion.drop(agent, "extraVolumes", "extraVolumeMounts", "resources", "tolerations", why=OF_THE_POD)
-    conversion.drop(agent, "annotations", "securityContext", why=OF_THE_POD)
+    conversion.drop(
+        job.config, "tokenPath", why="each run gets a token for its ServiceAccount", field=AUTH_FIELD
+    )
+    conversion.drop(
+        job.variables, "BAO_CACERT", "BAO_SKIP_VERIFY", why=ALWAYS_VERIFIED_REASON, field="spec.connection"
+    )
+    conversion.drop(
+        agent, "extraVolumes", "extraVolumeMounts", "resources", "tolerations", why=POD_SETTING_REASON
+    )
+    conversion.drop(agent, "annotations", "securityContext", why=POD_SETTING_REASON)
     conversion.drop(agent, "image", "restartPolicy", "concurrencyPolicy", why="the manager runs the Jobs")
     for variable, source in job.from_secrets.items():
         conversion.note(f"{variable}: not carried over: the agent took it from {source}")
     conversion.drop_unread(agent)
 
 
-def _addresses(conversion: Conversion, values: Settings, job: _Job) -> tuple[str, ...]:
+def _convert_addresses(conversion: Conversion, values: Settings, job: _CronJobSettings) -> tuple[str, ...]:
     """Return the server address that the chart gives its agent, unless --address overrides it.
 
     The shell's address is ignored, because it is unrelated to the Kubernetes cluster.
@@ -123,7 +129,7 @@ def _addresses(conversion: Conversion, values: Settings, job: _Job) -> tuple[str
         or global_values.text("externalVaultAddr")
     )
     if configured or conversion.addresses:
-        return conversion.servers((configured,) if configured else ())
+        return conversion.choose_addresses((configured,) if configured else ())
     service = server.section("service")
     namespace = global_values.text("namespace")
     host = values.text("fullnameOverride") or values.text("nameOverride", "openbao")
@@ -132,19 +138,19 @@ def _addresses(conversion: Conversion, values: Settings, job: _Job) -> tuple[str
     scheme = "http" if global_values.flag("tlsDisable", default=True) else "https"
     if not (namespace and "fullnameOverride" in values):
         why = "the Service's name and namespace depend on the Helm release: compare with kubectl get services"
-        conversion.note(f"{ADDRESSES}: {why}", ADDRESSES)
+        conversion.note(f"{ADDRESSES_FIELD}: {why}", ADDRESSES_FIELD)
     if namespace:
         host += f".{namespace}.svc"
     return (f"{scheme}://{host}:{service.count('port', 8200)}",)
 
 
-def _target(conversion: Conversion, job: _Job) -> dict[str, Any]:
+def _convert_target(conversion: Conversion, job: _CronJobSettings) -> dict[str, Any]:
     """Convert the agent's S3 settings and s3cmd options into a target.
 
     The bucket's name is in `s3Uri`. `s3Bucket` is s3cmd's --host-bucket, a template for the bucket's host
     name.
     """
-    bucket, _, prefix = job.text("s3Uri", f"{TARGET}.bucket").removeprefix("s3://").partition("/")
+    bucket, _, prefix = job.text("s3Uri", f"{TARGET_FIELD}.bucket").removeprefix("s3://").partition("/")
     target: dict[str, Any] = {"provider": "s3", "bucket": bucket}
     if prefix.strip("/"):
         target["pathPrefix"] = prefix.strip("/")
@@ -152,20 +158,20 @@ def _target(conversion: Conversion, job: _Job) -> dict[str, Any]:
         "the agent's cleanup does not expect folders next to its snapshots: use a different prefix while the "
         "agent still runs"
     )
-    conversion.note(f"{TARGET}.pathPrefix: {why}", f"{TARGET}.pathPrefix")
-    options = dict(_OPTION.findall(job.text("s3cmdExtraFlag", TARGET)))
-    host = job.text("s3Host", f"{TARGET}.endpoint")
-    host_template = job.text("s3Bucket", f"{TARGET}.usePathStyle")
-    if amazon_match := _AMAZON.fullmatch(host):
+    conversion.note(f"{TARGET_FIELD}.pathPrefix: {why}", f"{TARGET_FIELD}.pathPrefix")
+    options = dict(_OPTION_PATTERN.findall(job.text("s3cmdExtraFlag", TARGET_FIELD)))
+    host = job.text("s3Host", f"{TARGET_FIELD}.endpoint")
+    host_template = job.text("s3Bucket", f"{TARGET_FIELD}.usePathStyle")
+    if amazon_match := _AMAZON_HOST_PATTERN.fullmatch(host):
         if amazon_match[1]:
             target["region"] = amazon_match[1]
     else:
         target["endpoint"] = with_scheme(host, no_tls="--no-ssl" in options)
         target["usePathStyle"] = "%(bucket)s" not in host_template
-    flags_path = job.config.place("s3cmdExtraFlag")
+    flags_path = job.config.full_path("s3cmdExtraFlag")
     for option, value in options.items():
-        if option in _FIELDS:
-            target[_FIELDS[option]] = value
+        if option in _OPTION_FIELDS:
+            target[_OPTION_FIELDS[option]] = value
         elif option == "--server-side-encryption":
             target.setdefault("s3", {"sse": "AES256"})
         elif option == "--server-side-encryption-kms-id":
@@ -173,36 +179,43 @@ def _target(conversion: Conversion, job: _Job) -> dict[str, Any]:
         elif option == "--no-check-certificate":
             target["insecureSkipVerify"] = True
             conversion.note(
-                f"{flags_path}: {option} is carried over; it is safer to add the store's CA as caCert", TARGET
+                f"{flags_path}: {option} is carried over; it is safer to add the store's CA as caCert",
+                TARGET_FIELD,
             )
-        elif option not in _WITHOUT_EFFECT:
-            conversion.note(f"{flags_path}: {option}: not carried over", TARGET)
+        elif option not in _IGNORED_OPTIONS:
+            conversion.note(f"{flags_path}: {option}: not carried over", TARGET_FIELD)
     return target
 
 
-def _credentials(conversion: Conversion, agent: Settings, job: _Job, secret: str) -> dict[str, Any]:
+def _convert_credentials(
+    conversion: Conversion, agent: Settings, job: _CronJobSettings, secret_name: str
+) -> dict[str, Any]:
     """Return the target's `credentialsSecretRef` field, or {} if the agent has no credentials."""
-    field = f"{TARGET}.credentialsSecretRef"
+    field = f"{TARGET_FIELD}.credentialsSecretRef"
     existing_secret = agent.text("s3CredentialsSecret")
     values = {
         name: SecretValue(source=job.from_secrets.pop(name))
-        for name in _CREDENTIALS
+        for name in _CREDENTIAL_VARIABLES
         if name in job.from_secrets
     }
-    values |= {name: SecretValue(job.variables.text(name)) for name in _CREDENTIALS if name in job.variables}
+    values |= {
+        name: SecretValue(job.variables.text(name)) for name in _CREDENTIAL_VARIABLES if name in job.variables
+    }
     if path := job.text("baoSecretPath", field):
         values = {
-            name: SecretValue(source=f"the field {name} of {path} in OpenBao") for name in _CREDENTIALS[:2]
+            name: SecretValue(source=f"the field {name} of {path} in OpenBao")
+            for name in _CREDENTIAL_VARIABLES[:2]
         }
     if values:
         if existing_secret:
             existing_values = {
-                name: SecretValue(source=f"the Secret {existing_secret}") for name in _CREDENTIALS[:2]
+                name: SecretValue(source=f"the Secret {existing_secret}")
+                for name in _CREDENTIAL_VARIABLES[:2]
             }
             values = existing_values | values
-        return {"credentialsSecretRef": conversion.secret(secret, values)}
+        return {"credentialsSecretRef": conversion.add_secret(secret_name, values)}
     if existing_secret:
         why = f"the Secret {existing_secret} is used as it is; it must be in the document's namespace"
-        conversion.note(f"{agent.place('s3CredentialsSecret')}: {why}", field)
+        conversion.note(f"{agent.full_path('s3CredentialsSecret')}: {why}", field)
         return {"credentialsSecretRef": {"name": existing_secret}}
     return {}

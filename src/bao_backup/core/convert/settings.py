@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
 
-DOING = "convert the configuration"
+CONVERT_ACTION = "convert the configuration"
 
 
 class Settings:
@@ -23,69 +23,69 @@ class Settings:
 
     def __init__(self, content: Mapping[str, object], path: str = "") -> None:
         self.content = content
-        self._content = {str(name).lower(): (str(name), value) for name, value in content.items()}
+        self._by_lowercase_name = {str(name).lower(): (str(name), value) for name, value in content.items()}
         self._path = path
-        self._read: set[str] = set()
+        self._read_names: set[str] = set()
         self._sections: list[Settings] = []
-        self._wrong: list[str] = []
+        self._problems: list[str] = []
 
     def __contains__(self, name: str) -> bool:
         """Return whether the setting is present and not empty."""
-        _, value = self._content.get(name.lower(), ("", None))
+        _, value = self._by_lowercase_name.get(name.lower(), ("", None))
         return value not in (None, "", {}, [])
 
-    def mentions(self, name: str) -> bool:
+    def is_present(self, name: str) -> bool:
         """Return whether the setting is present, even if it is empty."""
-        return name.lower() in self._content
+        return name.lower() in self._by_lowercase_name
 
-    def place(self, name: str) -> str:
+    def full_path(self, name: str) -> str:
         """Return a setting's dotted path for messages, spelled as in the configuration."""
-        spelling, _ = self._content.get(name.lower(), (name, None))
+        spelling, _ = self._by_lowercase_name.get(name.lower(), (name, None))
         return f"{self._path}.{spelling}" if self._path else spelling
 
     def section(self, name: str) -> Settings:
         """Return a subsection, which is empty if it is missing."""
-        value = self._take(name)
+        value = self._consume(name)
         if value and not isinstance(value, Mapping):
-            self._refuse(name, "expected a section with settings")
-        subsection = Settings(value if isinstance(value, Mapping) else {}, self.place(name))
+            self._record_problem(name, "expected a section with settings")
+        subsection = Settings(value if isinstance(value, Mapping) else {}, self.full_path(name))
         self._sections.append(subsection)
         return subsection
 
     def sections(self, name: str) -> list[Settings]:
         """Return a list of subsections."""
-        value = self._take(name) or []
+        value = self._consume(name) or []
         if not isinstance(value, list) or not all(isinstance(item, Mapping) for item in value):
-            self._refuse(name, "expected a list of sections")
+            self._record_problem(name, "expected a list of sections")
             return []
-        return [Settings(item, f"{self.place(name)}[{number}]") for number, item in enumerate(value)]
+        return [Settings(item, f"{self.full_path(name)}[{number}]") for number, item in enumerate(value)]
 
     def text(self, name: str, default: str = "") -> str:
         """Return a string setting. A number is converted to a string."""
-        value = self._take(name)
+        value = self._consume(name)
         if value is None:
             return default
         if isinstance(value, bool) or not isinstance(value, str | int | float):
-            self._refuse(name, "expected a string")
+            self._record_problem(name, "expected a string")
             return default
         return str(value).strip() or default
 
     def texts(self, name: str) -> tuple[str, ...]:
         """Return a list of strings, which may be written as one comma-separated string."""
-        value = self._take(name) or []
+        value = self._consume(name) or []
         value = value.split(",") if isinstance(value, str) else value
         if isinstance(value, list) and all(isinstance(item, str) for item in value):
             return tuple(item.strip() for item in value)
-        self._refuse(name, "expected a list of strings")
+        self._record_problem(name, "expected a list of strings")
         return ()
 
     def flag(self, name: str, *, default: bool = False) -> bool:
         """Return a boolean setting, which may be written as a string."""
-        value = str(self._take(name)).lower()
+        value = str(self._consume(name)).lower()
         if value in ("true", "false"):
             return value == "true"
         if name in self:
-            self._refuse(name, "expected true or false")
+            self._record_problem(name, "expected true or false")
         return default
 
     def count(self, name: str, default: int) -> int:
@@ -97,7 +97,7 @@ class Settings:
         if re.fullmatch(r"[0-9]{1,18}", text):
             return int(text)
         if text:
-            self._refuse(name, "expected an integer")
+            self._record_problem(name, "expected an integer")
         return 0 if name in self else default
 
     def seconds(self, name: str, default: int) -> int:
@@ -108,36 +108,40 @@ class Settings:
         try:
             seconds = int(parse_duration(f"{text}s" if text.isdecimal() else text).total_seconds())
         except ConfigurationError as error:
-            self._refuse(name, error.why)
+            self._record_problem(name, error.why)
             return default
         if seconds < 1:
-            self._refuse(name, "expected at least one second")
+            self._record_problem(name, "expected at least one second")
             return default
         return seconds
 
     def ignore(self, name: str) -> bool:
         """Mark a setting as read, and return whether it is set. The caller explains why it is dropped."""
-        self._read.add(name.lower())
+        self._read_names.add(name.lower())
         return name in self
 
-    def unread(self) -> Iterator[str]:
+    def unread_paths(self) -> Iterator[str]:
         """Yield the paths of all settings that are set but were never read, including in subsections."""
-        yield from (self.place(name) for name in self._content if name not in self._read and name in self)
+        yield from (
+            self.full_path(name)
+            for name in self._by_lowercase_name
+            if name not in self._read_names and name in self
+        )
         for subsection in self._sections:
-            yield from subsection.unread()
+            yield from subsection.unread_paths()
 
-    def wrong(self) -> Iterator[str]:
+    def problems(self) -> Iterator[str]:
         """Yield a message for each invalid setting that was read, including in subsections."""
-        yield from self._wrong
+        yield from self._problems
         for subsection in self._sections:
-            yield from subsection.wrong()
+            yield from subsection.problems()
 
-    def _take(self, name: str) -> object:
+    def _consume(self, name: str) -> object:
         """Mark a setting as read, and return its raw value, or None if it is missing."""
-        self._read.add(name.lower())
-        _, value = self._content.get(name.lower(), ("", None))
+        self._read_names.add(name.lower())
+        _, value = self._by_lowercase_name.get(name.lower(), ("", None))
         return value
 
-    def _refuse(self, name: str, why: str) -> None:
+    def _record_problem(self, name: str, why: str) -> None:
         """Record that a setting is invalid. The message omits the value, which may be a secret."""
-        self._wrong.append(f"{self.place(name)}: not carried over: {why}")
+        self._problems.append(f"{self.full_path(name)}: not carried over: {why}")

@@ -8,12 +8,18 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from bao_backup.core.convert.conversion import NAMES, TARGET, Conversion, SecretValue, every
+from bao_backup.core.convert.conversion import (
+    FIXED_NAMES_REASON,
+    TARGET_FIELD,
+    Conversion,
+    SecretValue,
+    interval_schedule,
+)
 from bao_backup.core.convert.settings import Settings
-from bao_backup.core.convert.targets import TargetNames, bucket_target, folder_target, unknown_target
+from bao_backup.core.convert.targets import TargetNames, bucket_target, folder_target, placeholder_target
 from bao_backup.core.storage.providers import Provider
 
-_DAY = 24 * 3600
+_DEFAULT_INTERVAL_SECONDS = 24 * 3600
 _S3 = TargetNames(
     Provider.S3,
     {
@@ -53,9 +59,11 @@ _GOOGLE = TargetNames(
 
 def convert_vault_enterprise(conversion: Conversion, settings: Settings, name: str) -> None:
     """Convert one named configuration. It has no server and no login: Vault itself made the snapshots."""
-    build = _TARGETS.get(settings.text("storage_type"))
+    build = _TARGET_BUILDERS.get(settings.text("storage_type"))
     if build is None:
-        target = unknown_target(conversion, f"storage_type: expected one of {', '.join(_TARGETS)}")
+        target = placeholder_target(
+            conversion, f"storage_type: expected one of {', '.join(_TARGET_BUILDERS)}"
+        )
     else:
         target = build(conversion, settings, f"{name}-store")
     token_secret_name = f"{name}-token"
@@ -64,30 +72,30 @@ def convert_vault_enterprise(conversion: Conversion, settings: Settings, name: s
         f" `bao-backup policy server`, and store it in the Secret {token_secret_name}",
         "spec.backup.tokenSecretRef",
     )
-    conversion.drop(settings, "file_prefix", why=NAMES)
+    conversion.drop(settings, "file_prefix", why=FIXED_NAMES_REASON)
     conversion.drop(
         settings, "autoload_enabled", why="`bao-backup secrets` reads individual secrets from a backup"
     )
-    conversion.add(
+    conversion.add_document(
         name,
-        conversion.servers(()),
-        {"tokenSecretRef": conversion.secret(token_secret_name, {"token": SecretValue()})},
+        conversion.choose_addresses(()),
+        {"tokenSecretRef": conversion.add_secret(token_secret_name, {"token": SecretValue()})},
         target,
-        schedule=every(settings.seconds("interval", _DAY)),
+        schedule=interval_schedule(settings.seconds("interval", _DEFAULT_INTERVAL_SECONDS)),
         retention={"maxCount": settings.count("retain", 1)},
     )
     settings.ignore("name")
     conversion.drop_unread(settings)
 
 
-def _local(conversion: Conversion, settings: Settings, _: str) -> dict[str, Any]:
+def _local_target(conversion: Conversion, settings: Settings, _: str) -> dict[str, Any]:
     why = "there is no size limit; spec.backup.retention limits the number of backups"
     conversion.drop(settings, "local_max_space", why=why)
     return folder_target(conversion, settings, "path_prefix")
 
 
-def _s3(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
-    target = bucket_target(conversion, settings, _S3, secret)
+def _s3_target(conversion: Conversion, settings: Settings, secret_name: str) -> dict[str, Any]:
+    target = bucket_target(conversion, settings, _S3, secret_name)
     key = settings.text("aws_s3_kms_key")
     if settings.flag("aws_s3_enable_kms"):
         target["s3"] = {"sse": "aws:kms"}
@@ -96,18 +104,18 @@ def _s3(conversion: Conversion, settings: Settings, secret: str) -> dict[str, An
     return target
 
 
-def _gcs(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
-    return bucket_target(conversion, settings, _GOOGLE, secret)
+def _gcs_target(conversion: Conversion, settings: Settings, secret_name: str) -> dict[str, Any]:
+    return bucket_target(conversion, settings, _GOOGLE, secret_name)
 
 
-def _azure(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
-    target = bucket_target(conversion, settings, _AZURE, secret)
+def _azure_target(conversion: Conversion, settings: Settings, secret_name: str) -> dict[str, Any]:
+    target = bucket_target(conversion, settings, _AZURE, secret_name)
     if (
         settings.text("azure_blob_environment").lower() not in ("", "azurepubliccloud")
         and "endpoint" not in target
     ):
-        why = f"{settings.place('azure_blob_environment')}: the account is not in the public cloud"
-        target["endpoint"] = conversion.fill_in(why, f"{TARGET}.endpoint")
+        why = f"{settings.full_path('azure_blob_environment')}: the account is not in the public cloud"
+        target["endpoint"] = conversion.fill_in(why, f"{TARGET_FIELD}.endpoint")
     why = "runs use the identity of their machine or pod, or AZURE_CLIENT_ID"
     if settings.text("azure_auth_mode") not in ("", "shared"):
         conversion.drop(settings, "azure_auth_mode", why=why)
@@ -115,9 +123,9 @@ def _azure(conversion: Conversion, settings: Settings, secret: str) -> dict[str,
     return target
 
 
-_TARGETS: dict[str, Callable[[Conversion, Settings, str], dict[str, Any]]] = {
-    "local": _local,
-    "aws-s3": _s3,
-    "google-gcs": _gcs,
-    "azure-blob": _azure,
+_TARGET_BUILDERS: dict[str, Callable[[Conversion, Settings, str], dict[str, Any]]] = {
+    "local": _local_target,
+    "aws-s3": _s3_target,
+    "google-gcs": _gcs_target,
+    "azure-blob": _azure_target,
 }

@@ -9,50 +9,57 @@ from msgspec import Meta
 
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.schema.checks import check_folder, check_mount
-from bao_backup.core.documents.schema.part import DocumentPart, checked
-from bao_backup.core.documents.schema.rules import ExactlyOne, Given, OneOf, Rule, only_if
+from bao_backup.core.documents.schema.part import DocumentPart, with_rule
+from bao_backup.core.documents.schema.rules import ExactlyOne, IsSet, OneOf, Rule, only_if
 from bao_backup.core.documents.target import SecretName
-from bao_backup.core.server.auth_methods import AuthMethod, Proof, methods_by, methods_with
+from bao_backup.core.server.auth_methods import (
+    AuthMethod,
+    CredentialKind,
+    methods_with_credential,
+    methods_with_field,
+)
 from bao_backup.core.server.connection import CERTIFICATE_KEY, PRIVATE_KEY
 from bao_backup.core.values import Value
 
 
-def _names(methods: tuple[AuthMethod, ...], last: str = "or") -> str:
-    return f"{', '.join(methods[:-1])} {last} {methods[-1]}" if methods[1:] else methods[0]
+def _format_methods(methods: tuple[AuthMethod, ...], conjunction: str = "or") -> str:
+    return f"{', '.join(methods[:-1])} {conjunction} {methods[-1]}" if methods[1:] else methods[0]
 
 
-def _rules_of_methods() -> Iterator[Rule]:
+def _method_rules() -> Iterator[Rule]:
     """Yield the rules for the fields that only some auth methods accept or require."""
     for field in ("role", "audience", "region"):
-        methods = methods_with(field)
-        yield only_if(field, OneOf("method", methods), f"expected only with method {_names(methods)}")
+        methods = methods_with_field(field)
+        yield only_if(
+            field, OneOf("method", methods), f"expected only with method {_format_methods(methods)}"
+        )
     for field, expected in (
         ("role", "expected a role, which this method requires"),
         ("audience", "expected the resource that is configured in the auth method"),
     ):
-        required_by = tuple(method for method in AuthMethod if field in method.facts.needs)
-        yield Rule(field, Given(field) | ~OneOf("method", required_by), expected)
+        required_by = tuple(method for method in AuthMethod if field in method.facts.required_fields)
+        yield Rule(field, IsSet(field) | ~OneOf("method", required_by), expected)
 
 
-_BY_SECRET = OneOf("method", methods_by(Proof.SECRET))
-_METHODS_BY_SECRET = f"method {_names(methods_by(Proof.SECRET))}"
+_USES_SECRET = OneOf("method", methods_with_credential(CredentialKind.SECRET))
+_SECRET_METHODS_TEXT = f"method {_format_methods(methods_with_credential(CredentialKind.SECRET))}"
 
 
 class Auth(DocumentPart, frozen=True, kw_only=True):
     """An auth method and its settings."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
-        *_rules_of_methods(),
-        only_if("secretRef.name", _BY_SECRET, f"expected only with {_METHODS_BY_SECRET}"),
+        *_method_rules(),
+        only_if("secretRef.name", _USES_SECRET, f"expected only with {_SECRET_METHODS_TEXT}"),
         only_if(
             "file",
-            ~OneOf("method", methods_by(Proof.CLOUD)),
+            ~OneOf("method", methods_with_credential(CredentialKind.CLOUD)),
             "expected no value with this method, which uses the cloud identity of the run",
         ),
         Rule(
             "",
-            ~_BY_SECRET | ExactlyOne(("secretRef.name", "file")),
-            f"expected either secretRef or file, for {_METHODS_BY_SECRET}",
+            ~_USES_SECRET | ExactlyOne(("secretRef.name", "file")),
+            f"expected either secretRef or file, for {_SECRET_METHODS_TEXT}",
         ),
     )
 
@@ -60,14 +67,15 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
     mount_path: Annotated[
         str,
         Meta(max_length=512),
-        checked(check_mount, "Mount path of the auth method. Default: the method's standard path."),
+        with_rule(check_mount, "Mount path of the auth method. Default: the method's standard path."),
     ] = ""
     role: Annotated[
         str,
         Meta(
             max_length=512,
             description=(
-                f"Role to log in as, for the methods {_names(methods_with('role'), 'and')}. Optional for "
+                "Role to log in as, for the methods "
+                f"{_format_methods(methods_with_field('role'), 'and')}. Optional for "
                 "cert."
             ),
         ),
@@ -77,7 +85,8 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
         Meta(
             max_length=512,
             description=(
-                f"Audience of the token, for the methods {_names(methods_with('audience'), 'and')}. For aws, "
+                "Audience of the token, for the methods "
+                f"{_format_methods(methods_with_field('audience'), 'and')}. For aws, "
                 "the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it."
             ),
         ),
@@ -102,7 +111,7 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
     file: Annotated[
         str,
         Meta(max_length=4096),
-        checked(
+        with_rule(
             check_folder,
             "Outside Kubernetes: the file with the JWT or token, or a folder with one file for each key of "
             "the Secret.",
@@ -117,7 +126,7 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
     @property
     def mount(self) -> str:
         """The configured mount path, or the method's default. Empty for a token, which needs none."""
-        return self.mount_path.strip("/") or self.method.usual_mount
+        return self.mount_path.strip("/") or self.method.default_mount
 
 
 class ServerAccess(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -168,7 +177,7 @@ TokenSecretRef = Annotated[
 
 
 #: A document may have either `auth` or its shorthands.
-ONE_LOGIN = (
-    only_if("jwtAuthRole", ~Given("auth"), "expected only one login, but auth is also set"),
-    only_if("tokenSecretRef.name", ~Given("auth"), "expected only one login, but auth is also set"),
+SINGLE_LOGIN_RULES = (
+    only_if("jwtAuthRole", ~IsSet("auth"), "expected only one login, but auth is also set"),
+    only_if("tokenSecretRef.name", ~IsSet("auth"), "expected only one login, but auth is also set"),
 )

@@ -16,16 +16,16 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import VerifyLevel
-from bao_backup.core.documents.auth import ONE_LOGIN, Auth, JwtAuthRole, TokenSecretRef
+from bao_backup.core.documents.auth import SINGLE_LOGIN_RULES, Auth, JwtAuthRole, TokenSecretRef
 from bao_backup.core.documents.maintenance import CopySpec, PruneSpec, RestoreTestSpec, ScrubSpec
 from bao_backup.core.documents.recipients import with_recipients
 from bao_backup.core.documents.retention import RetentionSpec
 from bao_backup.core.documents.schema.checks import TextRule, check_age, check_object_name, check_schedule
-from bao_backup.core.documents.schema.part import AnyText, DocumentPart, checked
+from bao_backup.core.documents.schema.part import AnyText, DocumentPart, with_rule
 from bao_backup.core.documents.schema.rules import (
     Condition,
     Contains,
-    Given,
+    IsSet,
     Matches,
     OneOf,
     Rule,
@@ -34,12 +34,12 @@ from bao_backup.core.documents.schema.rules import (
 )
 from bao_backup.core.documents.secondary_targets import (
     COPY,
-    MOST_SECONDARY,
-    PLACE,
+    LOCATION_FIELDS,
+    MAX_SECONDARY_TARGETS,
     PRIMARY,
     SecondaryTarget,
-    clashes,
-    encryption_faults,
+    find_recipient_conflicts,
+    find_target_conflicts,
 )
 from bao_backup.core.documents.signing import SigningSpec, TrustedKey
 from bao_backup.core.documents.target import Target
@@ -48,7 +48,7 @@ from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.schedule import cron
 from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
 
-_YEAR = 366 * 24 * 3600
+_YEAR_SECONDS = 366 * 24 * 3600
 
 check_time_zone = TextRule(
     expected='expected an IANA time zone, such as "UTC" or "Europe/Berlin"',
@@ -61,12 +61,12 @@ check_time_zone = TextRule(
 class Objectives(DocumentPart, frozen=True, kw_only=True):
     """The maximum ages of the last successes. An empty field is derived from the schedule."""
 
-    max_age: Annotated[str, checked(check_age, "Maximum age of the last good backup, e.g. 26h.")] = ""
+    max_age: Annotated[str, with_rule(check_age, "Maximum age of the last good backup, e.g. 26h.")] = ""
     max_verify_age: Annotated[
-        str, checked(check_age, "Maximum time since a stored backup was last verified, e.g. 8d.")
+        str, with_rule(check_age, "Maximum time since a stored backup was last verified, e.g. 8d.")
     ] = ""
     max_drill_age: Annotated[
-        str, checked(check_age, "Maximum time since the last successful drill, e.g. 35d.")
+        str, with_rule(check_age, "Maximum time since the last successful drill, e.g. 35d.")
     ] = ""
 
 
@@ -88,9 +88,9 @@ class JobTemplate(DocumentPart, frozen=True, kw_only=True):
         msgspec.field(default_factory=dict)
     )
     service_account_name: Annotated[
-        str, checked(check_object_name, "ServiceAccount to use. Default: the manager creates one.")
+        str, with_rule(check_object_name, "ServiceAccount to use. Default: the manager creates one.")
     ] = ""
-    priority_class_name: Annotated[str, checked(check_object_name, "Priority class.")] = ""
+    priority_class_name: Annotated[str, with_rule(check_object_name, "Priority class.")] = ""
     env: Annotated[
         tuple[dict[str, Any], ...], Meta(max_length=64, description="Additional environment variables.")
     ] = ()
@@ -105,16 +105,16 @@ class JobTemplate(DocumentPart, frozen=True, kw_only=True):
         tuple[dict[str, Any], ...], Meta(max_length=64, description="Where the container mounts the volumes.")
     ] = ()
 
-    def faults(self) -> Iterable[tuple[str, str]]:
+    def find_problems(self) -> Iterable[tuple[str, str]]:
         """Yield a problem for each environment variable without a name."""
         for index, variable in enumerate(self.env):
             if not isinstance(variable.get("name"), str) or not variable["name"]:
                 yield f"env[{index}].name", "expected a non-empty string"
 
 
-_SAME_FIELDS: list[Condition] = [Same(f"copy.target.{field}", f"target.{field}") for field in PLACE]
+_SAME_FIELDS: list[Condition] = [Same(f"copy.target.{field}", f"target.{field}") for field in LOCATION_FIELDS]
 #: Whether `copy` points at the primary target. A copy run also compares the locations that the stores report.
-_SAME_PLACE = reduce(Condition.__and__, _SAME_FIELDS)
+_SAME_LOCATION = reduce(Condition.__and__, _SAME_FIELDS)
 
 
 class BackupSpec(DocumentPart, frozen=True, kw_only=True):
@@ -123,31 +123,31 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     rules: ClassVar[tuple[Rule, ...]] = (
         only_if(
             "retentionPolicy",
-            ~Given("retention"),
+            ~IsSet("retention"),
             "expected either retention or its alias retentionPolicy, not both",
         ),
         only_if(
             "trustedKeys",
-            Given("signing"),
+            IsSet("signing"),
             "expected signing to be set too: this cluster's own backups are not trusted unless they are "
             "signed",
         ),
         only_if(
             "prune",
-            Given("retention") | Given("retentionPolicy"),
+            IsSet("retention") | IsSet("retentionPolicy"),
             "expected retention to be set too: without rules, nothing is deleted",
         ),
         Rule(
             "copy",
-            ~Given("copy.target.pathPrefix") | Same("copy.target.pathPrefix", "target.pathPrefix"),
+            ~IsSet("copy.target.pathPrefix") | Same("copy.target.pathPrefix", "target.pathPrefix"),
             "expected target.pathPrefix to be empty or to match the primary target's: copies keep their keys",
         ),
         Rule(
             "copy",
-            ~Given("copy") | ~_SAME_PLACE,
+            ~IsSet("copy") | ~_SAME_LOCATION,
             "expected a different bucket or folder from the primary target's",
         ),
-        *ONE_LOGIN,
+        *SINGLE_LOGIN_RULES,
         Rule(
             "timeZone",
             ~Matches("schedule", r"^ *(CRON_)?TZ=")
@@ -160,12 +160,14 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     schedule: Annotated[
         str,
         Meta(min_length=1),
-        checked(check_schedule, 'A cron expression with five fields, a name such as @daily, or "@every 5m".'),
+        with_rule(
+            check_schedule, 'A cron expression with five fields, a name such as @daily, or "@every 5m".'
+        ),
     ]
     target: Annotated[Target, Meta(description="Where backups are stored.")]
     suspend: Annotated[bool, Meta(description="While this is true, no backups are scheduled.")] = False
     time_zone: Annotated[
-        str, Meta(min_length=1), checked(check_time_zone, "IANA time zone of the schedule.")
+        str, Meta(min_length=1), with_rule(check_time_zone, "IANA time zone of the schedule.")
     ] = "UTC"
     jitter_seconds: Annotated[
         int,
@@ -176,7 +178,7 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         ),
     ] = 0
     starting_deadline_seconds: Annotated[
-        Annotated[int, Meta(ge=1, le=_YEAR)] | None,
+        Annotated[int, Meta(ge=1, le=_YEAR_SECONDS)] | None,
         Meta(description="How late a missed backup may still start. Default: until the next one is due."),
     ] = None
     active_deadline_seconds: Annotated[
@@ -195,7 +197,7 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     secondary_targets: Annotated[
         tuple[SecondaryTarget, ...],
         Meta(
-            max_length=MOST_SECONDARY,
+            max_length=MAX_SECONDARY_TARGETS,
             description="Additional targets. Each gets a verified copy of every backup.",
         ),
     ] = ()
@@ -246,11 +248,11 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         str, Meta(max_length=1024, description="Container image for runs. Default: the manager's image.")
     ] = ""
 
-    def faults(self) -> Iterable[tuple[str, str]]:
+    def find_problems(self) -> Iterable[tuple[str, str]]:
         """Yield rule violations, and conflicts between the targets' names, locations and recipients."""
-        yield from super().faults()
-        yield from clashes(self.target, self.copy, self.secondary_targets)
-        yield from encryption_faults(self.target, self.copy, self.secondary_targets)
+        yield from super().find_problems()
+        yield from find_target_conflicts(self.target, self.copy, self.secondary_targets)
+        yield from find_recipient_conflicts(self.target, self.copy, self.secondary_targets)
 
     def canonical(self) -> Self:
         """Return a copy in which targets without recipients inherit those of the primary target."""
@@ -283,7 +285,7 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         """The names of the targets that take a backup when the primary one fails, in order."""
         return tuple(secondary.name for secondary in self.secondary_targets if secondary.fallback)
 
-    def at(self, name: str) -> Self:
+    def for_target(self, name: str) -> Self:
         """Return a spec with the target `name` as its only target, and that target's retention and prune.
 
         Each target is self-contained, so any operation on the primary target also works on the result. Raises
@@ -308,7 +310,7 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         """The drill settings, or None. A `restoreTest` without `server` belongs to the OpenBao operator."""
         return self.restore_test if self.restore_test and self.restore_test.server else None
 
-    def as_pruner(self) -> Self:
+    def with_prune_credentials(self) -> Self:
         """Return a copy whose target uses the credentials of `prune`, for runs that apply retention."""
         if self.prune is None:
             return self

@@ -9,25 +9,27 @@ from __future__ import annotations
 from posixpath import normpath
 from urllib.parse import parse_qsl, unquote
 
-from bao_backup.core.catalog.name_matching import backup_path
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.name_matching import parse_backup_path
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.providers import Provider
 
 _SCHEMES = frozenset(provider.facts.scheme for provider in Provider)
-_HINT = "select that store as the target, or give only the ID to use the copy in the selected target"
+_OTHER_STORE_HINT = (
+    "select that store as the target, or give only the ID to use the copy in the selected target"
+)
 
 
-def fits_target(text: str, prefix: str, target: Target) -> bool:
+def matches_target(reference: str, prefix: str, target: Target) -> bool:
     """Whether `reference` can mean the copy in `target` of a backup of the cluster at `prefix`."""
-    store = _store_in(text, prefix)
+    store = _parse_store(reference, prefix)
     if not store:
         return True
     if not target.provider.facts.remote:
         path = store.removeprefix("file://")
         return normpath(target.path) in {normpath(path), normpath(unquote(path))}
-    options = _options_in(text)
+    options = _parse_options(reference)
     endpoint = options.get("endpoint", target.endpoint)
     if endpoint.rstrip("/").lower() != target.endpoint.rstrip("/").lower():
         return False
@@ -41,29 +43,33 @@ def fits_target(text: str, prefix: str, target: Target) -> bool:
     return scheme == target.provider.facts.scheme and bucket == target.bucket and not is_other_account
 
 
-def other_store_error(text: str, prefix: str, target: Target, hint: str = "") -> ConfigurationError:
+def other_store_error(reference: str, prefix: str, target: Target, hint: str = "") -> ConfigurationError:
     """Return the error for a backup reference that points outside the selected `target`."""
     facts = target.provider.facts
-    referenced_store = _describe(_store_in(text, prefix), _options_in(text).get("endpoint", ""))
-    selected_store = _describe(
+    referenced_store = _format_store(
+        _parse_store(reference, prefix), _parse_options(reference).get("endpoint", "")
+    )
+    selected_store = _format_store(
         f"{facts.scheme}://{target.bucket if facts.remote else target.path}", target.endpoint
     )
     why = f"its URL names {referenced_store}, but the selected target is {selected_store}"
-    return ConfigurationError(f"use the backup {short_name(backup_path(text))}", why, hint=hint or _HINT)
+    return ConfigurationError(
+        f"use the backup {display_id(parse_backup_path(reference))}", why, hint=hint or _OTHER_STORE_HINT
+    )
 
 
-def _store_in(text: str, prefix: str) -> str:
+def _parse_store(reference: str, prefix: str) -> str:
     """Return the part of a backup's URL or absolute path before its key, or "" for other references."""
-    folder = backup_path(text).rpartition("/")[0]
+    folder = parse_backup_path(reference).rpartition("/")[0]
     store = folder.removesuffix(f"/{prefix}")
     return store if store != folder and ("://" in store or store.startswith("/")) else ""
 
 
-def _options_in(url: str) -> dict[str, str]:
+def _parse_options(url: str) -> dict[str, str]:
     return dict(parse_qsl(url.partition("?")[2])) if "://" in url else {}
 
 
-def _describe(store: str, endpoint: str) -> str:
+def _format_store(store: str, endpoint: str) -> str:
     """Format a store for a message. An address with a user name is withheld: it may hold a password."""
     description = f"{store} at {endpoint}" if endpoint else store
     is_folder = store.startswith(("/", "file://"))

@@ -20,16 +20,16 @@ from bao_backup.core.documents.api_groups import API_VERSIONS
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
-from bao_backup.core.documents.ignored import find_ignored_encryption, ignored_in_cluster
+from bao_backup.core.documents.ignored import find_ignored_cluster_fields, find_ignored_encryption
 from bao_backup.core.documents.schema.checks import check_object_name
 from bao_backup.core.documents.schema.parsing import read_document
-from bao_backup.core.documents.schema.part import AnyText, DocumentPart, checked
+from bao_backup.core.documents.schema.part import AnyText, DocumentPart, with_rule
 from bao_backup.core.documents.status import OperationLock
-from bao_backup.core.documents.warnings import find_near_misses, find_short_ages
+from bao_backup.core.documents.warnings import find_misspelt_fields, find_short_max_ages
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.schedule.cron import Schedule
-from bao_backup.core.server.auth_methods import AuthMethod, Proof
+from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind
 
 __all__ = ["OpenBaoCluster", "Problem", "parse_cluster"]
 
@@ -45,8 +45,8 @@ _MAX_ENCRYPTION_WARNINGS = 20
 class Metadata(DocumentPart, frozen=True, kw_only=True):
     """The metadata of a Kubernetes object. Without Kubernetes, only the names."""
 
-    name: Annotated[str, Meta(min_length=1), checked(check_object_name, "Name of the cluster.")]
-    namespace: Annotated[str, checked(check_object_name, "Namespace of the cluster.")] = "default"
+    name: Annotated[str, Meta(min_length=1), with_rule(check_object_name, "Name of the cluster.")]
+    namespace: Annotated[str, with_rule(check_object_name, "Namespace of the cluster.")] = "default"
     uid: str = ""
     generation: int = 0
     annotations: dict[str, AnyText] = msgspec.field(default_factory=dict)
@@ -149,7 +149,7 @@ class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
     #: The paths of fields that are accepted, but have no effect. Also set by `parse_cluster`.
     ignored: tuple[str, ...] = ()
 
-    def faults(self) -> Iterable[tuple[str, str]]:
+    def find_problems(self) -> Iterable[tuple[str, str]]:
         """Check `apiVersion` and `kind`."""
         if self.api_version not in API_VERSIONS:
             yield "apiVersion", f"expected {' or '.join(API_VERSIONS)}"
@@ -185,7 +185,11 @@ class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
         role = backup.jwt_auth_role or (OIDC_BACKUP_ROLE if oidc.enabled else "")
         if auth is None and role:
             auth = Auth(method=AuthMethod.JWT, role=role)
-        if auth is not None and auth.method.facts.proof is Proof.POD_TOKEN and not auth.audience:
+        if (
+            auth is not None
+            and auth.method.facts.credential_kind is CredentialKind.POD_TOKEN
+            and not auth.audience
+        ):
             return replace(auth, audience=oidc.audience)
         return auth
 
@@ -203,7 +207,7 @@ def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoClu
     """
     strict_below = ("spec.backup", "spec.connection") if strict else ()
     cluster = read_document(OpenBaoCluster, document, strict_below)
-    warnings = tuple(find_near_misses(OpenBaoCluster, document))
+    warnings = tuple(find_misspelt_fields(OpenBaoCluster, document))
     if cluster.spec.backup is not None:
         encryption_warnings = {
             problem.path: problem for problem in find_ignored_encryption(OpenBaoCluster, document)
@@ -211,21 +215,23 @@ def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoClu
         warnings = (
             *islice(encryption_warnings.values(), _MAX_ENCRYPTION_WARNINGS),
             *(warning for warning in warnings if warning.path not in encryption_warnings),
-            *find_short_ages(cluster.spec.backup),
+            *find_short_max_ages(cluster.spec.backup),
         )
     warned_paths = {warning.path for warning in warnings}
     ignored = tuple(
-        path for path in ignored_in_cluster(document, cluster.spec.backup) if path not in warned_paths
+        path
+        for path in find_ignored_cluster_fields(document, cluster.spec.backup)
+        if path not in warned_paths
     )
     return with_status(replace(cluster, warnings=warnings, ignored=ignored), document.get("status"))
 
 
 def with_status(cluster: OpenBaoCluster, status: object) -> OpenBaoCluster:
     """Return the document with this status. Malformed parts of the status are ignored."""
-    return replace(cluster, status=_read_status(status))
+    return replace(cluster, status=_parse_status(status))
 
 
-def _read_status(status: object) -> ClusterStatus:
+def _parse_status(status: object) -> ClusterStatus:
     if not isinstance(status, Mapping):
         return ClusterStatus()
     phase = status.get("phase")
@@ -239,11 +245,11 @@ def _read_status(status: object) -> ClusterStatus:
         restore=None if finished else restore,
         blue_green=status.get("blueGreen"),
         break_glass=status.get("breakGlass"),
-        operation_lock=None if lock is None else read_lock(lock),
+        operation_lock=None if lock is None else parse_operation_lock(lock),
     )
 
 
-def read_lock(lock: object) -> OperationLock:
+def parse_operation_lock(lock: object) -> OperationLock:
     """Parse `status.operationLock`. A malformed lock counts as held by an unknown holder."""
     try:
         parsed = msgspec.convert(lock, OperationLock)

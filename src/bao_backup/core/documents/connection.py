@@ -14,34 +14,34 @@ from bao_backup.core.documents.schema.checks import (
     check_object_name,
     check_secret_key,
 )
-from bao_backup.core.documents.schema.part import DocumentPart, checked
-from bao_backup.core.documents.schema.rules import ExactlyOne, Given, Rule, only_if
-from bao_backup.core.plain_http import EXPECTED_HTTPS, is_exposed
+from bao_backup.core.documents.schema.part import DocumentPart, with_rule
+from bao_backup.core.documents.schema.rules import ExactlyOne, IsSet, Rule, only_if
+from bao_backup.core.plain_http import EXPECTED_HTTPS, is_remote_plain_http
 from bao_backup.core.server.connection import (
-    PATH_PREFIX,
+    PATH_PREFIX_PATTERN,
     Endpoint,
     parse_address,
-    usable_endpoints,
-    warnings_about,
+    parse_endpoints,
+    plain_http_warnings,
 )
 
-_SCHEME = r"[hH][tT][tT][pP][sS]?"
+_SCHEME_PATTERN = r"[hH][tT][tT][pP][sS]?"
 check_address = TextRule(
     expected=(
         'expected a URL like "https://host:8200" (without user name or query) or "unix:///run/openbao.sock"'
     ),
-    pattern=rf" *{_SCHEME}://[^/?#@]+{PATH_PREFIX}\??#?|unix:///.*[^/]",
+    pattern=rf" *{_SCHEME_PATTERN}://[^/?#@]+{PATH_PREFIX_PATTERN}\??#?|unix:///.*[^/]",
     check=parse_address,
-    repeated=False,
+    may_quote=False,
 )
 
 
 class ServiceName(DocumentPart, frozen=True, kw_only=True):
     """A Kubernetes Service in front of all the servers."""
 
-    name: Annotated[str, Meta(min_length=1), checked(check_object_name, "Name of the Service.")]
+    name: Annotated[str, Meta(min_length=1), with_rule(check_object_name, "Name of the Service.")]
     namespace: Annotated[
-        str, checked(check_object_name, "Namespace of the Service. Default: the document's namespace.")
+        str, with_rule(check_object_name, "Namespace of the Service. Default: the document's namespace.")
     ] = ""
     port: Annotated[int, Meta(ge=1, le=65535, description="Port of the API.")] = 8200
 
@@ -49,18 +49,18 @@ class ServiceName(DocumentPart, frozen=True, kw_only=True):
 class CaSecret(DocumentPart, frozen=True, kw_only=True):
     """A Secret that holds a CA."""
 
-    name: Annotated[str, Meta(min_length=1), checked(check_object_name, "Name of the Secret.")]
+    name: Annotated[str, Meta(min_length=1), with_rule(check_object_name, "Name of the Secret.")]
     key: Annotated[
         str,
         Meta(min_length=1, max_length=253),
-        checked(check_secret_key, "Key that holds the CA certificate, in PEM format."),
+        with_rule(check_secret_key, "Key that holds the CA certificate, in PEM format."),
     ] = "ca.crt"
 
 
 class ClientCertificateSecret(DocumentPart, frozen=True, kw_only=True):
     """A Secret of the type kubernetes.io/tls."""
 
-    name: Annotated[str, Meta(min_length=1), checked(check_object_name, "Name of the Secret.")]
+    name: Annotated[str, Meta(min_length=1), with_rule(check_object_name, "Name of the Secret.")]
 
 
 class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
@@ -68,18 +68,18 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule("", ExactlyOne(("addresses", "service")), "expected either addresses or service"),
-        only_if("caFile", ~Given("caSecretRef"), "expected either caSecretRef or caFile"),
+        only_if("caFile", ~IsSet("caSecretRef"), "expected either caSecretRef or caFile"),
         only_if(
             "clientCertFile",
-            ~Given("clientCertSecretRef") & Given("clientKeyFile"),
+            ~IsSet("clientCertSecretRef") & IsSet("clientKeyFile"),
             "expected clientKeyFile to be set too, and clientCertSecretRef to be unset",
         ),
-        only_if("clientKeyFile", Given("clientCertFile"), "expected clientCertFile to be set too"),
+        only_if("clientKeyFile", IsSet("clientCertFile"), "expected clientCertFile to be set too"),
     )
 
     addresses: Annotated[
         tuple[
-            Annotated[str, Meta(min_length=1, max_length=512), checked(check_address, "https://host:port")],
+            Annotated[str, Meta(min_length=1, max_length=512), with_rule(check_address, "https://host:port")],
             ...,
         ],
         Meta(
@@ -95,13 +95,13 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
     server_name: Annotated[
         str,
         Meta(max_length=253),
-        checked(
+        with_rule(
             check_host, "Name to verify the server certificates against. Default: the host of the address."
         ),
     ] = ""
     ca_secret_ref: Annotated[CaSecret | None, Meta(description="Secret with the CA to trust.")] = None
     ca_file: Annotated[
-        str, Meta(max_length=4096), checked(check_folder, "Outside Kubernetes: the CA certificate file.")
+        str, Meta(max_length=4096), with_rule(check_folder, "Outside Kubernetes: the CA certificate file.")
     ] = ""
     client_cert_secret_ref: Annotated[
         ClientCertificateSecret | None,
@@ -110,12 +110,12 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
     client_cert_file: Annotated[
         str,
         Meta(max_length=4096),
-        checked(check_folder, "Outside Kubernetes: the client certificate file, in PEM format."),
+        with_rule(check_folder, "Outside Kubernetes: the client certificate file, in PEM format."),
     ] = ""
     client_key_file: Annotated[
         str,
         Meta(max_length=4096),
-        checked(check_folder, "Outside Kubernetes: the client key file, in PEM format."),
+        with_rule(check_folder, "Outside Kubernetes: the client key file, in PEM format."),
     ] = ""
     allow_insecure: Annotated[
         bool, Meta(description="Allow http addresses that are not on this machine.")
@@ -127,19 +127,19 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
 
         Raises ConfigurationError for an invalid address, and for plain HTTP that is not allowed.
         """
-        return usable_endpoints(self.addresses, allow_insecure=self.allow_insecure)
+        return parse_endpoints(self.addresses, allow_insecure=self.allow_insecure)
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """Warnings to report with every run."""
-        return warnings_about(self.addresses, allow_insecure=self.allow_insecure)
+        return plain_http_warnings(self.addresses, allow_insecure=self.allow_insecure)
 
-    def faults(self) -> Iterable[tuple[str, str]]:
+    def find_problems(self) -> Iterable[tuple[str, str]]:
         """Yield rule violations, and a problem for plain HTTP that is not allowed.
 
         The HTTP check is not a rule, so the API server accepts the document and its status can show why it is
         invalid.
         """
-        yield from super().faults()
-        if not self.allow_insecure and any(is_exposed(address) for address in self.addresses):
+        yield from super().find_problems()
+        if not self.allow_insecure and any(is_remote_plain_http(address) for address in self.addresses):
             yield "addresses", EXPECTED_HTTPS

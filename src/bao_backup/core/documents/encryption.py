@@ -14,22 +14,24 @@ from typing import Annotated, Any, ClassVar, NamedTuple
 from msgspec import Meta
 
 from bao_backup.core.documents.schema.checks import TextRule
-from bao_backup.core.documents.schema.part import DocumentPart, checked
-from bao_backup.core.documents.schema.rules import Given, Rule
+from bao_backup.core.documents.schema.part import DocumentPart, with_rule
+from bao_backup.core.documents.schema.rules import IsSet, Rule
 from bao_backup.core.errors.configuration import ConfigurationError
 
-MOST_RECIPIENTS = 16
+MAX_RECIPIENTS = 16
 
 #: Limits for recipients given without a document. They keep the age header small enough for readers.
 MAX_KEYS = 256
 MAX_KEY_CHARACTERS = 32 * 1024
 #: Matches anything that looks like a key, valid or not. The last form is the body of any other SSH key type.
-_KEY = re.compile(
+_KEY_PATTERN = re.compile(
     r"ssh-(?:ed25519|rsa)\s+[A-Za-z0-9+/=]+|(?i:age1[a-z0-9]{20,})|AGE-(?:SECRET|PLUGIN)-\S+"
     r"|AAAA[A-Za-z0-9+/=]{30,}"
 )
 _SEPARATORS = " \t,;"
-_HINT = 'age-keygen -y FILE prints the public key of an identity; for a recipients file, give "$(cat FILE)"'
+_RECIPIENT_HINT = (
+    'age-keygen -y FILE prints the public key of an identity; for a recipients file, give "$(cat FILE)"'
+)
 
 
 def parse_recipient(text: str) -> Any:
@@ -52,7 +54,7 @@ check_recipient = TextRule(
     pattern=r"age1[a-z0-9]{58}|ssh-(?:ed25519|rsa) [A-Za-z0-9+/=]+(?: .*)?",
     max_length=2048,
     check=parse_recipient,
-    repeated=False,
+    may_quote=False,
 )
 
 
@@ -60,14 +62,16 @@ class EncryptionSpec(DocumentPart, frozen=True, kw_only=True):
     """Encryption before the upload."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
-        Rule("recipients", Given("recipients"), "expected at least one public key"),
+        Rule("recipients", IsSet("recipients"), "expected at least one public key"),
     )
 
     recipients: Annotated[
-        tuple[Annotated[str, Meta(min_length=1), checked(check_recipient, "An age or SSH public key.")], ...],
+        tuple[
+            Annotated[str, Meta(min_length=1), with_rule(check_recipient, "An age or SSH public key.")], ...
+        ],
         Meta(
             min_length=1,
-            max_length=MOST_RECIPIENTS,
+            max_length=MAX_RECIPIENTS,
             description=(
                 "Public keys to encrypt to. Any one of their private keys decrypts the backups. List at "
                 "least two."
@@ -76,7 +80,7 @@ class EncryptionSpec(DocumentPart, frozen=True, kw_only=True):
     ]
 
 
-class KeysOfLine(NamedTuple):
+class ParsedKeyLine(NamedTuple):
     """The valid keys in one line, without their comments."""
 
     keys: tuple[str, ...]
@@ -85,18 +89,18 @@ class KeysOfLine(NamedTuple):
 
 
 @lru_cache(maxsize=256)
-def keys_of_line(line: str) -> KeysOfLine:
+def parse_key_line(line: str) -> ParsedKeyLine:
     """Parse a line of keys. Commas, semicolons and spaces separate them, and `#` begins a comment."""
     line, *comment = re.split(r"(?:^|\s)#", line, maxsplit=1)
     keys: list[str] = []
     problem = ""
-    if comment and _KEY.search(comment[0]):
+    if comment and _KEY_PATTERN.search(comment[0]):
         problem = "expected no key after a #: list the key separately, or remove it"
     in_ssh_comment = False
     previous_end = 0
-    for match in _KEY.finditer(line):
+    for match in _KEY_PATTERN.finditer(line):
         key = " ".join(match[0].split())
-        if _is_usable(key):
+        if _is_valid_recipient(key):
             keys.append(key)
         text_before = line[previous_end : match.start()].strip(_SEPARATORS)
         if key not in keys or (text_before and not in_ssh_comment):
@@ -106,10 +110,10 @@ def keys_of_line(line: str) -> KeysOfLine:
     trailing_text = line[previous_end:].strip(_SEPARATORS)
     if not keys or (trailing_text and not in_ssh_comment):
         problem = check_recipient.expected
-    return KeysOfLine(tuple(keys), problem)
+    return ParsedKeyLine(tuple(keys), problem)
 
 
-def _is_usable(key: str) -> bool:
+def _is_valid_recipient(key: str) -> bool:
     try:
         check_recipient(key)
     except ConfigurationError:
@@ -127,18 +131,18 @@ def public_keys(entries: Iterable[str]) -> tuple[str, ...]:
 
     Comments are dropped, because the keys go into receipts, which are not encrypted.
     """
-    return tuple(dict.fromkeys(key for entry in entries for key in _keys_of_entry(entry)))
+    return tuple(dict.fromkeys(key for entry in entries for key in _keys_in_entry(entry)))
 
 
-def _keys_of_entry(entry: str) -> Iterator[str]:
+def _keys_in_entry(entry: str) -> Iterator[str]:
     """Yield the entry's leading key, then all keys on its line if it has a comment."""
     first = first_key(entry)
     yield first
     if first != entry:
-        yield from keys_of_line(entry).keys
+        yield from parse_key_line(entry).keys
 
 
-def read_recipients(texts: Iterable[str], source: str) -> tuple[str, ...]:
+def parse_recipients(texts: Iterable[str], source: str) -> tuple[str, ...]:
     """Return the distinct keys in `texts`. Blank and comment lines are skipped, as in a recipients file.
 
     `source` names the option, variable or argument in errors. Raises ConfigurationError if a text has no key
@@ -149,11 +153,11 @@ def read_recipients(texts: Iterable[str], source: str) -> tuple[str, ...]:
         lines = [line for line in map(str.strip, text.removeprefix("\ufeff").splitlines()) if line]
         key_lines = [line for line in lines if not line.startswith("#")]
         for line in key_lines or [""]:  # parsing "" reports that the key is missing
-            parsed = keys_of_line(line)
+            parsed = parse_key_line(line)
             keys += parsed.keys
             if parsed.problem:
                 subject = "a recipient" if parsed.keys else f"recipient {len(keys) + 1}"
-                raise ConfigurationError(f"read {subject} of {source}", parsed.problem, hint=_HINT)
+                raise ConfigurationError(f"read {subject} of {source}", parsed.problem, hint=_RECIPIENT_HINT)
     unique = tuple(dict.fromkeys(keys))
     if len(unique) > MAX_KEYS or sum(map(len, unique)) > MAX_KEY_CHARACTERS:
         why = f"there are more than {MAX_KEYS} keys, or more than {MAX_KEY_CHARACTERS // 1024} KiB of keys"

@@ -11,13 +11,13 @@ from bao_backup.core.documents.backup import JobTemplate
 from bao_backup.core.documents.target import Target
 
 #: The names of the run's own volumes begin with this.
-OWN_VOLUME = "bao-"
+RESERVED_VOLUME_PREFIX = "bao-"
 #: The run's own volumes are mounted below these folders.
-OWN_FOLDERS = ("/tmp", "/etc/bao", "/var/run/secrets", "/run/secrets")  # noqa: S108
+RESERVED_FOLDERS = ("/tmp", "/etc/bao", "/var/run/secrets", "/run/secrets")  # noqa: S108
 #: The names of the run's own variables begin with one of these.
-OWN_VARIABLES = ("CLUSTER_", "BACKUP_", "RESTORE_", "BAO_BACKUP_")
+RESERVED_VARIABLE_PREFIXES = ("CLUSTER_", "BACKUP_", "RESTORE_", "BAO_BACKUP_")
 #: The only one of these variables that a template may set. It makes a run log more.
-VERBOSE = "BAO_BACKUP_VERBOSE"
+VERBOSE_VARIABLE = "BAO_BACKUP_VERBOSE"
 #: Set if the target has a `roleArn`.
 ROLE_VARIABLES = ("AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE")
 
@@ -37,7 +37,7 @@ def template_problems(template: JobTemplate, targets: Sequence[UsedTarget]) -> I
     Paths are relative to the field that holds `jobTemplate`.
     """
     with_role = any(used.target.role_arn for used in targets)
-    for path, expected in _problems(template, with_role=with_role):
+    for path, expected in _env_and_volume_problems(template, with_role=with_role):
         yield f"jobTemplate.{path}", expected
     for used in targets:
         if not used.target.provider.facts.remote and not _is_mounted(used, template):
@@ -48,7 +48,9 @@ def template_problems(template: JobTemplate, targets: Sequence[UsedTarget]) -> I
             )
 
 
-def template_for(template: JobTemplate, used: Sequence[Target], every: Sequence[Target]) -> JobTemplate:
+def without_unused_mounts(
+    template: JobTemplate, used_targets: Sequence[Target], all_targets: Sequence[Target]
+) -> JobTemplate:
     """Return the template without the mounts, and their volumes, that only unused targets need."""
 
     def contains_any(mount: Mapping[str, Any], targets: Sequence[Target]) -> bool:
@@ -57,7 +59,7 @@ def template_for(template: JobTemplate, used: Sequence[Target], every: Sequence[
     mounts = tuple(
         mount
         for mount in template.volume_mounts
-        if contains_any(mount, used) or not contains_any(mount, every)
+        if contains_any(mount, used_targets) or not contains_any(mount, all_targets)
     )
     all_names = {mount.get("name") for mount in template.volume_mounts}
     removed_names = all_names - {mount.get("name") for mount in mounts}
@@ -65,7 +67,7 @@ def template_for(template: JobTemplate, used: Sequence[Target], every: Sequence[
     return replace(template, volume_mounts=mounts, volumes=volumes)
 
 
-def account_problems(template: JobTemplate, target: Target) -> Iterator[tuple[str, str]]:
+def service_account_problems(template: JobTemplate, target: Target) -> Iterator[tuple[str, str]]:
     """Yield a problem if the target has annotations for a ServiceAccount that the template supplies.
 
     The path is relative to the target.
@@ -78,50 +80,55 @@ def account_problems(template: JobTemplate, target: Target) -> Iterator[tuple[st
         )
 
 
-def _problems(template: JobTemplate, *, with_role: bool) -> Iterator[tuple[str, str]]:
+def _env_and_volume_problems(template: JobTemplate, *, with_role: bool) -> Iterator[tuple[str, str]]:
     for index, variable in enumerate(template.env):
         name = str(variable.get("name"))
-        is_reserved = name.startswith(OWN_VARIABLES) and name != VERBOSE
+        is_reserved = name.startswith(RESERVED_VARIABLE_PREFIXES) and name != VERBOSE_VARIABLE
         if is_reserved or (with_role and name in ROLE_VARIABLES):
             yield (
                 f"env[{index}].name",
                 "expected a different name: this variable is reserved for the settings of the run",
             )
     for index, volume in enumerate(template.volumes):
-        if not _is_name(volume.get("name")):
-            yield f"volumes[{index}].name", f'expected a name that does not begin with "{OWN_VOLUME}"'
+        if not _is_allowed_volume_name(volume.get("name")):
+            yield (
+                f"volumes[{index}].name",
+                f'expected a name that does not begin with "{RESERVED_VOLUME_PREFIX}"',
+            )
         if "hostPath" in volume:
             # Users who may edit a cluster's document must not gain access to the nodes.
             yield f"volumes[{index}].hostPath", "expected a different volume type: hostPath is not allowed"
-    volume_names = {volume.get("name") for volume in template.volumes if _is_name(volume.get("name"))}
+    volume_names = {
+        volume.get("name") for volume in template.volumes if _is_allowed_volume_name(volume.get("name"))
+    }
     for index, mount in enumerate(template.volume_mounts):
-        if not _is_name(mount.get("name")) or mount["name"] not in volume_names:
+        if not _is_allowed_volume_name(mount.get("name")) or mount["name"] not in volume_names:
             yield f"volumeMounts[{index}].name", "expected the name of one of jobTemplate.volumes"
-        if not _is_free(mount.get("mountPath")):
+        if not _is_allowed_mount_path(mount.get("mountPath")):
             yield (
                 f"volumeMounts[{index}].mountPath",
-                f"expected an absolute path outside {', '.join(OWN_FOLDERS)}, which the run uses",
+                f"expected an absolute path outside {', '.join(RESERVED_FOLDERS)}, which the run uses",
             )
 
 
-def _is_name(name: object) -> bool:
-    return isinstance(name, str) and name != "" and not name.startswith(OWN_VOLUME)
+def _is_allowed_volume_name(name: object) -> bool:
+    return isinstance(name, str) and name != "" and not name.startswith(RESERVED_VOLUME_PREFIX)
 
 
-def _is_free(path: object) -> bool:
+def _is_allowed_mount_path(path: object) -> bool:
     if not isinstance(path, str) or not path.startswith("/") or ".." in path.split("/"):
         return False
-    return not any(is_within(path, reserved) or is_within(reserved, path) for reserved in OWN_FOLDERS)
+    return not any(is_within(path, reserved) or is_within(reserved, path) for reserved in RESERVED_FOLDERS)
 
 
 def is_within(path: str, folder: str) -> bool:
     """Whether the absolute path is the folder or is inside it. Repeated slashes are ignored."""
-    path_segments = _parts(path)
-    folder_segments = _parts(folder)
+    path_segments = _path_segments(path)
+    folder_segments = _path_segments(folder)
     return path_segments[: len(folder_segments)] == folder_segments
 
 
-def _parts(path: str) -> list[str]:
+def _path_segments(path: str) -> list[str]:
     return [part for part in path.split("/") if part not in {"", "."}]
 
 

@@ -13,13 +13,13 @@ import msgspec
 from msgspec import Meta
 
 from bao_backup.core.documents.schema.checks import check_age, check_schedule
-from bao_backup.core.documents.schema.part import SIZE, DocumentPart, checked
-from bao_backup.core.documents.schema.rules import Given, Rule
+from bao_backup.core.documents.schema.part import SIZE, DocumentPart, with_rule
+from bao_backup.core.documents.schema.rules import IsSet, Rule
 from bao_backup.core.documents.target import SecretName, Target
-from bao_backup.core.verify.scrub import DEFAULT_EVERY_DAYS
+from bao_backup.core.verify.scrub import DEFAULT_SCRUB_INTERVAL_DAYS
 
 #: A PiB.
-_MOST_BYTES = 2**50
+_MAX_SCRUB_BYTES = 2**50
 
 # The keys of the Secret in `restoreTest.unseal`.
 #: Shamir seal: the unseal keys, one per line or as `operator init` printed them.
@@ -35,10 +35,10 @@ KMS_KEY = "kms-key"
 KMS_ENDPOINT = "kms-endpoint"
 
 #: Shipped in `deploy/seccomp`. The kubelet looks for it in its `seccomp` folder.
-DRILL_PROFILE = "bao-backup-drill.json"
+DRILL_SECCOMP_PROFILE = "bao-backup-drill.json"
 
 
-class _BySchedule(DocumentPart, frozen=True, kw_only=True):
+class _ScheduledSpec(DocumentPart, frozen=True, kw_only=True):
     """Base of the maintenance tasks that only run on a schedule."""
 
     @property
@@ -47,21 +47,27 @@ class _BySchedule(DocumentPart, frozen=True, kw_only=True):
         return 0
 
 
-class ScrubSpec(_BySchedule, frozen=True, kw_only=True):
+class ScrubSpec(_ScheduledSpec, frozen=True, kw_only=True):
     """Settings of scrubs, which verify the stored backups in rotation."""
 
     schedule: Annotated[
         str,
         Meta(min_length=1),
-        checked(check_schedule, "When to verify stored backups, in the same format as the backup schedule."),
+        with_rule(
+            check_schedule, "When to verify stored backups, in the same format as the backup schedule."
+        ),
     ]
     every_days: Annotated[
         int, Meta(ge=1, le=3650, description="Verify each backup at least once in this many days.")
-    ] = DEFAULT_EVERY_DAYS
+    ] = DEFAULT_SCRUB_INTERVAL_DAYS
     max_bytes_per_run: Annotated[
         int,
         SIZE,
-        Meta(ge=0, le=_MOST_BYTES, description="Read at most this many bytes in one run; 0 means no limit."),
+        Meta(
+            ge=0,
+            le=_MAX_SCRUB_BYTES,
+            description="Read at most this many bytes in one run; 0 means no limit.",
+        ),
     ] = 0
 
     @property
@@ -70,13 +76,13 @@ class ScrubSpec(_BySchedule, frozen=True, kw_only=True):
         return timedelta(days=self.every_days)
 
 
-class PruneSpec(_BySchedule, frozen=True, kw_only=True):
+class PruneSpec(_ScheduledSpec, frozen=True, kw_only=True):
     """Settings of prune runs. They have their own credentials, so backups need no delete permission."""
 
     schedule: Annotated[
         str,
         Meta(min_length=1),
-        checked(check_schedule, "When to apply retention, in the same format as the backup schedule."),
+        with_rule(check_schedule, "When to apply retention, in the same format as the backup schedule."),
     ]
     credentials_secret_ref: Annotated[
         SecretName, Meta(description="Secret with storage credentials that are allowed to delete.")
@@ -88,20 +94,20 @@ class PruneSpec(_BySchedule, frozen=True, kw_only=True):
         return timedelta(days=36500)
 
 
-class CopySpec(_BySchedule, frozen=True, kw_only=True):
+class CopySpec(_ScheduledSpec, frozen=True, kw_only=True):
     """Settings for copying good backups to a secondary target."""
 
     schedule: Annotated[
         str,
         Meta(min_length=1),
-        checked(check_schedule, "When to copy missing backups, in the same format as the backup schedule."),
+        with_rule(check_schedule, "When to copy missing backups, in the same format as the backup schedule."),
     ]
     target: Annotated[
         Target, Meta(description="The secondary target. Copies keep their keys, including the path prefix.")
     ]
     max_age: Annotated[
         str,
-        checked(
+        with_rule(
             check_age,
             "Do not copy backups older than this, e.g. 2d. Default: copy all. Set it if the secondary "
             "target deletes backups by its own policy, or they are copied again.",
@@ -163,7 +169,7 @@ class DrillServer(DocumentPart, frozen=True, kw_only=True):
             max_length=1024,
             description="On Kubernetes: a seccomp profile on the nodes that allows creating namespaces.",
         ),
-    ] = DRILL_PROFILE
+    ] = DRILL_SECCOMP_PROFILE
     resources: Annotated[
         dict[str, Any], Meta(description="On Kubernetes: resources of the server's container.")
     ] = msgspec.field(default_factory=dict)
@@ -188,23 +194,23 @@ class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fi
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
             "schedule",
-            ~Given("server") | Given("schedule") | Given("everySuccessfulBackups"),
+            ~IsSet("server") | IsSet("schedule") | IsSet("everySuccessfulBackups"),
             "expected a schedule, or everySuccessfulBackups",
         ),
         Rule(
             "everySuccessfulBackups",
-            ~Given("schedule") | ~Given("everySuccessfulBackups"),
+            ~IsSet("schedule") | ~IsSet("everySuccessfulBackups"),
             "expected either schedule or everySuccessfulBackups",
         ),
         Rule(
             "canaries",
-            Given("unseal") | ~Given("canaries"),
+            IsSet("unseal") | ~IsSet("canaries"),
             "expected unseal to be set too: without keys, the server stays sealed",
         ),
     )
 
     schedule: Annotated[
-        str, checked(check_schedule, "When to run a drill, in the same format as the backup schedule.")
+        str, with_rule(check_schedule, "When to run a drill, in the same format as the backup schedule.")
     ] = ""
     every_successful_backups: Annotated[
         int,

@@ -21,13 +21,13 @@ from bao_backup.core.documents.schema.checks import (
     check_bucket,
     check_endpoint,
 )
-from bao_backup.core.documents.schema.part import DocumentPart, checked
+from bao_backup.core.documents.schema.part import DocumentPart, with_rule
 from bao_backup.core.documents.schema.rules import (
-    AtMost,
     EachKey,
     EachValue,
-    Given,
+    IsSet,
     Matches,
+    MaxTotalLength,
     OneOf,
     Rule,
     only_if,
@@ -35,17 +35,17 @@ from bao_backup.core.documents.schema.rules import (
 from bao_backup.core.storage.providers import Provider
 
 #: The messages for unsupported options.
-NO_CUSTOMER_KEYS = (
+SSE_C_UNSUPPORTED = (
     "expected AES256, aws:kms or aws:kms:dsse: SSE-C is not supported, because every command that lists, "
     "verifies or restores would need the key, and losing the key would lose the backups"
 )
-NO_SCOPE = (
+ENCRYPTION_SCOPE_UNSUPPORTED = (
     "expected no value: uploads cannot specify a scope; set the container's default encryption scope instead"
 )
 
 #: The size limit of an object's metadata, names and values together, in bytes.
-LARGEST_METADATA = 2048
-_TAG = r"[A-Za-z0-9 +\-.:=_/]"
+MAX_METADATA_BYTES = 2048
+_TAG_CHARACTER = r"[A-Za-z0-9 +\-.:=_/]"
 
 check_storage_class = TextRule(
     expected='expected a name such as "STANDARD_IA" or "Cool"', pattern=r"[A-Za-z][A-Za-z0-9_-]*"
@@ -54,12 +54,12 @@ check_storage_class = TextRule(
 TAG_RULES = (
     Rule(
         "tags",
-        EachKey("tags", rf"{_TAG}{{1,128}}", excluded="(?i)^aws:"),
+        EachKey("tags", rf"{_TAG_CHARACTER}{{1,128}}", excluded="(?i)^aws:"),
         "expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without the prefix aws:",
     ),
     Rule(
         "tags",
-        EachValue("tags", f"{_TAG}*"),
+        EachValue("tags", f"{_TAG_CHARACTER}*"),
         "expected values of letters, digits, spaces and + - . : = _ /",
     ),
 )
@@ -76,17 +76,19 @@ METADATA_RULES = (
     ),
     Rule(
         "metadata",
-        AtMost("metadata", LARGEST_METADATA),
-        f"expected names and values to total at most {LARGEST_METADATA} bytes",
+        MaxTotalLength("metadata", MAX_METADATA_BYTES),
+        f"expected names and values to total at most {MAX_METADATA_BYTES} bytes",
     ),
 )
 
 
 #: The message for storage classes without immediate reads.
-READ_AT_ONCE = "expected a class with immediate access: receipts, verify and restore need to read the objects"
+EXPECTED_IMMEDIATE_ACCESS = (
+    "expected a class with immediate access: receipts, verify and restore need to read the objects"
+)
 
 
-def in_archive(provider: Provider) -> OneOf:
+def uses_archive_class(provider: Provider) -> OneOf:
     """Return the condition that `storageClass` is an archive class, which has no immediate access."""
     return OneOf("storageClass", tuple(sorted(provider.facts.archive_classes)))
 
@@ -112,13 +114,13 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
     """Options that only S3 has."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
-        Rule("sse", ~OneOf("sse", (Encryption.CUSTOMER,)), NO_CUSTOMER_KEYS),
+        Rule("sse", ~OneOf("sse", (Encryption.CUSTOMER,)), SSE_C_UNSUPPORTED),
         Rule(
             "sse",
-            ~Given("kmsKeyId") | OneOf("sse", (Encryption.KMS, Encryption.KMS_DSSE)),
+            ~IsSet("kmsKeyId") | OneOf("sse", (Encryption.KMS, Encryption.KMS_DSSE)),
             "expected aws:kms or aws:kms:dsse, because kmsKeyId is set",
         ),
-        Rule("storageClass", ~in_archive(Provider.S3), READ_AT_ONCE),
+        Rule("storageClass", ~uses_archive_class(Provider.S3), EXPECTED_IMMEDIATE_ACCESS),
         *TAG_RULES,
         only_if("stsEndpoint", Matches("stsEndpoint", "^https://"), "expected an https URL"),
     )
@@ -139,7 +141,7 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
     storage_class: Annotated[
         str,
         Meta(max_length=64),
-        checked(check_storage_class, "Alias of the target's storageClass."),
+        with_rule(check_storage_class, "Alias of the target's storageClass."),
     ] = ""
     tags: Annotated[
         dict[str, Annotated[str, Meta(max_length=256)]],
@@ -157,7 +159,7 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
     sts_endpoint: Annotated[
         str,
         Meta(max_length=2048),
-        checked(check_endpoint, "URL of the STS endpoint. Default: the store's own endpoint, or Amazon's."),
+        with_rule(check_endpoint, "URL of the STS endpoint. Default: the store's own endpoint, or Amazon's."),
     ] = ""
     object_lock: Annotated[
         bool,
@@ -185,7 +187,9 @@ class GcsOptions(DocumentPart, frozen=True, kw_only=True):
 class AzureOptions(DocumentPart, frozen=True, kw_only=True):
     """Options that only Azure Blob Storage has."""
 
-    rules: ClassVar[tuple[Rule, ...]] = (Rule("encryptionScope", ~Given("encryptionScope"), NO_SCOPE),)
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule("encryptionScope", ~IsSet("encryptionScope"), ENCRYPTION_SCOPE_UNSUPPORTED),
+    )
 
     storage_account: Annotated[
         str, Meta(min_length=1, max_length=64, description="Name of the storage account.")
@@ -193,7 +197,7 @@ class AzureOptions(DocumentPart, frozen=True, kw_only=True):
     container: Annotated[
         str,
         Meta(max_length=255),
-        checked(check_bucket, "Name of the container. Default: the value of bucket."),
+        with_rule(check_bucket, "Name of the container. Default: the value of bucket."),
     ] = ""
     encryption_scope: Annotated[
         str,

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from bao_backup.core.documents.target import Target
 
 
-def with_recipients(target: Target, origin: Target, described: Iterable[Target] = ()) -> Target:
+def with_recipients(target: Target, origin: Target, configured: Iterable[Target] = ()) -> Target:
     """Return the target with its effective recipients.
 
     In order of precedence: its own, those of a configured target at the same location, those of `origin`.
@@ -26,20 +26,24 @@ def with_recipients(target: Target, origin: Target, described: Iterable[Target] 
     """
     if target.recipients:
         return target
-    at_same_location = (other for other in described if other.recipients and _may_be_one_place(target, other))
+    at_same_location = (
+        other for other in configured if other.recipients and _may_share_location(target, other)
+    )
     return replace(target, encryption=next(at_same_location, origin).encryption)
 
 
-def _may_be_one_place(one: Target, other: Target) -> bool:
+def _may_share_location(target: Target, other: Target) -> bool:
     """Whether both may be the same bucket or folder. A URL may leave the endpoint to the environment."""
-    if one.provider is not other.provider:
+    if target.provider is not other.provider:
         return False
-    if not one.provider.facts.remote:
-        return _folder(one) == _folder(other) or normpath(one.path) == normpath(other.path)
+    if not target.provider.facts.remote:
+        return _prefixed_folder(target) == _prefixed_folder(other) or normpath(target.path) == normpath(
+            other.path
+        )
     return (
-        one.bucket == other.bucket
-        and _equal_or_unset(one.endpoint.rstrip("/"), other.endpoint.rstrip("/"))
-        and _equal_or_unset(one.account, other.account)
+        target.bucket == other.bucket
+        and _equal_or_unset(target.endpoint.rstrip("/"), other.endpoint.rstrip("/"))
+        and _equal_or_unset(target.account, other.account)
     )
 
 
@@ -47,5 +51,5 @@ def _equal_or_unset(first: str, second: str) -> bool:
     return first == second or not first or not second
 
 
-def _folder(target: Target) -> str:
+def _prefixed_folder(target: Target) -> str:
     return normpath(f"{target.path}/{target.path_prefix}")

@@ -18,14 +18,14 @@ from msgspec.structs import replace
 
 from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.api_groups import API_VERSIONS
-from bao_backup.core.documents.auth import ONE_LOGIN, Auth, JwtAuthRole, TokenSecretRef
+from bao_backup.core.documents.auth import SINGLE_LOGIN_RULES, Auth, JwtAuthRole, TokenSecretRef
 from bao_backup.core.documents.backup import JobTemplate
 from bao_backup.core.documents.cluster import Metadata, OpenBaoCluster
-from bao_backup.core.documents.ignored import ignored_in_restore
+from bao_backup.core.documents.ignored import find_ignored_restore_fields
 from bao_backup.core.documents.schema.checks import TextRule, check_object_name
 from bao_backup.core.documents.schema.parsing import read_document
-from bao_backup.core.documents.schema.part import STORED_DEFAULT, DocumentPart, checked
-from bao_backup.core.documents.schema.rules import ExactlyOne, Given, Rule, only_if
+from bao_backup.core.documents.schema.part import STORED_DEFAULT, DocumentPart, with_rule
+from bao_backup.core.documents.schema.rules import ExactlyOne, IsSet, Rule, only_if
 from bao_backup.core.documents.secondary_targets import PRIMARY, check_target_name
 from bao_backup.core.documents.status import Condition
 from bao_backup.core.documents.target import SecretName, Target
@@ -33,7 +33,7 @@ from bao_backup.core.storage import settings
 from bao_backup.core.values import Moment, Value
 
 RESTORE_KIND = "OpenBaoRestore"
-_LARGEST_OBJECT = 5 * 1024**4
+_MAX_OBJECT_BYTES = 5 * 1024**4
 _Ignored = Annotated[Any, Meta(description="Field of a later version: accepted and ignored.")]
 
 
@@ -53,22 +53,22 @@ class RestoreSourceSpec(DocumentPart, frozen=True, kw_only=True):
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule("", ExactlyOne(("key", "latest", "before")), "expected one of key, latest and before"),
-        Rule("targetName", ~(Given("targetName") & Given("target")), "expected either target or targetName"),
+        Rule("targetName", ~(IsSet("targetName") & IsSet("target")), "expected either target or targetName"),
     )
 
     target: Annotated[
         Target | None, Meta(description="Where the backup is stored. Default: the cluster's target.")
     ] = None
     target_name: Annotated[
-        str, checked(check_target_name, "Use only this target of the cluster, also for the safety backup.")
+        str, with_rule(check_target_name, "Use only this target of the cluster, also for the safety backup.")
     ] = ""
-    key: Annotated[str, Meta(max_length=1024), checked(check_key, "Key of the backup's object.")] = ""
+    key: Annotated[str, Meta(max_length=1024), with_rule(check_key, "Key of the backup's object.")] = ""
     latest: Annotated[bool, Meta(description="Restore the cluster's newest good backup.")] = False
     before: Annotated[
         Moment | None, Meta(description="Restore the cluster's newest good backup up to this time.")
     ] = None
     expected_digest: Annotated[
-        str, Meta(max_length=71), checked(check_digest, "The object must have this digest, sha256:HEX.")
+        str, Meta(max_length=71), with_rule(check_digest, "The object must have this digest, sha256:HEX.")
     ] = ""
     expected_cluster_id: Annotated[
         str, Meta(max_length=128, description="The backup must come from the cluster with this ID.")
@@ -77,7 +77,7 @@ class RestoreSourceSpec(DocumentPart, frozen=True, kw_only=True):
         str, Meta(max_length=64, description="The backup must come from a server with this version.")
     ] = ""
     expected_size: Annotated[
-        Annotated[int, Meta(ge=1, le=_LARGEST_OBJECT)] | None,
+        Annotated[int, Meta(ge=1, le=_MAX_OBJECT_BYTES)] | None,
         Meta(description="The object must have this size in bytes."),
     ] = None
     max_snapshot_size_bytes: _Ignored = None
@@ -93,17 +93,17 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
         "initialize",
     )
     rules: ClassVar[tuple[Rule, ...]] = (
-        *ONE_LOGIN,
-        only_if("overrideOperationLock", Given("force"), "expected only with force: true"),
+        *SINGLE_LOGIN_RULES,
+        only_if("overrideOperationLock", IsSet("force"), "expected only with force: true"),
         only_if(
             "initialize",
-            ~(Given("auth") | Given("jwtAuthRole") | Given("tokenSecretRef.name")),
+            ~(IsSet("auth") | IsSet("jwtAuthRole") | IsSet("tokenSecretRef.name")),
             "expected auth, jwtAuthRole and tokenSecretRef to be unset: an empty server has no logins",
         ),
     )
 
     cluster: Annotated[
-        str, Meta(min_length=1), checked(check_object_name, "Name of the OpenBaoCluster to overwrite.")
+        str, Meta(min_length=1), with_rule(check_object_name, "Name of the OpenBaoCluster to overwrite.")
     ]
     source: Annotated[RestoreSourceSpec, Meta(description="The backup to restore.")]
     initialize: Annotated[
@@ -169,12 +169,12 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
         """The name of the Secret in `tokenSecretRef`. Empty if there is none."""
         return self.token_secret_ref.name if self.token_secret_ref else ""
 
-    def faults(self) -> Iterable[tuple[str, str]]:
+    def find_problems(self) -> Iterable[tuple[str, str]]:
         """Yield rule violations, and reject `clusterTemplate`.
 
         The CRD accepts that field, because the OpenBao operator may support it.
         """
-        yield from super().faults()
+        yield from super().find_problems()
         if self.cluster_template is not None:
             # Ignoring this field would overwrite the cluster that it should protect.
             yield "clusterTemplate", "expected no value: restoring into a separate cluster is not supported"
@@ -194,7 +194,7 @@ class RestorePhase(StrEnum):
 
 #: A restore in one of these phases has ended, and never runs again.
 FINAL_PHASES = frozenset({RestorePhase.COMPLETED, RestorePhase.FAILED})
-_BEFORE_ITS_RUN = frozenset({RestorePhase.PENDING, RestorePhase.VALIDATING})
+_PHASES_BEFORE_RUN = frozenset({RestorePhase.PENDING, RestorePhase.VALIDATING})
 
 
 class RestoreStatus(Value, frozen=True, kw_only=True):
@@ -241,7 +241,7 @@ class OpenBaoRestore(DocumentPart, frozen=True, kw_only=True):
     #: The paths of fields that are accepted, but have no effect. Set by `parse_restore`.
     ignored: tuple[str, ...] = ()
 
-    def faults(self) -> Iterable[tuple[str, str]]:
+    def find_problems(self) -> Iterable[tuple[str, str]]:
         """Check `apiVersion` and `kind`."""
         if self.api_version not in API_VERSIONS:
             yield "apiVersion", f"expected {' or '.join(API_VERSIONS)}"
@@ -265,8 +265,8 @@ def parse_restore(document: Mapping[str, object], *, strict: bool) -> OpenBaoRes
         DocumentError: the document has problems. The error lists all of them.
     """
     restore = read_document(OpenBaoRestore, document, ("spec",) if strict else ())
-    status = read_restore_status(document.get("status"))
-    return replace(restore, status=status, ignored=ignored_in_restore(document, RestoreSpec))
+    status = parse_restore_status(document.get("status"))
+    return replace(restore, status=status, ignored=find_ignored_restore_fields(document, RestoreSpec))
 
 
 def cluster_under_restore(document: Mapping[str, object]) -> str:
@@ -279,20 +279,20 @@ def cluster_under_restore(document: Mapping[str, object]) -> str:
     cluster = spec.get("cluster") if isinstance(spec, Mapping) else None
     is_deleting = isinstance(metadata, Mapping) and bool(metadata.get("deletionTimestamp"))
     status = document.get("status")
-    phase = read_restore_status(status).phase
+    phase = parse_restore_status(status).phase
     # The OpenBao operator's restores stay Unknown forever, even after an administrator has released them.
     disposition = status.get("administratorDisposition") if isinstance(status, Mapping) else None
     is_released = phase is RestorePhase.UNKNOWN and disposition in ("Resume", "Abandon")
-    has_ended = phase in FINAL_PHASES or is_released or never_begins(phase, leaving=is_deleting)
+    has_ended = phase in FINAL_PHASES or is_released or is_deleted_before_run(phase, deleting=is_deleting)
     return cluster if isinstance(cluster, str) and not has_ended else ""
 
 
-def never_begins(phase: RestorePhase, *, leaving: bool) -> bool:
+def is_deleted_before_run(phase: RestorePhase, *, deleting: bool) -> bool:
     """Whether the document was deleted before the restore had a run. A finalizer may keep the document."""
-    return leaving and phase in _BEFORE_ITS_RUN
+    return deleting and phase in _PHASES_BEFORE_RUN
 
 
-def read_restore_status(status: object) -> RestoreStatus:
+def parse_restore_status(status: object) -> RestoreStatus:
     """Parse a restore's status. A malformed one counts as unfinished, unless its phase is final."""
     if not isinstance(status, Mapping):
         return RestoreStatus()
@@ -306,15 +306,15 @@ def read_restore_status(status: object) -> RestoreStatus:
         return RestoreStatus(phase=phase)
 
 
-def source_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, supplier: str = "") -> Target | None:
+def source_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, reported_name: str = "") -> Target | None:
     """Return the target that a restore reads: its own `source.target`, or else one of the cluster's.
 
     `reported_name` is the cluster's target in which the run found the backup.
     """
-    return restore.spec.source.target or _target_of_cluster(restore, cluster, supplier)
+    return restore.spec.source.target or _find_cluster_target(restore, cluster, reported_name)
 
 
-def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, holder: str = "") -> Target | None:
+def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, reported_name: str = "") -> Target | None:
     """Return the target for the safety backup: one of the cluster's, or else the restore's source.
 
     Returns None if no safety backup is taken, or there is no target. `reported_name` is the cluster's target
@@ -322,11 +322,11 @@ def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, holder: str 
     """
     if not restore.spec.takes_safety_backup:
         return None
-    return _target_of_cluster(restore, cluster, holder) or restore.spec.source.target
+    return _find_cluster_target(restore, cluster, reported_name) or restore.spec.source.target
 
 
-def _target_of_cluster(restore: OpenBaoRestore, cluster: OpenBaoCluster, name: str = "") -> Target | None:
+def _find_cluster_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, name: str = "") -> Target | None:
     """Return the cluster's target `name`, which defaults to `source.targetName`, then to the primary."""
     backup = cluster.spec.backup
     name = name or restore.spec.source.target_name or PRIMARY
-    return backup.at(name).target if backup and name in backup.target_names else None
+    return backup.for_target(name).target if backup and name in backup.target_names else None

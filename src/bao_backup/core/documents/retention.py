@@ -7,15 +7,15 @@ from typing import Annotated, Any
 from msgspec import Meta
 
 from bao_backup.core.documents.schema.checks import check_age
-from bao_backup.core.documents.schema.part import DocumentPart, checked
+from bao_backup.core.documents.schema.part import DocumentPart, with_rule
 from bao_backup.core.retention.policy import EVIDENCE_DAYS, ClassPolicy, RetentionPolicy
 from bao_backup.core.schedule.duration import parse_duration
 
-_LARGEST_INT32 = 2**31 - 1
-_Count = Annotated[int, Meta(ge=0, le=_LARGEST_INT32)]
+_MAX_INT32 = 2**31 - 1
+_Count = Annotated[int, Meta(ge=0, le=_MAX_INT32)]
 
 
-def _newest_of_each(units: str) -> Meta:
+def _keep_description(units: str) -> Meta:
     return Meta(description=f"Also keep the newest backup of each period, for this many {units}.")
 
 
@@ -32,13 +32,13 @@ class ClassRetention(DocumentPart, frozen=True, kw_only=True):
         ),
     ] = 0
     max_age: Annotated[
-        str, checked(check_age, "Delete backups older than this, e.g. 30d. Default: no limit.")
+        str, with_rule(check_age, "Delete backups older than this, e.g. 30d. Default: no limit.")
     ] = ""
-    keep_hourly: Annotated[_Count, _newest_of_each("hours")] = 0
-    keep_daily: Annotated[_Count, _newest_of_each("days")] = 0
-    keep_weekly: Annotated[_Count, _newest_of_each("ISO weeks")] = 0
-    keep_monthly: Annotated[_Count, _newest_of_each("months")] = 0
-    keep_yearly: Annotated[_Count, _newest_of_each("years")] = 0
+    keep_hourly: Annotated[_Count, _keep_description("hours")] = 0
+    keep_daily: Annotated[_Count, _keep_description("days")] = 0
+    keep_weekly: Annotated[_Count, _keep_description("ISO weeks")] = 0
+    keep_monthly: Annotated[_Count, _keep_description("months")] = 0
+    keep_yearly: Annotated[_Count, _keep_description("years")] = 0
     min_keep: Annotated[
         _Count, Meta(description="Minimum number of good backups to keep. The newest is never deleted.")
     ] = 1

@@ -12,17 +12,19 @@ from bao_backup.core.documents.encryption import first_key
 from bao_backup.core.documents.maintenance import CopySpec, PruneSpec
 from bao_backup.core.documents.retention import RetentionSpec
 from bao_backup.core.documents.schema.checks import TextRule, check_schedule
-from bao_backup.core.documents.schema.part import DocumentPart, checked
-from bao_backup.core.documents.schema.rules import Given, Rule, only_if
+from bao_backup.core.documents.schema.part import DocumentPart, with_rule
+from bao_backup.core.documents.schema.rules import IsSet, Rule, only_if
 from bao_backup.core.documents.target import Target
 from bao_backup.core.storage.providers import Provider
 
 #: The names of `spec.backup.target` and of `spec.backup.copy`.
 PRIMARY = "primary"
 COPY = "copy"
-MOST_SECONDARY = 4
+MAX_SECONDARY_TARGETS = 4
 #: The fields that determine a target's location.
-PLACE = dict.fromkeys(["provider", *(field for provider in Provider for field in provider.facts.place)])
+LOCATION_FIELDS = dict.fromkeys(
+    ["provider", *(field for provider in Provider for field in provider.facts.location_fields)]
+)
 
 check_target_name = TextRule(
     expected='expected a short name of lower-case letters, digits and -, such as "offsite"',
@@ -36,18 +38,20 @@ class SecondaryTarget(DocumentPart, frozen=True, kw_only=True):
 
     rules: ClassVar[tuple[Rule, ...]] = (
         only_if(
-            "prune", Given("retention"), "expected retention to be set too: without rules, nothing is deleted"
+            "prune", IsSet("retention"), "expected retention to be set too: without rules, nothing is deleted"
         ),
     )
 
     name: Annotated[
-        str, Meta(min_length=1), checked(check_target_name, "Name of the target, as used with --target-name.")
+        str,
+        Meta(min_length=1),
+        with_rule(check_target_name, "Name of the target, as used with --target-name."),
     ]
     target: Annotated[
         Target, Meta(description="Where copies are stored. They keep their keys, including the path prefix.")
     ]
     schedule: Annotated[
-        str, checked(check_schedule, "When to copy missing backups. Default: after every backup.")
+        str, with_rule(check_schedule, "When to copy missing backups. Default: after every backup.")
     ] = ""
     fallback: Annotated[
         bool,
@@ -69,19 +73,19 @@ class SecondaryTarget(DocumentPart, frozen=True, kw_only=True):
     ] = None
 
 
-def clashes(
+def find_target_conflicts(
     primary: Target | None, copy: CopySpec | None, secondaries: Sequence[SecondaryTarget]
 ) -> Iterator[tuple[str, str]]:
     """Yield (field, message) for each duplicate name or location, and each differing path prefix."""
     names = {PRIMARY, COPY} if copy else {PRIMARY}
-    locations = [_place(target) for target in (primary, copy.target if copy else None) if target]
+    locations = [_location_key(target) for target in (primary, copy.target if copy else None) if target]
     for index, secondary in enumerate(secondaries):
         field = f"secondaryTargets[{index}]"
         if not secondary or not secondary.target:  # invalid, and already reported
             continue
         if secondary.name in names:
             yield f"{field}.name", f"expected a unique name; already in use: {', '.join(sorted(names))}"
-        if _place(secondary.target) in locations:
+        if _location_key(secondary.target) in locations:
             yield f"{field}.target", "expected a bucket or folder that no other target uses"
         if primary and secondary.target.path_prefix.strip("/") not in {"", primary.path_prefix.strip("/")}:
             yield (
@@ -89,10 +93,10 @@ def clashes(
                 "expected the primary target's prefix, or no value: copies keep their keys",
             )
         names.add(secondary.name or PRIMARY)
-        locations.append(_place(secondary.target))
+        locations.append(_location_key(secondary.target))
 
 
-def encryption_faults(
+def find_recipient_conflicts(
     primary: Target | None, copy: CopySpec | None, secondaries: Sequence[SecondaryTarget]
 ) -> Iterator[tuple[str, str]]:
     """Yield (field, message) for each target whose recipients differ from the primary target's."""
@@ -113,12 +117,12 @@ def encryption_faults(
             yield f"{field}.target.encryption", f"expected the recipients of the primary target: {why}"
 
 
-def _same_recipients(one: Target, other: Target) -> bool:
+def _same_recipients(target: Target, other: Target) -> bool:
     """Whether both have the same recipients, either with or without the keys inside SSH comments.
 
     A key in another key's comment must not invalidate a document.
     """
-    return _leading_keys(one) == _leading_keys(other) or set(one.recipients) == set(other.recipients)
+    return _leading_keys(target) == _leading_keys(other) or set(target.recipients) == set(other.recipients)
 
 
 def _leading_keys(target: Target) -> set[str]:
@@ -127,6 +131,6 @@ def _leading_keys(target: Target) -> set[str]:
     return set(map(first_key, entries))
 
 
-def _place(target: Target) -> tuple[str, ...]:
+def _location_key(target: Target) -> tuple[str, ...]:
     parts = attrgetter("provider", "endpoint", "bucket", "path", "account")(target)
     return tuple(str(part).rstrip("/") for part in parts)

@@ -13,7 +13,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 #: A month of daily backups, in less than 1 KiB.
-KEPT_SLOTS = 30
+MAX_HISTORY_SLOTS = 30
 _MILLISECOND = timedelta(milliseconds=1)
 
 
@@ -36,14 +36,16 @@ class PastSlot(NamedTuple):
     duration: timedelta = timedelta()
 
 
-_ENTRY = re.compile(rf"(\d{{1,11}}):({'|'.join(SlotState)}):(\d{{1,9}}):(\d{{1,19}}):(\d{{1,12}})", re.ASCII)
+_ENTRY_PATTERN = re.compile(
+    rf"(\d{{1,11}}):({'|'.join(SlotState)}):(\d{{1,9}}):(\d{{1,19}}):(\d{{1,12}})", re.ASCII
+)
 
 
-def read_history(history: str) -> list[PastSlot]:
+def parse_slot_history(history: str) -> list[PastSlot]:
     """Parse a history into its slots, oldest first. Unrecognised entries are skipped."""
     past_slots = []
-    for entry in history.split()[-KEPT_SLOTS:]:
-        match = _ENTRY.fullmatch(entry)
+    for entry in history.split()[-MAX_HISTORY_SLOTS:]:
+        match = _ENTRY_PATTERN.fullmatch(entry)
         if match is None:
             continue
         timestamp, state, count, size, milliseconds = match.groups()
@@ -64,4 +66,4 @@ def with_slot(history: str, past: PastSlot) -> str:
     prefix = f"{int(past.slot.timestamp())}:"
     entry = f"{prefix}{past.state}:{past.slots}:{max(past.size, 0)}:{max(past.duration // _MILLISECOND, 0)}"
     others = [other for other in history.split() if not other.startswith(prefix)]
-    return " ".join([*others, entry][-KEPT_SLOTS:])
+    return " ".join([*others, entry][-MAX_HISTORY_SLOTS:])

@@ -155,14 +155,14 @@ class CheckAttempt(Value, frozen=True, kw_only=True):
     target: str = ""
 
 
-class ActiveUpkeep(Value, frozen=True, kw_only=True):
+class ActiveMaintenance(Value, frozen=True, kw_only=True):
     """The run of scheduled work that is under way."""
 
     name: str
     started_at: Moment
 
 
-class FinishedUpkeep(Value, frozen=True, kw_only=True):
+class FinishedMaintenance(Value, frozen=True, kw_only=True):
     """The last run of scheduled work that ended."""
 
     name: str
@@ -176,11 +176,11 @@ class FinishedUpkeep(Value, frozen=True, kw_only=True):
     digest: str = ""
 
 
-class UpkeepStatus(Value, frozen=True, kw_only=True):
+class MaintenanceStatus(Value, frozen=True, kw_only=True):
     """The status of one kind of scheduled work, in the form of the existing operator's `restoreTest`."""
 
-    active: ActiveUpkeep | None = None
-    last: FinishedUpkeep | None = None
+    active: ActiveMaintenance | None = None
+    last: FinishedMaintenance | None = None
     last_success_time: Moment | None = None
     #: The last slot for which a run was started.
     last_scheduled_at: Moment | None = None
@@ -195,9 +195,9 @@ class TargetStatus(Value, frozen=True, kw_only=True):
     """The scheduled work on one of `secondaryTargets`."""
 
     name: str
-    copy: UpkeepStatus | None = None
-    scrub: UpkeepStatus | None = None
-    prune: UpkeepStatus | None = None
+    copy: MaintenanceStatus | None = None
+    scrub: MaintenanceStatus | None = None
+    prune: MaintenanceStatus | None = None
 
 
 class RunWarnings(Value, frozen=True, kw_only=True):
@@ -238,10 +238,10 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     schedule: ObservedSchedule | None = None
     repeated_slots: RepeatedSlots | None = None
     check: CheckAttempt | None = None
-    scrub: UpkeepStatus | None = None
-    restore_test: UpkeepStatus | None = None
-    prune: UpkeepStatus | None = None
-    copy: UpkeepStatus | None = None
+    scrub: MaintenanceStatus | None = None
+    restore_test: MaintenanceStatus | None = None
+    prune: MaintenanceStatus | None = None
+    copy: MaintenanceStatus | None = None
     secondary_targets: tuple[TargetStatus, ...] = ()
     #: The last backup in the primary target, while newer ones are in a fallback target.
     last_primary_backup: SuccessfulBackup | None = None
@@ -272,10 +272,10 @@ class BackupStatus(Value, frozen=True, kw_only=True):
 
 def with_condition(status: BackupStatus, new: Condition) -> BackupStatus:
     """Return the status with this condition added or replaced. See `merge_condition`."""
-    return replace(status, conditions=conditions_with(status.conditions, new))
+    return replace(status, conditions=merge_condition(status.conditions, new))
 
 
-def conditions_with(conditions: tuple[Condition, ...], new: Condition) -> tuple[Condition, ...]:
+def merge_condition(conditions: tuple[Condition, ...], new: Condition) -> tuple[Condition, ...]:
     """Return the conditions, sorted by type, with `new` added or replacing the one of its type.
 
     The transition time is preserved unless the condition's status changes.

@@ -15,17 +15,17 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.names import checked_path_prefix
+from bao_backup.core.catalog.names import validate_path_prefix
 from bao_backup.core.documents.encryption import EncryptionSpec, public_keys
 from bao_backup.core.documents.provider_options import (
+    EXPECTED_IMMEDIATE_ACCESS,
     METADATA_RULES,
-    READ_AT_ONCE,
     TAG_RULES,
     AzureOptions,
     GcsOptions,
     S3Options,
     check_storage_class,
-    in_archive,
+    uses_archive_class,
 )
 from bao_backup.core.documents.schema.checks import (
     TextRule,
@@ -35,21 +35,21 @@ from bao_backup.core.documents.schema.checks import (
     check_object_name,
     check_proxy,
 )
-from bao_backup.core.documents.schema.part import SIZE, STORED_DEFAULT, DocumentPart, checked
-from bao_backup.core.documents.schema.rules import Given, OneOf, Rule, only_if
-from bao_backup.core.plain_http import EXPECTED_HTTPS_TARGET, is_exposed
+from bao_backup.core.documents.schema.part import SIZE, STORED_DEFAULT, DocumentPart, with_rule
+from bao_backup.core.documents.schema.rules import IsSet, OneOf, Rule, only_if
+from bao_backup.core.plain_http import EXPECTED_HTTPS_TARGET, is_remote_plain_http
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
-from bao_backup.core.storage.settings import LEAST_BANDWIDTH, LockMode
+from bao_backup.core.storage.settings import MIN_BANDWIDTH, LockMode
 
 MIB = 1024 * 1024
 #: The warning that runs and managers report for `insecureSkipVerify`.
-NOT_VERIFIED = (
+SKIP_VERIFY_WARNING = (
     "the store's certificate is not verified (spec.backup.target.insecureSkipVerify), so anyone on the "
     "network path can read and change backups; add the store's CA to its credentials as caCert"
 )
 #: The warning for `allowInsecure`.
-IN_CLEAR = (
+PLAIN_HTTP_WARNING = (
     "the connection to the store uses plain HTTP (spec.backup.target.allowInsecure), so anyone on the "
     "network path can read its credentials and change backups; use https"
 )
@@ -59,7 +59,7 @@ check_path_prefix = TextRule(
     expected='expected a path with no empty, "." or ".." segment',
     pattern=r"/*(?:[^/]+(?:/[^/]+)*)?/*",
     excluded=r"(?:^|/)\.\.?(?:/|$)",
-    check=checked_path_prefix,
+    check=validate_path_prefix,
 )
 
 
@@ -69,7 +69,7 @@ class SecretName(DocumentPart, frozen=True, kw_only=True):
     is_local: ClassVar[bool] = True
 
     name: Annotated[
-        str, STORED_DEFAULT, checked(check_object_name, "Name of the Secret. Empty means no Secret.")
+        str, STORED_DEFAULT, with_rule(check_object_name, "Name of the Secret. Empty means no Secret.")
     ] = ""
 
 
@@ -96,22 +96,22 @@ class WorkloadIdentity(DocumentPart, frozen=True, kw_only=True):
 
 
 #: Whether the target is a bucket, and not a folder.
-_REMOTE = OneOf("provider", tuple(provider for provider in Provider if provider.facts.remote))
-_TWICE = "expected either {0} or its alias s3.{0}, not both"
+_IS_REMOTE = OneOf("provider", tuple(provider for provider in Provider if provider.facts.remote))
+_ALIAS_CONFLICT_MESSAGE = "expected either {0} or its alias s3.{0}, not both"
 
 
-def _rules_of(provider: Provider) -> Iterator[Rule]:
+def _provider_rules(provider: Provider) -> Iterator[Rule]:
     """Yield the rules for options that are exclusive to this provider, or that it does not support."""
     is_provider = OneOf("provider", (provider,))
-    for field in provider.facts.own_fields:
+    for field in provider.facts.exclusive_fields:
         yield only_if(field, is_provider, f"expected only with provider {provider}")
-    for field, why in provider.facts.lacks.items():
+    for field, why in provider.facts.unsupported_fields.items():
         yield only_if(field, ~is_provider, f"expected no value with provider {provider}: {why}")
     if provider.facts.archive_classes:
-        yield Rule("storageClass", ~is_provider | ~in_archive(provider), READ_AT_ONCE)
+        yield Rule("storageClass", ~is_provider | ~uses_archive_class(provider), EXPECTED_IMMEDIATE_ACCESS)
 
 
-_RULES_OF_PROVIDERS = tuple(rule for provider in Provider for rule in _rules_of(provider))
+_PROVIDER_RULES = tuple(rule for provider in Provider for rule in _provider_rules(provider))
 
 
 class Target(DocumentPart, frozen=True, kw_only=True):
@@ -119,11 +119,11 @@ class Target(DocumentPart, frozen=True, kw_only=True):
 
     decisive: ClassVar[tuple[str, ...]] = ("provider",)
     rules: ClassVar[tuple[Rule, ...]] = (
-        Rule("path", Given("path") | _REMOTE, "expected a folder, which provider file requires"),
-        Rule("bucket", Given("bucket") | ~_REMOTE, "expected a bucket name, but the field is missing"),
-        *_RULES_OF_PROVIDERS,
-        only_if("storageClass", ~Given("s3.storageClass"), _TWICE.format("storageClass")),
-        only_if("tags", ~Given("s3.tags"), _TWICE.format("tags")),
+        Rule("path", IsSet("path") | _IS_REMOTE, "expected a folder, which provider file requires"),
+        Rule("bucket", IsSet("bucket") | ~_IS_REMOTE, "expected a bucket name, but the field is missing"),
+        *_PROVIDER_RULES,
+        only_if("storageClass", ~IsSet("s3.storageClass"), _ALIAS_CONFLICT_MESSAGE.format("storageClass")),
+        only_if("tags", ~IsSet("s3.tags"), _ALIAS_CONFLICT_MESSAGE.format("tags")),
         *TAG_RULES,
         *METADATA_RULES,
     )
@@ -132,24 +132,24 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     endpoint: Annotated[
         str,
         Meta(max_length=2048),
-        checked(check_endpoint, "URL of the storage service. Default: the provider's endpoint."),
+        with_rule(check_endpoint, "URL of the storage service. Default: the provider's endpoint."),
     ] = ""
     bucket: Annotated[
         str,
         Meta(max_length=255),
-        checked(
+        with_rule(
             check_bucket,
             "Name of the bucket, or of the container with azure. Required unless the provider is file.",
         ),
     ] = ""
     path: Annotated[
-        str, Meta(max_length=4096), checked(check_folder, "Folder of a mounted volume; provider file only.")
+        str, Meta(max_length=4096), with_rule(check_folder, "Folder of a mounted volume; provider file only.")
     ] = ""
     require_mount: Annotated[
         bool, Meta(description="Provider file only: back up only while a disk is mounted at the path.")
     ] = False
     path_prefix: Annotated[
-        str, Meta(max_length=1024), checked(check_path_prefix, "Prefix of each key, before the namespace.")
+        str, Meta(max_length=1024), with_rule(check_path_prefix, "Prefix of each key, before the namespace.")
     ] = ""
     credentials_secret_ref: Annotated[
         SecretName | None, Meta(description="Secret with the storage credentials.")
@@ -175,7 +175,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     storage_class: Annotated[
         str,
         Meta(max_length=64),
-        checked(check_storage_class, "Storage class or access tier of the objects. Default: the bucket's."),
+        with_rule(check_storage_class, "Storage class or access tier of the objects. Default: the bucket's."),
     ] = ""
     tags: Annotated[
         dict[str, Annotated[str, Meta(max_length=256)]],
@@ -194,10 +194,10 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     proxy: Annotated[
         str,
         Meta(max_length=2048),
-        checked(check_proxy, "URL of the HTTP proxy. Default: the run's HTTPS_PROXY and NO_PROXY."),
+        with_rule(check_proxy, "URL of the HTTP proxy. Default: the run's HTTPS_PROXY and NO_PROXY."),
     ] = ""
     max_bytes_per_second: Annotated[
-        Annotated[int, SIZE, Meta(ge=LEAST_BANDWIDTH, le=1024 * 1024 * MIB)] | None,
+        Annotated[int, SIZE, Meta(ge=MIN_BANDWIDTH, le=1024 * 1024 * MIB)] | None,
         Meta(description="Average bandwidth limit of an upload. Default: no limit."),
     ] = None
     connect_timeout_seconds: Annotated[
@@ -225,14 +225,14 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         WorkloadIdentity | None, Meta(description="Cloud identity for the run's pod.")
     ] = None
 
-    def faults(self) -> Iterable[tuple[str, str]]:
+    def find_problems(self) -> Iterable[tuple[str, str]]:
         """Yield rule violations, and problems with an endpoint that uses plain HTTP or ends with the bucket.
 
         With the bucket in the endpoint, backups would go to `bucket/bucket`. These checks are not rules, so
         the API server accepts the document and its status can show why it is invalid.
         """
-        yield from super().faults()
-        if self.endpoint and is_exposed(self.endpoint) and not self.allow_insecure:
+        yield from super().find_problems()
+        if self.endpoint and is_remote_plain_http(self.endpoint) and not self.allow_insecure:
             yield "endpoint", EXPECTED_HTTPS_TARGET
         last_segment = urlsplit(self.endpoint).path.strip("/").rpartition("/")[2]
         if last_segment and last_segment in {self.bucket, self.azure.container if self.azure else ""}:
@@ -278,9 +278,9 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         """Warnings to report with every run."""
         warnings = []
         if self.insecure_skip_verify:
-            warnings.append(NOT_VERIFIED)
-        if self.allow_insecure and is_exposed(self.endpoint):
-            warnings.append(IN_CLEAR)
+            warnings.append(SKIP_VERIFY_WARNING)
+        if self.allow_insecure and is_remote_plain_http(self.endpoint):
+            warnings.append(PLAIN_HTTP_WARNING)
         return tuple(warnings)
 
     def canonical(self) -> Self:

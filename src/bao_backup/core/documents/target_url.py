@@ -18,20 +18,20 @@ from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.names import checked_path_prefix
+from bao_backup.core.catalog.names import validate_path_prefix
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.providers import Provider
 
 DOING = "parse the target URL"
-_FORMS = [provider.facts.url for provider in Provider]
-EXPECTED = f"use {', '.join(_FORMS[:-1])} or {_FORMS[-1]}"
-_PROVIDERS = {provider.facts.scheme: provider for provider in Provider}
-_FLAGS = ("pathStyle", "insecureSkipVerify", "allowInsecure", "requireMount")
+_URL_FORMS = [provider.facts.url for provider in Provider]
+TARGET_URL_HINT = f"use {', '.join(_URL_FORMS[:-1])} or {_URL_FORMS[-1]}"
+_PROVIDERS_BY_SCHEME = {provider.facts.scheme: provider for provider in Provider}
+_BOOLEAN_OPTIONS = ("pathStyle", "insecureSkipVerify", "allowInsecure", "requireMount")
 _BOOLEANS = {"true": True, "1": True, "false": False, "0": False}
 # An error quotes an option's name only if it looks like a name. Anything else may be part of a secret.
-_HARMLESS = re.compile(r"[A-Za-z][A-Za-z-]{0,29}")
-_ACCOUNT = re.compile(r"[a-z0-9]{1,63}")
+_OPTION_NAME_PATTERN = re.compile(r"[A-Za-z][A-Za-z-]{0,29}")
+_ACCOUNT_PATTERN = re.compile(r"[a-z0-9]{1,63}")
 
 
 def parse_target_url(text: str) -> Target:
@@ -41,31 +41,33 @@ def parse_target_url(text: str) -> Target:
         ConfigurationError: `why` says what is expected, and quotes no part of the URL that may be secret.
     """
     if not text.strip():
-        raise _wrong("the URL is empty")
+        raise _invalid_url_error("the URL is empty")
     if not text.isprintable():
-        raise _wrong("the URL contains a control character")
+        raise _invalid_url_error("the URL contains a control character")
     try:
         parts = urlsplit(text)
     except ValueError as error:
-        raise _wrong("the value is not a URL") from error
+        raise _invalid_url_error("the value is not a URL") from error
     if "@" in parts.netloc:
         hint = "remove them from the URL, and use environment variables or --credentials FOLDER"
         raise ConfigurationError(DOING, "the URL contains a user name or password", hint=hint)
-    provider = _PROVIDERS.get(parts.scheme)
+    provider = _PROVIDERS_BY_SCHEME.get(parts.scheme)
     if provider is None or not text[len(parts.scheme) :].startswith("://"):
-        why = f"the URL must begin with one of {', '.join(f'{scheme}://' for scheme in _PROVIDERS)}"
+        why = f"the URL must begin with one of {', '.join(f'{scheme}://' for scheme in _PROVIDERS_BY_SCHEME)}"
         raise ConfigurationError(DOING, why, hint=_scheme_hint(text))
     if parts.fragment:
-        raise _wrong("the URL has a fragment (#); write a # in a prefix as %23")
-    path = _unescaped(parts.path)
+        raise _invalid_url_error("the URL has a fragment (#); write a # in a prefix as %23")
+    path = _unquote_path(parts.path)
     if not provider.facts.remote:
         if parts.netloc:
-            raise _wrong("a file URL has no host, so it needs three slashes")
+            raise _invalid_url_error("a file URL has no host, so it needs three slashes")
         location = {"path": path.rstrip("/") or path[:1]}
     else:
         location = {"bucket": parts.netloc, "pathPrefix": path}
     # Without a region in the URL, the region that comes with the credentials applies.
-    return _read({"provider": provider, "region": "", **location, **_options(parts.query, provider)})
+    return _parse_target(
+        {"provider": provider, "region": "", **location, **_parse_options(parts.query, provider)}
+    )
 
 
 def format_target_url(target: Target) -> str:
@@ -86,19 +88,19 @@ def format_target_url(target: Target) -> str:
     return f"{facts.scheme}://{location}{options}"
 
 
-def _read(document: Mapping[str, object]) -> Target:
+def _parse_target(document: Mapping[str, object]) -> Target:
     """Parse a target with the document rules, whose messages never quote a value."""
     from bao_backup.core.documents.schema.parsing import DocumentReader  # noqa: PLC0415 - runs in Jobs read no URL
 
     reader = DocumentReader(strict_below=())
-    target = reader.part(Target, document, "")
+    target = reader.read_part(Target, document, "")
     if target is None:
         problem = reader.problems[0]
-        raise _wrong(f"{problem.path.rpartition('.')[2]}: {problem.expected}")
-    return replace(target, path_prefix=checked_path_prefix(target.path_prefix))
+        raise _invalid_url_error(f"{problem.path.rpartition('.')[2]}: {problem.expected}")
+    return replace(target, path_prefix=validate_path_prefix(target.path_prefix))
 
 
-def _options(query: str, provider: Provider) -> dict[str, object]:
+def _parse_options(query: str, provider: Provider) -> dict[str, object]:
     """Parse the URL's query into the fields of a target document."""
     if not query:
         return {}
@@ -107,56 +109,54 @@ def _options(query: str, provider: Provider) -> dict[str, object]:
         escaped = query.replace("+", "%2B")
         pairs = parse_qsl(escaped, keep_blank_values=True, strict_parsing=True, errors="strict")
     except ValueError as error:
-        raise _wrong("the query must consist of NAME=VALUE pairs, joined by &") from error
+        raise _invalid_url_error("the query must consist of NAME=VALUE pairs, joined by &") from error
     document: dict[str, object] = {}
     seen: set[str] = set()
     for name, value in pairs:
         if name in seen:
-            raise _wrong(f"the option {name} appears twice")
-        field, parsed_value = _option(name, value, provider)
+            raise _invalid_url_error(f"the option {name} appears twice")
+        field, parsed_value = _parse_option(name, value, provider)
         seen.add(name)
         section, _, key = field.rpartition(".")
         document |= {section: {key: parsed_value}} if section else {key: parsed_value}
     return document
 
 
-def _option(name: str, value: str, provider: Provider) -> tuple[str, object]:
+def _parse_option(name: str, value: str, provider: Provider) -> tuple[str, object]:
     """Validate one query option. Returns the path of its document field, and its value."""
     options = provider.facts.url_options
     if name not in options:
-        subject = f"the option {name}" if _HARMLESS.fullmatch(name) else "an option"
-        raise _wrong(
+        subject = f"the option {name}" if _OPTION_NAME_PATTERN.fullmatch(name) else "an option"
+        raise _invalid_url_error(
             f"{subject} is not valid in {provider.facts.scheme}:// URLs; valid options: {', '.join(options)}"
         )
     field = options[name]
-    if name in _FLAGS:
+    if name in _BOOLEAN_OPTIONS:
         if value.lower() not in _BOOLEANS:
-            raise _wrong(f"{name} must be true or false")
+            raise _invalid_url_error(f"{name} must be true or false")
         return field, _BOOLEANS[value.lower()]
     if name != "pathPrefix" and (not value or value != value.strip()):
-        raise _wrong(f"{name} needs a value without leading or trailing white space")
-    if name == "account" and not _ACCOUNT.fullmatch(value):
-        raise _wrong("account must be a storage account name: lower-case letters and digits")
+        raise _invalid_url_error(f"{name} needs a value without leading or trailing white space")
+    if name == "account" and not _ACCOUNT_PATTERN.fullmatch(value):
+        raise _invalid_url_error("account must be a storage account name: lower-case letters and digits")
     return field, value
 
 
-def _unescaped(path: str) -> str:
+def _unquote_path(path: str) -> str:
     try:
         return unquote(path, errors="strict")
     except UnicodeDecodeError as error:
-        raise _wrong("a %-escape in the URL is not valid UTF-8") from error
+        raise _invalid_url_error("a %-escape in the URL is not valid UTF-8") from error
 
 
 def _scheme_hint(text: str) -> str:
     """Return a hint at what the user probably meant by a target without a supported scheme."""
     if re.match(r"(s3:)?https?://|s3:[^/]", text):  # a browser's address, or restic's spelling
-        return (
-            f"{EXPECTED}; for MinIO and other S3 servers, use 's3://BUCKET/PREFIX?endpoint=https://HOST:PORT'"
-        )
+        return f"{TARGET_URL_HINT}; for MinIO and other S3 servers, use 's3://BUCKET/PREFIX?endpoint=https://HOST:PORT'"
     if ":" not in text:
-        return f"if you meant a folder, check its path or create it first; otherwise {EXPECTED}"
-    return EXPECTED
+        return f"if you meant a folder, check its path or create it first; otherwise {TARGET_URL_HINT}"
+    return TARGET_URL_HINT
 
 
-def _wrong(why: str) -> ConfigurationError:
-    return ConfigurationError(DOING, why, hint=EXPECTED)
+def _invalid_url_error(why: str) -> ConfigurationError:
+    return ConfigurationError(DOING, why, hint=TARGET_URL_HINT)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from bao_backup.core.restore.compatibility import product_of_backup
+from bao_backup.core.restore.compatibility import backup_product
 from bao_backup.core.snapshot.contents import Inventory
-from bao_backup.core.snapshot.inventory import version_order
+from bao_backup.core.snapshot.inventory import version_sort_key
 from bao_backup.core.values import Value
 
 
@@ -30,13 +30,13 @@ class ServerProgram(Release, frozen=True, kw_only=True):
     path: str
 
 
-def release_of(inventory: Inventory, receipt_version: str = "") -> Release:
+def detect_release(inventory: Inventory, receipt_version: str = "") -> Release:
     """Return the release of the server that created a backup.
 
     The higher of the two versions counts, since older releases of OpenBao write "2.0.0" into their data.
     """
-    version = max(receipt_version.removeprefix("v"), inventory.server_version, key=version_order)
-    return Release(product=product_of_backup(inventory, version), version=version)
+    version = max(receipt_version.removeprefix("v"), inventory.server_version, key=version_sort_key)
+    return Release(product=backup_product(inventory, version), version=version)
 
 
 def can_load(server_version: str, backup_version: str) -> bool:
@@ -44,23 +44,23 @@ def can_load(server_version: str, backup_version: str) -> bool:
 
     An unknown version is accepted: the drill itself finds out.
     """
-    server = version_order(server_version)
-    backup = version_order(backup_version)
+    server = version_sort_key(server_version)
+    backup = version_sort_key(backup_version)
     return not server or not backup or server[:2] >= backup[:2]
 
 
-def fits(server: Release, backup: Release, *, named: bool) -> bool:
+def can_drill(server: Release, backup: Release, *, explicit: bool) -> bool:
     """Whether the server may drill the backup. The other product may only if the user chose it explicitly."""
-    return named if server.is_other_product(backup) else can_load(server.version, backup.version)
+    return explicit if server.is_other_product(backup) else can_load(server.version, backup.version)
 
 
-def is_peer(server: Release, backup: Release) -> bool:
+def is_same_series(server: Release, backup: Release) -> bool:
     """Whether the server is of the product, edition and release series that made the backup.
 
     Only such a server must accept the data. Any other may fail for reasons of its own.
     """
-    server_series = version_order(server.version)[:2]
-    backup_series = version_order(backup.version)[:2]
+    server_series = version_sort_key(server.version)[:2]
+    backup_series = version_sort_key(backup.version)[:2]
     same_series = bool(server_series) and server_series == backup_series
     same_edition = ("+ent" in server.version) == ("+ent" in backup.version)
     return server.product == backup.product and same_series and same_edition

@@ -11,7 +11,7 @@ from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyrings
 from bao_backup.core.barrier.mounts import Mount, MountCollector, decompress
 from bao_backup.core.barrier.sealed import namespace_prefix
 from bao_backup.core.errors.drill import MountsNotServedError
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 
 #: A server with unreachable audit devices cannot be unsealed, and the drill's server cannot reach any.
 #: https://openbao.org/docs/audit/
@@ -21,9 +21,9 @@ _QUOTAS = (b"sys/quotas/rate-limit/", b"sys/quotas/lease-count/")
 _PLUGINS = b"core/plugin-catalog/"
 _NAMESPACES = b"core/namespaces/"
 #: Vault 2 mounts it by itself, and nobody can remove it before a migration.
-_ONLY_IN_VAULT = "agent_registry"
+_VAULT_ONLY_MOUNT_TYPE = "agent_registry"
 #: A message lists at most this many mounts.
-_NAMED = 20
+_MAX_LISTED_MOUNTS = 20
 
 
 class _AuditTable(msgspec.Struct):
@@ -44,48 +44,48 @@ class Survey:
     def __init__(self, keyrings: Keyrings) -> None:
         self.tables = MountCollector()
         #: The storage paths of the records that the drill's copy leaves out.
-        self.left_out: list[bytes] = []
+        self.omitted_paths: list[bytes] = []
         #: The namespaces whose API is locked.
-        self.locked: list[str] = []
+        self.locked_namespaces: list[str] = []
         #: The names in the catalog of external plugins.
         self.plugins: set[str] = set()
         self._keyrings = keyrings
-        self._sealed: set[bytes] = set()
+        self._sealed_prefixes: set[bytes] = set()
         self._audit_devices = self._quotas = self._unknown_mounts = 0
 
-    def take(self, path: bytes, value: bytes) -> None:
+    def add(self, path: bytes, value: bytes) -> None:
         """Inspect one record. `value` is as stored, not yet decrypted."""
         if path.startswith(b"logical/"):  # nearly all records
             return
         prefix = namespace_prefix(path)
         name = path[len(prefix) :]
         if name == KEYRING_PATH and prefix not in self._keyrings.prefixes:
-            self._sealed.add(prefix)
+            self._sealed_prefixes.add(prefix)
         elif name.startswith(_QUOTAS):
-            self.left_out.append(path)
+            self.omitted_paths.append(path)
             self._quotas += 1
         elif name.startswith(_PLUGINS):  # NAME, TYPE/NAME or TYPE/NAME/VERSION
             segments = name[len(_PLUGINS) :].decode("utf-8", "replace").split("/")
             self.plugins.add(segments[1] if len(segments) > 1 else segments[0])
         elif name in _AUDIT_TABLES or self.tables.wants(path):
-            self._read(path, name, self._keyrings.decrypt(path, value))
+            self._parse_record(path, name, self._keyrings.decrypt(path, value))
 
-    def _read(self, path: bytes, name: bytes, text: bytes | None) -> None:
+    def _parse_record(self, path: bytes, name: bytes, plaintext: bytes | None) -> None:
         """Parse an audit table, a mount or a namespace, if the record could be decrypted."""
-        if text is None:
+        if plaintext is None:
             return
         with suppress(ValueError, RecursionError):
             if name in _AUDIT_TABLES:
-                devices = msgspec.json.decode(decompress(text), type=_AuditTable).entries or []
+                devices = msgspec.json.decode(decompress(plaintext), type=_AuditTable).entries or []
                 self._audit_devices += len(devices)
                 if devices:
-                    self.left_out.append(path)
+                    self.omitted_paths.append(path)
                 return
-            self._unknown_mounts += self.tables.take(path, text)
+            self._unknown_mounts += self.tables.add(path, plaintext)
             if name.startswith(_NAMESPACES):
-                namespace = msgspec.json.decode(decompress(text), type=_Namespace)
+                namespace = msgspec.json.decode(decompress(plaintext), type=_Namespace)
                 if namespace.unlock_key:
-                    self.locked.append(namespace.path)
+                    self.locked_namespaces.append(namespace.path)
 
     @property
     def mounts(self) -> tuple[Mount, ...]:
@@ -95,7 +95,9 @@ class Survey:
     @property
     def sealed_namespaces(self) -> list[str]:
         """The paths of the namespaces whose keys were not provided. Their children are not visible."""
-        return sorted(path for path, folder in self.tables.namespaces.items() if folder in self._sealed)
+        return sorted(
+            path for path, folder in self.tables.namespaces.items() if folder in self._sealed_prefixes
+        )
 
     def not_checked(self) -> list[str]:
         """Return notes on what the drill will skip, as far as that is known before a server starts."""
@@ -105,14 +107,14 @@ class Survey:
         ]
         if self._unknown_mounts:
             notes.append(
-                f"{count_in_words(self._unknown_mounts, 'mount record')} of unknown format: not queried"
+                f"{format_count(self._unknown_mounts, 'mount record')} of unknown format: not queried"
             )
         if self._audit_devices:
             notes.append(
-                f"{count_in_words(self._audit_devices, 'audit device')}: unreachable from the isolated server"
+                f"{format_count(self._audit_devices, 'audit device')}: unreachable from the isolated server"
             )
         if self._quotas:
-            notes.append(f"{count_in_words(self._quotas, 'quota')}: would reject the drill's requests")
+            notes.append(f"{format_count(self._quotas, 'quota')}: would reject the drill's requests")
         return notes
 
     def not_served(self) -> list[str]:
@@ -121,32 +123,39 @@ class Survey:
         counts = {"audit device": self._audit_devices, "quota": self._quotas}
         notes = [f"the sealed namespace {path}: pass --namespace-keys" for path in self.sealed_namespaces]
         if plugins:
-            notes.append(f"the mounts of external plugins: {_names(plugins)}")
-        notes += [count_in_words(count, noun) for noun, count in counts.items() if count]
+            notes.append(f"the mounts of external plugins: {_format_mounts(plugins)}")
+        notes += [format_count(count, noun) for noun, count in counts.items() if count]
         return notes
 
-    def judge_mounts(self, refusals: Mapping[Mount, str], server: str) -> list[str]:
+    def classify_mount_errors(self, errors: Mapping[Mount, str], server: str) -> list[str]:
         """Return notes on the mounts that are expected to fail. Raises MountsNotServedError for any other.
 
         `errors` has the error message of each mount that `server` does not serve.
         """
-        external = [mount for mount in refusals if mount.external or mount.type in self.plugins]
-        vault_only = [mount for mount in refusals if mount.type == _ONLY_IN_VAULT]
-        failed = [mount for mount in refusals if mount not in {*external, *vault_only}]
+        external = [mount for mount in errors if mount.external or mount.type in self.plugins]
+        vault_only = [mount for mount in errors if mount.type == _VAULT_ONLY_MOUNT_TYPE]
+        failed = [mount for mount in errors if mount not in {*external, *vault_only}]
         if failed:
-            why = f"{server} does not serve {len(failed)} of {len(self.mounts)} mounts: {_names(failed)}"
+            why = (
+                f"{server} does not serve {len(failed)} of {len(self.mounts)} mounts: "
+                f"{_format_mounts(failed)}"
+            )
             if external:
-                why += f"; external plugins, not checked: {_names(external)}"
-            details = "\n".join(f"{_names([mount])}: {message}" for mount, message in refusals.items())
+                why += f"; external plugins, not checked: {_format_mounts(external)}"
+            details = "\n".join(f"{_format_mounts([mount])}: {message}" for mount, message in errors.items())
             raise MountsNotServedError("query every mount of the backup", why, details=details)
         notes = []
         if external:
-            notes.append(f"{_names(external)}: drills do not run external plugins")
+            notes.append(f"{_format_mounts(external)}: drills do not run external plugins")
         if vault_only:
-            notes.append(f"{_names(vault_only)}: built into Vault 2, but not into {server}")
+            notes.append(f"{_format_mounts(vault_only)}: built into Vault 2, but not into {server}")
         return notes
 
 
-def _names(mounts: list[Mount]) -> str:
-    listing = ", ".join(f"{mount.full_path} ({mount.type})" for mount in mounts[:_NAMED])
-    return listing if len(mounts) <= _NAMED else f"{listing} and {len(mounts) - _NAMED} more"
+def _format_mounts(mounts: list[Mount]) -> str:
+    listing = ", ".join(f"{mount.full_path} ({mount.type})" for mount in mounts[:_MAX_LISTED_MOUNTS])
+    return (
+        listing
+        if len(mounts) <= _MAX_LISTED_MOUNTS
+        else f"{listing} and {len(mounts) - _MAX_LISTED_MOUNTS} more"
+    )

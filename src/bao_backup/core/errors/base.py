@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import ClassVar, Self
 
 #: The prefix of every error message.
-CANNOT = "cannot "
+ERROR_PREFIX = "cannot "
 
 
 class BaoBackupError(Exception):
@@ -34,7 +34,7 @@ class BaoBackupError(Exception):
     @property
     def headline(self) -> str:
         """What failed: "cannot upload s3://bucket/key"."""
-        return CANNOT + self.doing
+        return ERROR_PREFIX + self.doing
 
     @property
     def causes(self) -> tuple[str, ...]:
@@ -83,7 +83,7 @@ class InternalError(BaoBackupError):
     """A bug in this program, or a fault of the machine."""
 
     @classmethod
-    def unforeseen(cls, doing: str, error: BaseException) -> Self:
+    def from_exception(cls, doing: str, error: BaseException) -> Self:
         """Wrap an unexpected exception. Only `strerror` is quoted: other messages may contain secrets."""
         cause = f": {error.strerror.lower()}" if isinstance(error, OSError) and error.strerror else ""
         wrapped = cls(doing, f"unexpected {type(error).__name__}{cause}")
@@ -91,7 +91,7 @@ class InternalError(BaoBackupError):
         return wrapped
 
 
-def error_type_of(reason: str) -> type[BaoBackupError]:
+def error_type_for_reason(reason: str) -> type[BaoBackupError]:
     """Return the most general error type with this reason, or InternalError if there is none."""
     pending = [*BaoBackupError.__subclasses__()]
     while pending:

@@ -64,7 +64,7 @@ class DrillFailedError(VerificationError):
 
 
 #: The reasons that show a stored backup to be damaged.
-DAMAGE = frozenset(
+DAMAGE_REASONS = frozenset(
     error_type.reason
     for error_type in (
         ArchiveError,

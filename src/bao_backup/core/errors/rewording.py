@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 
 #: Patterns for the command-line alternatives in hints.
-_ALTERNATIVES = (
+_OPTION_PATTERNS = (
     r"; without a document,? [^;]*",
     r", or in the --target URL",
     r"(?<=spec\.backup\.target) or --target(?![\w-])",
@@ -17,7 +17,7 @@ _ALTERNATIVES = (
     r", or give (?:--allow-insecure|--encrypt-to|rules such as --keep-daily 7)",
 )
 #: The options in a drill's hints, and their equivalents for a scheduled drill.
-_OF_DRILLS = {
+_DRILL_REPLACEMENTS = {
     r"--server-binary": "spec.backup.restoreTest.server",
     r"--identity FILE, or with identitySecretRef for a manager's drill or restore": "identitySecretRef",
     r"--timeout \(for a scheduled drill, its deadlineSeconds\)": "spec.backup.restoreTest.deadlineSeconds",
@@ -26,23 +26,23 @@ _OF_DRILLS = {
 }
 #: Removes the repair hint: a manager's run does not know its target's name. The finding has the right remedy
 #: for that target.
-_OF_DAMAGE = {
+_DAMAGE_REPLACEMENTS = {
     r"; repair it with bao-backup copy from a secondary target, or else run bao-backup discard [\w.-]+": ""
 }
 
 
-def substitute(message: str, replacements: Mapping[str, str]) -> str:
+def replace_patterns(message: str, replacements: Mapping[str, str]) -> str:
     """Apply the regular expression replacements to the message, in order."""
     for pattern, replacement in replacements.items():
         message = re.sub(pattern, replacement, message)
     return message
 
 
-def without_options(message: str) -> str:
+def strip_option_hints(message: str) -> str:
     """Remove the command-line options that the message offers as alternatives to a field."""
-    return substitute(message, dict.fromkeys(_ALTERNATIVES, ""))
+    return replace_patterns(message, dict.fromkeys(_OPTION_PATTERNS, ""))
 
 
-def for_cluster_document(message: str) -> str:
+def reword_for_cluster_document(message: str) -> str:
     """Reword the message for a run that a manager started from an OpenBaoCluster."""
-    return substitute(without_options(message), _OF_DRILLS | _OF_DAMAGE)
+    return replace_patterns(strip_option_hints(message), _DRILL_REPLACEMENTS | _DAMAGE_REPLACEMENTS)

@@ -17,35 +17,46 @@ from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import COPY
-from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
+from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus
 from bao_backup.core.errors.configuration import Problem
-from bao_backup.core.errors.rewording import for_cluster_document
-from bao_backup.core.health.finding import Code, Finding, failure, found, needs_repair, worst_first
+from bao_backup.core.errors.rewording import reword_for_cluster_document
+from bao_backup.core.health.finding import (
+    Code,
+    Finding,
+    build_finding,
+    failure_finding,
+    needs_repair,
+    worst_first,
+)
 from bao_backup.core.health.objectives import (
-    SUBJECT_OF_TASK,
-    UPKEEP_GRACE,
+    MAINTENANCE_GRACE,
+    SUBJECT_BY_TASK,
     Deadline,
     Objective,
     Subject,
-    judge_objectives,
-    schedule_of,
-    upkeep_deadline,
+    effective_schedule,
+    evaluate_objectives,
+    maintenance_deadline,
 )
-from bao_backup.core.health.remedies import backup_named_in, remedy_of_damage
+from bao_backup.core.health.remedies import damage_remedy, first_backup_name
 from bao_backup.core.reconcile.backup.conditions import CLUSTER_FORKED, INVENTORY_DROPPED
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
-from bao_backup.core.reconcile.backup.maintenance_kinds import Upkeep, kinds_of
-from bao_backup.core.reconcile.backup.preflight import describe_problems, is_of_server, obstacle_of
-from bao_backup.core.reconcile.backup.run_status import FIRST_RETRY, RETRY_GRACE
-from bao_backup.core.schedule.credential_expiry import NOTICE, Expiry, warn_from
+from bao_backup.core.reconcile.backup.maintenance_kinds import MaintenanceKind, list_maintenance_kinds
+from bao_backup.core.reconcile.backup.preflight import (
+    describe_problems,
+    find_blocking_condition,
+    is_leader_problem,
+)
+from bao_backup.core.reconcile.backup.run_status import INITIAL_RETRY_DELAY, RETRY_GRACE
+from bao_backup.core.schedule.credential_expiry import MIN_EXPIRY_NOTICE, Expiry, warning_start
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.targets.emptied import KnownHoldings
-from bao_backup.core.text import count_in_words, time_in_words
+from bao_backup.core.text import format_count, format_time
 
-_TRIGGER = "bao-backup trigger"
+_TRIGGER_COMMAND = "bao-backup trigger"
 #: Findings that a backup resolves, or the work that a manual backup retries. The next slot may be far away,
 #: so their remedy suggests a manual run.
-ENDED_BY_RUN = frozenset(
+RESOLVED_BY_RUN = frozenset(
     {
         Code.BACKUP_FAILING,
         Code.CREDENTIAL_EXPIRING,
@@ -101,37 +112,39 @@ def assess(
     timed: list[Finding] = []  # each applies from its `since`, which may be in the future
     change_times: list[datetime] = []
     deadline = None
-    schedule = schedule_of(document, status)
-    objectives = judge_objectives(backup, schedule, status, first_seen)
+    schedule = effective_schedule(document, status)
+    objectives = evaluate_objectives(backup, schedule, status, first_seen)
     if schedule is not None:
         deadline = objectives[Subject.BACKUP].deadline
-        recheck_times = {expiry: quiet_until(expiry, schedule, now) for expiry in status.expiries}
+        recheck_times = {
+            expiry: no_expiry_warning_before(expiry, schedule, now) for expiry in status.expiries
+        }
         expiring_soon = (expiry for expiry, recheck_at in recheck_times.items() if recheck_at is None)
-        timed.append(overdue(status, deadline))
+        timed.append(backup_overdue_finding(status, deadline))
         timed += expiry_findings(expiring_soon, schedule, status.first_seen, now)
         change_times += filter(None, recheck_times.values())
     if document is None or backup is not None:
         current += backup_findings(backup, status, first_seen)
     if backup is not None:
-        maintenance = upkeep_findings(backup, status, objectives, first_seen)
+        maintenance = maintenance_findings(backup, status, objectives, first_seen)
         current += maintenance.failed
         timed += maintenance.overdue
     # If two findings have the same code and subject, the later one wins.
     due = {(finding.code, finding.subject): finding for finding in timed if finding.since <= now}
     change_times += (finding.since for finding in timed if finding.since > now)
-    findings = map(_with_last_step, (*current, *due.values()))
+    findings = map(_add_trigger_hint, (*current, *due.values()))
     return Assessment(worst_first(findings), min(change_times, default=None), deadline)
 
 
-def _with_last_step(finding: Finding) -> Finding:
+def _add_trigger_hint(finding: Finding) -> Finding:
     """Append "then run bao-backup trigger" to the remedy if a run resolves the finding."""
-    if finding.code not in ENDED_BY_RUN or _TRIGGER in finding.remedy:
+    if finding.code not in RESOLVED_BY_RUN or _TRIGGER_COMMAND in finding.remedy:
         return finding
-    return replace(finding, remedy=f"{finding.remedy}; then run {_TRIGGER}")
+    return replace(finding, remedy=f"{finding.remedy}; then run {_TRIGGER_COMMAND}")
 
 
 def _document_findings(
-    document: OpenBaoCluster | None, status: BackupStatus, problems: Sequence[Problem], begun: datetime
+    document: OpenBaoCluster | None, status: BackupStatus, problems: Sequence[Problem], first_seen: datetime
 ) -> Iterator[Finding]:
     """Yield the findings about a document that is invalid, incomplete, suspicious or suspended."""
     validity = status.condition("DocumentValid")
@@ -145,11 +158,11 @@ def _document_findings(
             message = describe_problems(problems) + note
         else:
             message = rejection.message if rejection else "the document is not valid"
-        since = rejection.last_transition_time if rejection else begun
-        yield found(Code.INVALID_DOCUMENT, since, message, critical=backups_stopped)
+        since = rejection.last_transition_time if rejection else first_seen
+        yield build_finding(Code.INVALID_DOCUMENT, since, message, critical=backups_stopped)
     if document is None:
         return
-    since = validity.last_transition_time if validity is not None and rejection is None else begun
+    since = validity.last_transition_time if validity is not None and rejection is None else first_seen
     mistakes = describe_problems(document.warnings)
     if document.spec.backup is None:
         backups_intended = any("spec.backup" in warning.expected for warning in document.warnings)
@@ -158,39 +171,41 @@ def _document_findings(
             message = "; ".join(
                 filter(None, ("the document has no spec.backup: nothing is backed up", mistakes))
             )
-            yield found(Code.NOT_CONFIGURED, since, message, critical=backups_intended)
+            yield build_finding(Code.NOT_CONFIGURED, since, message, critical=backups_intended)
         return
     if mistakes:
-        yield found(Code.PROBABLE_MISTAKE, since, mistakes)
+        yield build_finding(Code.PROBABLE_MISTAKE, since, mistakes)
     if document.login is None:
-        yield found(Code.LOGIN_MISSING, begun, "no OpenBao login is configured, so no backup can start")
+        yield build_finding(
+            Code.LOGIN_MISSING, first_seen, "no OpenBao login is configured, so no backup can start"
+        )
     if document.spec.paused or document.spec.backup.suspend:
         field = "spec.paused" if document.spec.paused else "spec.backup.suspend"
         suspended = status.condition("Suspended")
-        since = suspended.last_transition_time if suspended and suspended.status == "True" else begun
-        yield found(Code.SUSPENDED, since, f"{field} is true: no backup is scheduled")
+        since = suspended.last_transition_time if suspended and suspended.status == "True" else first_seen
+        yield build_finding(Code.SUSPENDED, since, f"{field} is true: no backup is scheduled")
 
 
-def overdue(status: BackupStatus, deadline: Deadline) -> Finding:
+def backup_overdue_finding(status: BackupStatus, deadline: Deadline) -> Finding:
     """Build the `BackupOverdue` finding, which applies from the end of the deadline."""
-    start = time_in_words(deadline.start)
-    end = time_in_words(deadline.end)
+    start = format_time(deadline.start)
+    end = format_time(deadline.end)
     message = f"no backup has succeeded yet; the first one was expected by {end}"
     if status.last_backup_time:
         message = f"the last good backup was taken at {start}; the next one was expected by {end}"
-    return found(Code.BACKUP_OVERDUE, deadline.end, message)
+    return build_finding(Code.BACKUP_OVERDUE, deadline.end, message)
 
 
-def quiet_until(expiry: Expiry, schedule: Schedule, now: datetime) -> datetime | None:
+def no_expiry_warning_before(expiry: Expiry, schedule: Schedule, now: datetime) -> datetime | None:
     """Return a time before which the credential raises no finding, or None if it may raise one now.
 
     This is a fast path. Most credentials expire in months or years, and slots that far ahead are slow to
     find, whereas the next two are cached.
     """
-    if expiry.renewed is not None or expiry.time - NOTICE <= now:
+    if expiry.renewed is not None or expiry.time - MIN_EXPIRY_NOTICE <= now:
         return None
     slot = schedule.next_after(now)
-    return min(slot, expiry.time - NOTICE) if schedule.next_after(slot) < expiry.time else None
+    return min(slot, expiry.time - MIN_EXPIRY_NOTICE) if schedule.next_after(slot) < expiry.time else None
 
 
 def expiry_findings(
@@ -198,17 +213,17 @@ def expiry_findings(
 ) -> Iterator[Finding]:
     """Yield a warning and a critical finding for each expiring credential. Each applies from its `since`."""
     for expiry in expiries:
-        warn_at = warn_from(expiry, schedule)
+        warn_at = warning_start(expiry, schedule)
         if warn_at is None:
             continue
-        message = f"{expiry.name} is valid until {time_in_words(expiry.time)}"
+        message = f"{expiry.name} is valid until {format_time(expiry.time)}"
         # After the last slot before the expiry, no scheduled backup can succeed.
         last_slot = schedule.latest_between(warn_at, expiry.time) or warn_at
         # The finding begins no earlier than the manager learned of the expiry. Future times are ignored, so
         # that a clock that was ahead does not delay it.
         seen_times = [time for time in (expiry.seen, first_seen) if time is not None and time <= now]
         for since, critical in ((warn_at, False), (last_slot, True)):
-            yield found(
+            yield build_finding(
                 Code.CREDENTIAL_EXPIRING,
                 max((since, *seen_times)),
                 message,
@@ -218,18 +233,20 @@ def expiry_findings(
             )
 
 
-def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: datetime) -> Iterator[Finding]:
+def backup_findings(
+    backup: BackupSpec | None, status: BackupStatus, first_seen: datetime
+) -> Iterator[Finding]:
     """Yield the findings that backup runs and checks reported. `backup` is None for an invalid document."""
-    yield from _failing(status, begun)
+    yield from _backup_failing_findings(status, first_seen)
     for condition in status.conditions:
         code, _, target = condition.type.partition("-")
         if code in {INVENTORY_DROPPED, CLUSTER_FORKED} and condition.status == "True":
             since = condition.last_transition_time
-            causes = (backup_named_in(condition.message),)
-            yield found(Code(code), since, condition.message, subject=target, causes=causes)
+            causes = (first_backup_name(condition.message),)
+            yield build_finding(Code(code), since, condition.message, subject=target, causes=causes)
     stopped = status.condition("EncryptionStopped")
     if stopped is not None and stopped.status == "True":
-        yield found(Code.ENCRYPTION_STOPPED, stopped.last_transition_time, stopped.message)
+        yield build_finding(Code.ENCRYPTION_STOPPED, stopped.last_transition_time, stopped.message)
     targets = {"", *backup.target_names} if backup else None
     losses = list(
         loss_findings(entry for entry in status.holdings if targets is None or entry.target in targets)
@@ -241,32 +258,34 @@ def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: date
         since = condition.last_transition_time
         message = condition.message
         if condition.type == "KeysProven":
-            yield found(Code.KEYS_NOT_PROVEN, since, message)
+            yield build_finding(Code.KEYS_NOT_PROVEN, since, message)
         elif condition.type == PRIMARY_WORKS:
-            yield found(Code.PRIMARY_TARGET_FAILING, since, message, reason=condition.reason)
+            yield build_finding(Code.PRIMARY_TARGET_FAILING, since, message, reason=condition.reason)
         # A later successful backup shows that the configuration works, but does not update the condition.
         elif condition.type == "ConfigurationProven" and (status.last_backup_time or since) <= since:
-            yield found(Code.CHECK_FAILED, since, f"{condition.reason}: {message}", reason=condition.reason)
+            yield build_finding(
+                Code.CHECK_FAILED, since, f"{condition.reason}: {message}", reason=condition.reason
+            )
         # The condition stays when the retention is removed, or moves to `prune`.
         elif condition.type == "RetentionEnforced" and (backup is None or backup.run_policy is not None):
             if condition.reason != "BackupsMissing":
-                yield found(Code.RETENTION_FAILED, since, message)
+                yield build_finding(Code.RETENTION_FAILED, since, message)
             elif all(loss.subject for loss in losses):  # an older executor reports no holdings
-                yield found(Code.BACKUPS_MISSING, since, message)
+                yield build_finding(Code.BACKUPS_MISSING, since, message)
 
 
 def loss_findings(
-    holdings: Iterable[KnownHoldings], unnamed: str = "the primary target"
+    holdings: Iterable[KnownHoldings], primary_label: str = "the primary target"
 ) -> Iterator[Finding]:
     """Yield a finding for each target that has lost all its backups."""
     for entry in holdings:
         if entry.lost_at is not None:
-            yield found(
-                Code.BACKUPS_MISSING, entry.lost_at, entry.describe_loss(unnamed), subject=entry.target
+            yield build_finding(
+                Code.BACKUPS_MISSING, entry.lost_at, entry.describe_loss(primary_label), subject=entry.target
             )
 
 
-def _failing(status: BackupStatus, begun: datetime) -> Iterator[Finding]:
+def _backup_failing_findings(status: BackupStatus, first_seen: datetime) -> Iterator[Finding]:
     """Yield `BackupFailing` if the last backup failed, or a backup could not start."""
     ready = status.condition("BackupReady")
     waiting = status.waiting
@@ -274,20 +293,22 @@ def _failing(status: BackupStatus, begun: datetime) -> Iterator[Finding]:
     since = ready.last_transition_time if ready is not None and ready.status == "False" else None
     if failures:
         why = f"{status.last_failure_reason}: {status.last_failure_message}"
-        yield found(
+        yield build_finding(
             Code.BACKUP_FAILING,
-            since or status.last_failure_time or begun,
-            f"{count_in_words(failures, 'backup')} failed; {why}",
+            since or status.last_failure_time or first_seen,
+            f"{format_count(failures, 'backup')} failed; {why}",
             critical=failures >= CRITICAL_FAILURES,
             reason=status.last_failure_reason,
         )
-    elif obstacle := obstacle_of(status):
+    elif obstacle := find_blocking_condition(status):
         is_still_blocked = waiting is not None and waiting.reason == obstacle.reason
         situation = (
             "is due and cannot start" if is_still_blocked else "could not start, and none has succeeded since"
         )
         message = f"a backup {situation}; {obstacle.reason}: {obstacle.message}"
-        yield found(Code.BACKUP_FAILING, obstacle.last_transition_time, message, reason=obstacle.reason)
+        yield build_finding(
+            Code.BACKUP_FAILING, obstacle.last_transition_time, message, reason=obstacle.reason
+        )
 
 
 def awaits_retry(finding: Finding, status: BackupStatus, now: datetime) -> bool:
@@ -307,14 +328,14 @@ def awaits_retry(finding: Finding, status: BackupStatus, now: datetime) -> bool:
         pending = status.waiting or attempt
         next_slot = status.next_scheduled_backup
         is_scheduled = pending is not None and pending.trigger is Trigger.SCHEDULED
-        retry_expected = is_scheduled and next_slot is not None and next_slot > since + FIRST_RETRY
-    is_outdated = not status.consecutive_failures or is_of_server(finding.reason)
+        retry_expected = is_scheduled and next_slot is not None and next_slot > since + INITIAL_RETRY_DELAY
+    is_outdated = not status.consecutive_failures or is_leader_problem(finding.reason)
     is_running = attempt is not None and attempt.under_way and status.waiting is None
     grace = RUNNING_GRACE if is_running and is_outdated else RETRY_GRACE
     return retry_expected and abs(now - since) < grace
 
 
-class UpkeepFindings(NamedTuple):
+class MaintenanceFindings(NamedTuple):
     """The findings about scrubs, drills, copies and prunes."""
 
     failed: list[Finding]
@@ -322,51 +343,57 @@ class UpkeepFindings(NamedTuple):
     overdue: list[Finding]
 
 
-def upkeep_findings(
-    backup: BackupSpec, status: BackupStatus, objectives: Mapping[Subject, Objective], begun: datetime
-) -> UpkeepFindings:
+def maintenance_findings(
+    backup: BackupSpec, status: BackupStatus, objectives: Mapping[Subject, Objective], first_seen: datetime
+) -> MaintenanceFindings:
     """Return the findings of each maintenance task that has a schedule or an objective."""
-    findings = UpkeepFindings([], [])
-    for kind in kinds_of(backup, status):
+    findings = MaintenanceFindings([], [])
+    for kind in list_maintenance_kinds(backup, status):
         spec = kind.spec(backup)
-        task_status = kind.status_in(status) or UpkeepStatus()
+        task_status = kind.get_status(status) or MaintenanceStatus()
         condition = status.condition(kind.condition)
         if spec is not None and condition and condition.status == "False" and condition.reason != "Overdue":
             code = Code(f"{kind.event}Failed")
             since = condition.last_transition_time
-            failed = failure(
-                code, since, kind.words, condition.reason, condition.message, subject=kind.target
+            failed = failure_finding(
+                code, since, kind.display_name, condition.reason, condition.message, subject=kind.target
             )
-            findings.failed.append(replace(failed, remedy=_remedy(failed, kind, backup, status)))
-        subject = None if kind.target else SUBJECT_OF_TASK.get(kind.task)
+            findings.failed.append(replace(failed, remedy=_maintenance_remedy(failed, kind, backup, status)))
+        subject = None if kind.target else SUBJECT_BY_TASK.get(kind.task)
         if subject and subject in objectives:
-            findings.overdue.append(_overdue(kind, subject, objectives[subject], scheduled=spec is not None))
+            findings.overdue.append(
+                _maintenance_overdue_finding(kind, subject, objectives[subject], scheduled=spec is not None)
+            )
         elif spec is not None:
-            deadline = upkeep_deadline(spec, backup.time_zone, task_status, begun)
+            deadline = maintenance_deadline(spec, backup.time_zone, task_status, first_seen)
             if kind.task is Task.COPY and spec.every_successful_backups:
                 if (backup_time := _uncopied_backup_time(status, task_status)) is None:
                     continue
                 # A manual backup needs its copy, too, long before the next slot.
-                deadline = deadline._replace(end=min(deadline.end, backup_time + UPKEEP_GRACE))
+                deadline = deadline._replace(end=min(deadline.end, backup_time + MAINTENANCE_GRACE))
             objective = Objective(task_status.last_success_time, deadline)
-            findings.overdue.append(_overdue(kind, kind.words, objective, scheduled=True))
+            findings.overdue.append(
+                _maintenance_overdue_finding(kind, kind.display_name, objective, scheduled=True)
+            )
     return findings
 
 
-def _remedy(failed: Finding, kind: Upkeep, backup: BackupSpec, status: BackupStatus) -> str:
+def _maintenance_remedy(
+    finding: Finding, kind: MaintenanceKind, backup: BackupSpec, status: BackupStatus
+) -> str:
     """Return the remedy for a failed maintenance task, adapted to the cluster's document and targets."""
-    if not needs_repair(failed.code, failed.reason):
-        return for_cluster_document(failed.remedy)
+    if not needs_repair(finding.code, finding.reason):
+        return reword_for_cluster_document(finding.remedy)
     last = status.last_successful_backup
     source = last.target if last and last.target != kind.target else ""
     damaged_target = source if kind.task is Task.COPY else kind.target
     # The destination of the failed copy does not have this backup.
     destination = (kind.target or COPY) if kind.task is Task.COPY else ""
     repair_sources = [secondary.name for secondary in backup.secondaries if secondary.name != destination]
-    return remedy_of_damage(failed.message, damaged_target, repair_sources, backup)
+    return damage_remedy(finding.message, damaged_target, repair_sources, backup)
 
 
-def _uncopied_backup_time(status: BackupStatus, copy: UpkeepStatus) -> datetime | None:
+def _uncopied_backup_time(status: BackupStatus, copy: MaintenanceStatus) -> datetime | None:
     """Return the time of the last backup, or None if there is none or a later copy has succeeded."""
     succeeded = copy.active is None and copy.last is not None and copy.last.outcome == "Passed"
     if succeeded and copy.last_backup_count >= status.successful_backups:
@@ -374,11 +401,13 @@ def _uncopied_backup_time(status: BackupStatus, copy: UpkeepStatus) -> datetime 
     return status.last_backup_time
 
 
-def _overdue(kind: Upkeep, what: str, objective: Objective, *, scheduled: bool) -> Finding:
-    start, end = map(time_in_words, objective.deadline)
-    message = f"no {what} has succeeded yet; the first one was expected by {end}"
+def _maintenance_overdue_finding(
+    kind: MaintenanceKind, label: str, objective: Objective, *, scheduled: bool
+) -> Finding:
+    start, end = map(format_time, objective.deadline)
+    message = f"no {label} has succeeded yet; the first one was expected by {end}"
     if objective.last:
-        message = f"the last {what} succeeded at {start}; the next one was expected by {end}"
+        message = f"the last {label} succeeded at {start}; the next one was expected by {end}"
     if not scheduled:
         message += f"; the document has an objective for it, but schedules no {kind.task}"
-    return found(Code(f"{kind.event}Overdue"), objective.deadline.end, message, subject=kind.target)
+    return build_finding(Code(f"{kind.event}Overdue"), objective.deadline.end, message, subject=kind.target)

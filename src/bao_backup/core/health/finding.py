@@ -12,21 +12,21 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup.core.errors.base import one_line
-from bao_backup.core.errors.drill import DAMAGE, CanaryError
+from bao_backup.core.errors.drill import DAMAGE_REASONS, CanaryError
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.health.remedies import (
     RESTORED,
-    backup_named_in,
-    remedy_of,
-    remedy_of_canary,
-    remedy_of_damage,
+    canary_remedy,
+    damage_remedy,
+    first_backup_name,
+    remedy_for_reason,
 )
-from bao_backup.core.retention.continuity import AFTER_RESTORE, FORK_ADVICE, advice_on_loss
+from bao_backup.core.retention.continuity import FORK_HINT, RESTORE_CAUSE_PHRASE, loss_hint
 from bao_backup.core.values import Moment, Value
 
-_LONGEST_MESSAGE = 1000
-_MOST_CAUSES = 20
-_LONGEST_CAUSE = 200
+_MAX_MESSAGE_LENGTH = 1000
+_MAX_CAUSES = 20
+_MAX_CAUSE_LENGTH = 200
 
 
 class Severity(StrEnum):
@@ -117,7 +117,7 @@ CODES = {
         "check that the target's disk is mounted, then its lifecycle rules and delete permissions;"
         " if intended, this clears in a week",
     ),
-    Code.CLUSTER_FORKED: CodeFacts(_WARNING, FORK_ADVICE),
+    Code.CLUSTER_FORKED: CodeFacts(_WARNING, FORK_HINT),
     Code.INVENTORY_DROPPED: CodeFacts(
         _WARNING, "review the loss with bao-backup diff; restore what is missing, then run bao-backup accept"
     ),
@@ -152,9 +152,11 @@ CODES = {
     Code.RUN_WARNING: CodeFacts(_WARNING, "follow the advice in the warning; the run's log has the details"),
 }
 #: A manager cannot detect when these are resolved. They are notified once, and do not affect health.
-TOLD_ONCE = frozenset({Code.RESTORE_FAILED, Code.RESTORE_UNFINISHED, Code.STALE_STANDBYS, Code.RUN_WARNING})
+ONE_TIME_CODES = frozenset(
+    {Code.RESTORE_FAILED, Code.RESTORE_UNFINISHED, Code.STALE_STANDBYS, Code.RUN_WARNING}
+)
 #: The findings of work that reads stored backups.
-_OF_READING = {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.DRILL_FAILED, Code.COPY_FAILED}
+_READ_FAILURE_CODES = {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.DRILL_FAILED, Code.COPY_FAILED}
 _RANKS = {code: rank for rank, code in enumerate(Code)}
 
 
@@ -163,7 +165,7 @@ _RANKS = {code: rank for rank, code in enumerate(Code)}
 CompleteCommands = Callable[[str, str], str]
 
 
-def as_written(text: str, _cluster: str) -> str:
+def leave_commands_unchanged(text: str, _cluster: str) -> str:
     """Return the text unchanged: the `CompleteCommands` for programs without a command line."""
     return text
 
@@ -194,7 +196,7 @@ class Finding(Value, frozen=True, kw_only=True):
         return self.severity is Severity.CRITICAL
 
 
-def found(
+def build_finding(
     code: Code,
     since: datetime,
     message: str,
@@ -210,41 +212,41 @@ def found(
     Each text is reduced to one printable line.
     """
     facts = CODES[code]
-    if code is Code.INVENTORY_DROPPED and AFTER_RESTORE in message:
+    if code is Code.INVENTORY_DROPPED and RESTORE_CAUSE_PHRASE in message:
         reason = RESTORED
     return Finding(
         code=code,
         severity=Severity.CRITICAL if critical else facts.severities[0],
         since=since.astimezone(UTC).replace(microsecond=0),
-        message=one_line(message[:_LONGEST_MESSAGE]),
-        remedy=one_line(remedy) or _usual_remedy(code, reason, message, subject),
+        message=one_line(message[:_MAX_MESSAGE_LENGTH]),
+        remedy=one_line(remedy) or _default_remedy(code, reason, message, subject),
         subject=one_line(subject),
         reason=one_line(reason),
-        causes=tuple(one_line(cause[-_LONGEST_CAUSE:]) for cause in islice(causes, _MOST_CAUSES)),
+        causes=tuple(one_line(cause[-_MAX_CAUSE_LENGTH:]) for cause in islice(causes, _MAX_CAUSES)),
     )
 
 
-def _usual_remedy(code: Code, reason: str, message: str, subject: str) -> str:
+def _default_remedy(code: Code, reason: str, message: str, subject: str) -> str:
     if needs_repair(code, reason):
         # A copy finds damage in its source, and its subject is the destination.
-        return remedy_of_damage(message, "" if code is Code.COPY_FAILED else subject)
+        return damage_remedy(message, "" if code is Code.COPY_FAILED else subject)
     if code is Code.INVENTORY_DROPPED:
-        return advice_on_loss(message)
+        return loss_hint(message)
     if code is Code.CLUSTER_FORKED:
-        return f"{FORK_ADVICE} {backup_named_in(message)}"
+        return f"{FORK_HINT} {first_backup_name(message)}"
     if reason == CanaryError.reason:
-        return remedy_of_canary(message)
-    return remedy_of(reason) or CODES[code].remedy
+        return canary_remedy(message)
+    return remedy_for_reason(reason) or CODES[code].remedy
 
 
-def with_commands(finding: Finding, cluster: str, complete: CompleteCommands) -> Finding:
+def with_completed_commands(finding: Finding, cluster: str, complete: CompleteCommands) -> Finding:
     """Return the finding with commands that work when pasted. `cluster` is NAMESPACE/NAME, or empty."""
     return replace(
         finding, message=complete(finding.message, cluster), remedy=complete(finding.remedy, cluster)
     )
 
 
-def failure(
+def failure_finding(
     code: Code,
     since: datetime,
     work: str,
@@ -259,8 +261,8 @@ def failure(
     critical = (damaged or urgent) and Severity.CRITICAL in CODES[code].severities
     found_by = f" (found by the {work})" if subject else ""
     summary = f"a stored backup is damaged{found_by}" if damaged else f"the last {work} failed"
-    causes = _damaged_backups(message) if damaged else ()
-    return found(
+    causes = _damage_causes(message) if damaged else ()
+    return build_finding(
         code,
         since,
         f"{summary}; {reason}: {message}",
@@ -271,9 +273,9 @@ def failure(
     )
 
 
-def _damaged_backups(message: str) -> Iterator[str]:
+def _damage_causes(message: str) -> Iterator[str]:
     """Yield the backup that the message names, then a placeholder for each of its "N more failed"."""
-    yield backup_named_in(message)
+    yield first_backup_name(message)
     match = re.search(r"; (\d{1,9}) more failed$", message)
     if match:
         for index in range(int(match[1])):
@@ -282,7 +284,7 @@ def _damaged_backups(message: str) -> Iterator[str]:
 
 def is_damage(code: str, reason: str) -> bool:
     """Whether this code and reason mean that a stored backup is damaged."""
-    return code in _OF_READING and reason in DAMAGE
+    return code in _READ_FAILURE_CODES and reason in DAMAGE_REASONS
 
 
 def needs_repair(code: str, reason: str) -> bool:
@@ -298,7 +300,7 @@ def worst_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     )
 
 
-def worst_of(findings: Iterable[Finding]) -> Severity | None:
+def worst_severity(findings: Iterable[Finding]) -> Severity | None:
     """Return the highest severity, or None (healthy) if there are no findings."""
     severities = {finding.severity for finding in findings}
     return Severity.CRITICAL if Severity.CRITICAL in severities else next(iter(severities), None)

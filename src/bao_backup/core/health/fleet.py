@@ -20,19 +20,19 @@ from msgspec.structs import replace
 from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus
-from bao_backup.core.health.finding import Code, Finding, Severity, found, worst_of
+from bao_backup.core.health.finding import Code, Finding, Severity, build_finding, worst_severity
 from bao_backup.core.health.objectives import Deadline
 from bao_backup.core.values import Moment, Value
 
 #: How long a document may be missing. Editors and `kubectl replace --force` delete it briefly.
-GRACE = timedelta(seconds=5)
+REMOVAL_GRACE = timedelta(seconds=5)
 #: How long a removal is critical: long enough for a ping and for monitoring to notice.
-CRITICAL_FOR = timedelta(hours=1)
+REMOVAL_CRITICAL_DURATION = timedelta(hours=1)
 #: How long a removal is a finding: long enough for a daily check.
-FINDING_FOR = timedelta(hours=24)
+REMOVAL_FINDING_DURATION = timedelta(hours=24)
 
 #: The encoded findings must fit into an annotation.
-MOST_PUBLISHED = 20
+MAX_PUBLISHED_FINDINGS = 20
 
 
 class ClusterHealth(NamedTuple):
@@ -52,7 +52,7 @@ class ClusterHealth(NamedTuple):
     notify: tuple[str, ...] = ()
 
     @property
-    def place(self) -> str:
+    def full_name(self) -> str:
         """NAMESPACE/NAME."""
         return f"{self.namespace}/{self.name}"
 
@@ -77,23 +77,23 @@ class Fleet(NamedTuple):
     #: About the manager itself, and about files that belong to no cluster. Worst first.
     findings: tuple[Finding, ...] = ()
     #: False while the manager starts, or another replica leads. The absence of a finding then means nothing.
-    leads: bool = True
+    is_leader: bool = True
     #: The last notifications of this process, oldest first.
     deliveries: tuple[Delivery, ...] = ()
     #: (NAMESPACE/NAME, finding) pairs that the cluster's receivers are notified of once.
-    told_once: tuple[tuple[str, Finding], ...] = ()
+    one_time_findings: tuple[tuple[str, Finding], ...] = ()
     #: (NAMESPACE/NAME, message) pairs: what a command could not check about the cluster's manager.
     unchecked: tuple[tuple[str, str], ...] = ()
 
     @property
     def worst(self) -> Severity | None:
         """The highest severity of all findings. None: healthy."""
-        return worst_of(
+        return worst_severity(
             (*self.findings, *(finding for cluster in self.clusters for finding in cluster.findings))
         )
 
 
-class Member(Value, frozen=True, kw_only=True):
+class RosterEntry(Value, frozen=True, kw_only=True):
     """The saved state of one cluster in the roster."""
 
     #: The receivers that its last usable document chose.
@@ -106,60 +106,60 @@ class Member(Value, frozen=True, kw_only=True):
 
 
 #: By NAMESPACE/NAME.
-Roster = dict[str, Member]
+Roster = dict[str, RosterEntry]
 
 
-def follow(roster: Roster, fleet: Fleet) -> Roster:
+def update_roster(roster: Roster, fleet: Fleet) -> Roster:
     """Return the roster updated from the fleet. A missing cluster stays until its finding expires."""
     now = fleet.at.replace(microsecond=0)
     updated = Roster()
     for cluster in fleet.clusters:
-        previous = roster.get(cluster.place)
+        previous = roster.get(cluster.full_name)
         # Without a schedule and without a finding, it is another operator's cluster that wants no backups.
         if cluster.deadline is not None or (previous is not None and cluster.findings):
-            updated[cluster.place] = _member(cluster, previous)
+            updated[cluster.full_name] = _build_roster_entry(cluster, previous)
     for name in roster.keys() - updated.keys():
         entry = roster[name]
         if entry.left is None or entry.left > now:  # the clock may have been set back
             updated[name] = replace(entry, left=now)
-        elif not entry.announced and now - entry.left >= GRACE:
+        elif not entry.announced and now - entry.left >= REMOVAL_GRACE:
             updated[name] = replace(entry, left=now, announced=True)
-        elif now - entry.left < FINDING_FOR:
+        elif now - entry.left < REMOVAL_FINDING_DURATION:
             updated[name] = entry
     return updated
 
 
-def removals(roster: Roster, now: datetime) -> Iterator[tuple[str, Finding]]:
+def removal_findings(roster: Roster, now: datetime) -> Iterator[tuple[str, Finding]]:
     """Yield NAMESPACE/NAME and a `DocumentRemoved` finding for each removed cluster."""
     for name, entry in roster.items():
         if entry.announced and entry.left is not None:
             message = f"{name} is no longer backed up: its document or its spec.backup was removed"
-            critical = not entry.stopped and now - entry.left < CRITICAL_FOR
-            yield name, found(Code.DOCUMENT_REMOVED, entry.left, message, critical=critical)
+            critical = not entry.stopped and now - entry.left < REMOVAL_CRITICAL_DURATION
+            yield name, build_finding(Code.DOCUMENT_REMOVED, entry.left, message, critical=critical)
 
 
-def _member(cluster: ClusterHealth, known: Member | None) -> Member:
+def _build_roster_entry(cluster: ClusterHealth, previous: RosterEntry | None) -> RosterEntry:
     """Build a cluster's roster entry. An unusable document without receivers keeps the previous ones."""
     codes = {finding.code for finding in cluster.findings}
     unusable = not codes.isdisjoint({Code.INVALID_DOCUMENT, Code.NOT_CONFIGURED})
-    notify = cluster.notify or (known.notify if known is not None and unusable else ())
-    return Member(notify=notify, stopped=not codes.isdisjoint({Code.SUSPENDED, Code.NOT_CONFIGURED}))
+    notify = cluster.notify or (previous.notify if previous is not None and unusable else ())
+    return RosterEntry(notify=notify, stopped=not codes.isdisjoint({Code.SUSPENDED, Code.NOT_CONFIGURED}))
 
 
 def encode_findings(findings: Sequence[Finding]) -> str:
     """Encode up to `MAX_PUBLISHED_FINDINGS` findings as JSON lines."""
-    return "\n".join(msgspec.json.encode(finding).decode() for finding in findings[:MOST_PUBLISHED])
+    return "\n".join(msgspec.json.encode(finding).decode() for finding in findings[:MAX_PUBLISHED_FINDINGS])
 
 
 def decode_findings(text: str) -> list[Finding]:
     """Decode the output of `encode_findings`, skipping lines that this release cannot read."""
     findings = []
-    for line in text.split("\n")[:MOST_PUBLISHED]:
+    for line in text.split("\n")[:MAX_PUBLISHED_FINDINGS]:
         with suppress(msgspec.MsgspecError, RecursionError):
             decoded = msgspec.json.decode(line, type=Finding)
             if is_bounded(decoded.since):
                 findings.append(
-                    found(
+                    build_finding(
                         decoded.code,
                         decoded.since,
                         decoded.message,

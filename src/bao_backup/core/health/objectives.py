@@ -17,20 +17,20 @@ from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec, Objectives
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
+from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Severity
-from bao_backup.core.reconcile.backup.maintenance_kinds import UpkeepSpec
+from bao_backup.core.reconcile.backup.maintenance_kinds import MaintenanceSpec
 from bao_backup.core.report.report import Report
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import count_in_words, duration_in_words
+from bao_backup.core.text import format_count, humanize_duration
 
 #: A backup's grace period is the interval to the following slot, clamped to these limits.
-LEAST_GRACE = timedelta(minutes=10)
-MOST_GRACE = timedelta(hours=1)
+MIN_GRACE = timedelta(minutes=10)
+MAX_GRACE = timedelta(hours=1)
 #: Scrubs, drills, copies and prunes take long, and wait for each other.
-UPKEEP_GRACE = timedelta(hours=26)
+MAINTENANCE_GRACE = timedelta(hours=26)
 
 #: The states in addition to the severities.
 HEALTHY = "healthy"
@@ -47,7 +47,7 @@ class Subject(StrEnum):
 
 
 #: The scheduled work that serves an objective.
-SUBJECT_OF_TASK = {Task.SCRUB: Subject.VERIFICATION, Task.DRILL: Subject.DRILL}
+SUBJECT_BY_TASK = {Task.SCRUB: Subject.VERIFICATION, Task.DRILL: Subject.DRILL}
 
 
 class Objective(NamedTuple):
@@ -64,8 +64,11 @@ class Objective(NamedTuple):
         return now >= self.deadline.end
 
 
-def judge_objectives(
-    wanted: BackupSpec | timedelta | None, schedule: Schedule | None, done: BackupStatus, begun: datetime
+def evaluate_objectives(
+    spec_or_max_age: BackupSpec | timedelta | None,
+    schedule: Schedule | None,
+    status: BackupStatus,
+    first_seen: datetime,
 ) -> dict[Subject, Objective]:
     """Return the last success and the deadline of each objective that is set.
 
@@ -75,23 +78,28 @@ def judge_objectives(
         status: the last successes, from a manager's saved state or from a store.
         first_seen: when the deadline starts for work that has never succeeded.
     """
-    configured = wanted.objectives if isinstance(wanted, BackupSpec) else None
+    configured = spec_or_max_age.objectives if isinstance(spec_or_max_age, BackupSpec) else None
     ages = configured or Objectives()
-    max_age = wanted if isinstance(wanted, timedelta) else _limit(ages.max_age)
-    scrub = done.scrub or UpkeepStatus()
-    drill = done.restore_test or UpkeepStatus()
+    max_age = spec_or_max_age if isinstance(spec_or_max_age, timedelta) else _parse_max_age(ages.max_age)
+    scrub = status.scrub or MaintenanceStatus()
+    drill = status.restore_test or MaintenanceStatus()
     objectives = {}
     for subject, limit, last_success, task_schedule in (
-        (Subject.BACKUP, max_age, done.last_backup_time, None),
-        (Subject.VERIFICATION, _limit(ages.max_verify_age), last_verification(done), scrub.schedule),
-        (Subject.DRILL, _limit(ages.max_drill_age), last_drill(done), drill.schedule),
+        (Subject.BACKUP, max_age, status.last_backup_time, None),
+        (
+            Subject.VERIFICATION,
+            _parse_max_age(ages.max_verify_age),
+            last_verification(status),
+            scrub.schedule,
+        ),
+        (Subject.DRILL, _parse_max_age(ages.max_drill_age), last_drill(status), drill.schedule),
     ):
-        start = last_success or (task_schedule.since if task_schedule else begun)
+        start = last_success or (task_schedule.since if task_schedule else first_seen)
         if limit is not None:
             objectives[subject] = Objective(last_success, Deadline(start, start + limit))
     if max_age is None and schedule is not None:
-        deadline = backup_deadline(schedule, done, begun)
-        objectives[Subject.BACKUP] = Objective(done.last_backup_time, deadline, by_schedule=True)
+        deadline = backup_deadline(schedule, status, first_seen)
+        objectives[Subject.BACKUP] = Objective(status.last_backup_time, deadline, by_schedule=True)
     return objectives
 
 
@@ -107,7 +115,7 @@ def last_drill(status: BackupStatus) -> datetime | None:
     return max(filter(None, (status.last_drill_time, scheduled)), default=None)
 
 
-def _limit(age: str) -> timedelta | None:
+def _parse_max_age(age: str) -> timedelta | None:
     return parse_duration(age) if age else None
 
 
@@ -124,7 +132,7 @@ class Deadline(NamedTuple):
         return self.end - self.start
 
 
-def schedule_of(document: OpenBaoCluster | None, status: BackupStatus) -> Schedule | None:
+def effective_schedule(document: OpenBaoCluster | None, status: BackupStatus) -> Schedule | None:
     """Return the backup schedule: the document's, or without a valid one, the last that the manager used."""
     if document is not None:
         return document.schedule if document.spec.backup is not None else None
@@ -134,35 +142,37 @@ def schedule_of(document: OpenBaoCluster | None, status: BackupStatus) -> Schedu
     return None
 
 
-def backup_deadline(schedule: Schedule, status: BackupStatus, begun: datetime) -> Deadline:
+def backup_deadline(schedule: Schedule, status: BackupStatus, first_seen: datetime) -> Deadline:
     """Derive the next backup's deadline from the schedule. Without a backup, it counts from `first_seen`."""
-    start = status.last_backup_time or begun
+    start = status.last_backup_time or first_seen
     slot = schedule.next_after(start)
     period = schedule.next_after(slot) - slot
     observed = status.schedule
     if observed is not None and observed.since > slot and not status.consecutive_failures:
         # The schedule was changed or resumed, so the slot never counted. That excuses one period at most.
         slot = min(schedule.next_after(observed.since), slot + period)
-    grace = min(max(period, LEAST_GRACE), MOST_GRACE) + 2 * _last_duration(status)
+    grace = min(max(period, MIN_GRACE), MAX_GRACE) + 2 * _last_backup_duration(status)
     return Deadline(start, schedule.starts_at(slot) + grace)
 
 
-def upkeep_deadline(spec: UpkeepSpec, zone: str, status: UpkeepStatus, begun: datetime) -> Deadline:
+def maintenance_deadline(
+    spec: MaintenanceSpec, zone: str, status: MaintenanceStatus, first_seen: datetime
+) -> Deadline:
     """Return the deadline of a maintenance task that has no objective.
 
     It ends a grace period after the next slot or after the last success expires, whichever comes first.
     """
-    start = status.last_success_time or (status.schedule.since if status.schedule else begun)
+    start = status.last_success_time or (status.schedule.since if status.schedule else first_seen)
     due_times = []
     if spec.schedule:
         counted_from = max(start, status.schedule.since) if status.schedule else start
         due_times.append(Schedule.parse(spec.schedule, zone).next_after(counted_from))
     if spec.valid_for is not None and (status.last_success_time or not spec.schedule):
         due_times.append(start + spec.valid_for)
-    return Deadline(start, min(due_times) + UPKEEP_GRACE)
+    return Deadline(start, min(due_times) + MAINTENANCE_GRACE)
 
 
-def _last_duration(status: BackupStatus) -> timedelta:
+def _last_backup_duration(status: BackupStatus) -> timedelta:
     try:
         return max(parse_duration(status.last_backup_duration or "0"), timedelta())
     except ConfigurationError:  # another program may have written it
@@ -193,18 +203,18 @@ class Verdict(NamedTuple):
     objectives: tuple[ObjectiveRow, ...]
 
 
-def verdict_of(report: Report, document: OpenBaoCluster | None) -> Verdict:
+def evaluate_report(report: Report, document: OpenBaoCluster | None) -> Verdict:
     """Return a report's verdict. Without a document there are no objectives, so it is never healthy."""
-    objectives = tuple(_objectives(report, document))
+    objectives = tuple(_objective_rows(report, document))
     states = [row.state for row in objectives if row.limit]
     missed = [state for state in states if state not in {HEALTHY, UNKNOWN}]
-    problems = tuple(_faults(report))
+    problems = tuple(_problem_remarks(report))
     if report.recovery_point is None:
         state = Severity.CRITICAL.value
         headline = "There is no good backup"
     elif missed:
         state = missed[0]
-        headline = f"{len(missed)} of {count_in_words(len(states), 'objective')} missed"
+        headline = f"{len(missed)} of {format_count(len(states), 'objective')} missed"
     elif not states:
         state = UNKNOWN
         headline = "There is a good backup, but no objective is set"
@@ -217,20 +227,20 @@ def verdict_of(report: Report, document: OpenBaoCluster | None) -> Verdict:
     if problems and state in {HEALTHY, UNKNOWN}:
         state = Severity.WARNING.value
         headline = f"{headline}, but there are problems"
-    remarks = [*problems, *_gap(report, objectives[0])]
+    remarks = [*problems, *_gap_remarks(report, objectives[0])]
     if not report.trusted_keys:
         remarks.append("No signature was checked.")
     return Verdict(state, headline, tuple(remarks), objectives)
 
 
-def _objectives(report: Report, document: OpenBaoCluster | None) -> Iterator[ObjectiveRow]:
+def _objective_rows(report: Report, document: OpenBaoCluster | None) -> Iterator[ObjectiveRow]:
     """Yield the rows for backup, verification and drill, evaluated at the end of the report period."""
     point = report.recovery_point
     now = report.until
     last_success = {
         Subject.BACKUP: now - timedelta(seconds=point.since_last_seconds) if point else None,
-        Subject.VERIFICATION: _last_passed(report, AttestationKind.VERIFIED),
-        Subject.DRILL: _last_passed(report, AttestationKind.DRILLED),
+        Subject.VERIFICATION: _last_passed_time(report, AttestationKind.VERIFIED),
+        Subject.DRILL: _last_passed_time(report, AttestationKind.DRILLED),
     }
     status = BackupStatus(
         last_backup_time=last_success[Subject.BACKUP],
@@ -239,7 +249,7 @@ def _objectives(report: Report, document: OpenBaoCluster | None) -> Iterator[Obj
     )
     spec = document.spec.backup if document else None
     first_seen = point.covered_since if point else report.since
-    objectives = judge_objectives(spec, schedule_of(document, status), status, first_seen)
+    objectives = evaluate_objectives(spec, effective_schedule(document, status), status, first_seen)
     for subject, time in last_success.items():
         age = now - time if time else None
         if (objective := objectives.get(subject)) is None:
@@ -254,29 +264,29 @@ def _objectives(report: Report, document: OpenBaoCluster | None) -> Iterator[Obj
         yield ObjectiveRow(subject, objective.deadline.max_age, age, state, objective.by_schedule)
 
 
-def _last_passed(report: Report, kind: AttestationKind) -> datetime | None:
+def _last_passed_time(report: Report, kind: AttestationKind) -> datetime | None:
     return max(
         (check.time for _, check in report.checks if check.kind is kind and check.passed), default=None
     )
 
 
-def _gap(report: Report, objective: ObjectiveRow) -> Iterator[str]:
+def _gap_remarks(report: Report, objective: ObjectiveRow) -> Iterator[str]:
     """Yield remarks on a past gap between backups, and on missing records. They do not affect the state."""
     point = report.recovery_point
     if point and objective.limit and point.end < report.until and point.end - point.start > objective.limit:
-        gap = duration_in_words(point.end - point.start)
+        gap = humanize_duration(point.end - point.start)
         opening = "No good backup was taken" if point.measured else "No good backup is known"
         yield f"{opening} for {gap}, which exceeds the objective."
     if point and point.unknown:
         yield "There are no records for part of the period."
 
 
-def _faults(report: Report) -> Iterator[str]:
+def _problem_remarks(report: Report) -> Iterator[str]:
     """Yield remarks on bad backups, failed checks and rejected attestations."""
     if bad := sum(not backup.good for backup in report.backups):
-        yield f"{count_in_words(bad, 'backup')} {'is' if bad == 1 else 'are'} not good."
+        yield f"{format_count(bad, 'backup')} {'is' if bad == 1 else 'are'} not good."
     # Failed checks of deleted backups only appear in the tables, because they can no longer be fixed.
     if failed := sum(not check.passed for backup in report.backups for check in backup.findings):
-        yield f"{count_in_words(failed, 'check')} failed."
+        yield f"{format_count(failed, 'check')} failed."
     if rejected := len(report.rejected):
-        yield f"{count_in_words(rejected, 'attestation')} {'was' if rejected == 1 else 'were'} rejected."
+        yield f"{format_count(rejected, 'attestation')} {'was' if rejected == 1 else 'were'} rejected."

@@ -5,14 +5,14 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from bao_backup.core.catalog.names import backups_named_in, is_encrypted, parse_key, short_name
+from bao_backup.core.catalog.names import display_id, extract_backup_names, is_encrypted, parse_key
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
 
 # Importing these modules registers their error types, among which a reason is looked up.
 from bao_backup.core.errors import configuration, drill, keys, kubernetes, server, storage  # noqa: F401
-from bao_backup.core.errors.base import error_type_of
-from bao_backup.core.run.job_reasons import REASONS
+from bao_backup.core.errors.base import error_type_for_reason
+from bao_backup.core.run.job_reasons import JOB_FAILURE_REASONS
 
 #: For reasons that have no error type, or whose hint assumes that the user has just typed a command.
 _REMEDIES = {
@@ -66,25 +66,25 @@ _CAUSES_BY_EXIT_CODE = {
 }
 
 
-def cause_of(reason: str) -> str:
+def describe_cause(reason: str) -> str:
     """Return a readable clause for a reason, or "" if there is none."""
-    return _CAUSES.get(reason) or _CAUSES_BY_EXIT_CODE.get(error_type_of(reason).exit_code, "")
+    return _CAUSES.get(reason) or _CAUSES_BY_EXIT_CODE.get(error_type_for_reason(reason).exit_code, "")
 
 
-def remedy_of(reason: str) -> str:
+def remedy_for_reason(reason: str) -> str:
     """Return the remedy for a failure reason, or "" for an unknown one."""
-    error_type = error_type_of(reason)
-    job_hint = REASONS[reason].hint if reason in REASONS else ""
+    error_type = error_type_for_reason(reason)
+    job_hint = JOB_FAILURE_REASONS[reason].hint if reason in JOB_FAILURE_REASONS else ""
     return _REMEDIES.get(reason) or (error_type.default_hint if error_type.reason == reason else job_hint)
 
 
-def remedy_of_canary(message: str) -> str:
+def canary_remedy(message: str) -> str:
     """Return the hint from a failed canary's message, which names backup and path, or else the default."""
     hint = re.search(r"check the secret with bao-backup secrets get [^;].*", message)
     return hint[0] if hint else drill.CanaryError.default_hint
 
 
-def remedy_of_damage(
+def damage_remedy(
     message: str, target: str = "", others: Sequence[str] | None = None, spec: BackupSpec | None = None
 ) -> str:
     """Return the remedy for the damaged or missing backup that the message names.
@@ -95,8 +95,8 @@ def remedy_of_damage(
         others: the secondary targets that may have a copy. None: unknown.
         spec: used to find out which targets encrypt. None: unknown.
     """
-    name = backup_named_in(message)
-    backup_id = short_name(name)
+    name = first_backup_name(message)
+    backup_id = display_id(name)
     target_option = f" --target-name {target}" if target else ""
     discard = f"remove it: bao-backup discard {backup_id}{target_option}"
     verify = (
@@ -146,6 +146,6 @@ def _encrypting_targets(spec: BackupSpec) -> set[str]:
     return {name for name, target in targets.items() if target.recipients}
 
 
-def backup_named_in(message: str) -> str:
+def first_backup_name(message: str) -> str:
     """Return the name of the first backup in the message, or the placeholder "KEY"."""
-    return next(iter(backups_named_in(message)), "KEY")
+    return next(iter(extract_backup_names(message)), "KEY")

@@ -11,11 +11,11 @@ from enum import Enum, auto
 from msgspec.structs import replace
 
 from bao_backup.core.documents.backup import BackupSpec
-from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
+from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus
 from bao_backup.core.health.finding import Code
 from bao_backup.core.health.fleet import ClusterHealth
-from bao_backup.core.health.objectives import Subject, judge_objectives
-from bao_backup.core.reconcile.backup.maintenance_kinds import UPKEEP, Upkeep
+from bao_backup.core.health.objectives import Subject, evaluate_objectives
+from bao_backup.core.reconcile.backup.maintenance_kinds import MAINTENANCE_KINDS, MaintenanceKind
 
 
 class Absence(Enum):
@@ -27,23 +27,27 @@ class Absence(Enum):
     UNKNOWN = auto()
 
 
-_OF_RETENTION = frozenset({Code.RETENTION_FAILED, Code.BACKUPS_MISSING})
+_RETENTION_CODES = frozenset({Code.RETENTION_FAILED, Code.BACKUPS_MISSING})
 #: Findings that each successful backup re-evaluates.
-_OF_RESULTS = _OF_RETENTION | {
+_BACKUP_RESULT_CODES = _RETENTION_CODES | {
     Code.CLUSTER_FORKED,
     Code.INVENTORY_DROPPED,
     Code.KEYS_NOT_PROVEN,
     Code.PRIMARY_TARGET_FAILING,
 }
-_OF_UPKEEP = {f"{kind.event}{suffix}": kind for kind in UPKEEP for suffix in ("Failed", "Overdue")}
-_SUBJECTS: dict[str, Subject] = {
+_MAINTENANCE_BY_CODE = {
+    f"{kind.event}{suffix}": kind for kind in MAINTENANCE_KINDS for suffix in ("Failed", "Overdue")
+}
+_SUBJECT_BY_CODE: dict[str, Subject] = {
     Code.BACKUP_OVERDUE: Subject.BACKUP,
     Code.SCRUB_OVERDUE: Subject.VERIFICATION,
     Code.DRILL_OVERDUE: Subject.DRILL,
 }
 
 
-def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime, about: str = "") -> Absence:
+def classify_absence(
+    code: str, since: datetime, cluster: ClusterHealth, now: datetime, subject: str = ""
+) -> Absence:
     """Return why the cluster no longer has the finding with this code and subject, raised at `since`."""
     document = cluster.read_document()
     if document is None:
@@ -53,29 +57,31 @@ def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime
         return Absence.REPAIRED
     if backup is None:
         return Absence.UNWATCHED
-    if absence := _absence_in_target(code, since, about, backup, cluster.status):
+    if absence := _classify_target_absence(code, since, subject, backup, cluster.status):
         return absence
     # Clear the observed schedule, so that one that was just resumed gets no grace period.
-    objectives = judge_objectives(backup, document.schedule, replace(cluster.status, schedule=None), now)
-    objective_subject = _SUBJECTS.get(code)
+    objectives = evaluate_objectives(backup, document.schedule, replace(cluster.status, schedule=None), now)
+    objective_subject = _SUBJECT_BY_CODE.get(code)
     objective = objectives.get(objective_subject) if objective_subject else None
     if objective is None and not _is_watched(code, backup):
         return Absence.UNWATCHED
     if objective is not None and objective.last is not None and not objective.is_missed(now):
         repaired = True
-    elif kind := _OF_UPKEEP.get(code):
-        repaired = _upkeep_is_repaired(kind, code, since, cluster.status)
+    elif kind := _MAINTENANCE_BY_CODE.get(code):
+        repaired = _is_maintenance_repaired(kind, code, since, cluster.status)
     else:
         repaired = _is_repaired(code, since, cluster.status)
     return Absence.REPAIRED if repaired else Absence.UNKNOWN
 
 
-def _absence_in_target(
+def _classify_target_absence(
     code: str, since: datetime, target: str, backup: BackupSpec, status: BackupStatus
 ) -> Absence | None:
     """Classify the absence of a finding whose subject is a target. Returns None for other findings."""
-    if target and code in _OF_UPKEEP:
-        return _absence_at(_OF_UPKEEP[code].at(target), code, since, backup, status)
+    if target and code in _MAINTENANCE_BY_CODE:
+        return _classify_maintenance_absence(
+            _MAINTENANCE_BY_CODE[code].for_target(target), code, since, backup, status
+        )
     if code != Code.BACKUPS_MISSING:
         return None
     if target and target not in backup.target_names:
@@ -86,19 +92,19 @@ def _absence_in_target(
     return Absence.UNKNOWN if target or status.last_backup_time is None else None
 
 
-def _absence_at(
-    kind: Upkeep, code: str, since: datetime, backup: BackupSpec, status: BackupStatus
+def _classify_maintenance_absence(
+    kind: MaintenanceKind, code: str, since: datetime, backup: BackupSpec, status: BackupStatus
 ) -> Absence:
     if kind.spec(backup) is None:
         return Absence.UNWATCHED
-    return Absence.REPAIRED if _upkeep_is_repaired(kind, code, since, status) else Absence.UNKNOWN
+    return Absence.REPAIRED if _is_maintenance_repaired(kind, code, since, status) else Absence.UNKNOWN
 
 
 def _is_watched(code: str, backup: BackupSpec) -> bool:
     """Whether the document still configures the work that can raise this finding."""
-    if kind := _OF_UPKEEP.get(code):
+    if kind := _MAINTENANCE_BY_CODE.get(code):
         return kind.spec(backup) is not None
-    if code in _OF_RETENTION:
+    if code in _RETENTION_CODES:
         return backup.run_policy is not None
     return code != Code.CHECK_FAILED or backup.check_on_create
 
@@ -109,24 +115,26 @@ def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
     backed_up_since = last_backup_time is not None and last_backup_time >= since
     match code:
         case Code.BACKUP_FAILING:
-            return backed_up_since or _holds(status, "BackupReady")  # the run's clock may be behind
+            return backed_up_since or _is_condition_true(
+                status, "BackupReady"
+            )  # the run's clock may be behind
         case Code.BACKUP_OVERDUE:
             return backed_up_since
         case Code.CHECK_FAILED:
-            return backed_up_since or _holds(status, "ConfigurationProven")
+            return backed_up_since or _is_condition_true(status, "ConfigurationProven")
         case Code.CREDENTIAL_EXPIRING:
-            return last_backup_time is not None or _holds(status, "ConfigurationProven")
+            return last_backup_time is not None or _is_condition_true(status, "ConfigurationProven")
         case _:
-            return last_backup_time is not None or code not in _OF_RESULTS
+            return last_backup_time is not None or code not in _BACKUP_RESULT_CODES
 
 
-def _upkeep_is_repaired(kind: Upkeep, code: str, since: datetime, status: BackupStatus) -> bool:
+def _is_maintenance_repaired(kind: MaintenanceKind, code: str, since: datetime, status: BackupStatus) -> bool:
     """Whether the task has a recorded success, or its missed deadline has moved."""
-    succeeded = (kind.status_in(status) or UpkeepStatus()).last_success_time is not None
+    succeeded = (kind.get_status(status) or MaintenanceStatus()).last_success_time is not None
     # A status that is older than the finding was not lost, so the deadline has really moved.
     return succeeded or (code.endswith("Overdue") and (status.first_seen or since) < since)
 
 
-def _holds(status: BackupStatus, type_: str) -> bool:
+def _is_condition_true(status: BackupStatus, type_: str) -> bool:
     condition = status.condition(type_)
     return condition is not None and condition.status == "True"

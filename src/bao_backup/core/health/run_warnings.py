@@ -11,28 +11,30 @@ from datetime import datetime
 from zlib import crc32
 
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
-from bao_backup.core.health.finding import CODES, Code, Finding, found
+from bao_backup.core.health.finding import CODES, Code, Finding, build_finding
 from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, summarize_action
-from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED, in_brief
-from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, warnings_of
-from bao_backup.core.run.outcome import NOT_CHECKED
+from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED, summarize_restart
+from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, status_warnings
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 
 #: Counts, plural endings, keys and times vary between runs. They are ignored when warnings are compared.
-_VARYING = re.compile(r"\S*\d\S*|s\b")
+_VARYING_TEXT_PATTERN = re.compile(r"\S*\d\S*|s\b")
 
 #: A restore's status without any of these strings has no finding, and need not be decoded.
-SIGNS = (RestorePhase.FAILED, ACTION_REQUIRED, RESTART_REQUIRED, RUN_WARNING)
+RESTORE_FINDING_MARKERS = (RestorePhase.FAILED, ACTION_REQUIRED, RESTART_REQUIRED, RUN_WARNING)
 
 
-def run_warning(work: str, at: datetime, warnings: Sequence[str]) -> Finding:
+def run_warning_finding(work: str, at: datetime, warnings: Sequence[str]) -> Finding:
     """Build the finding for the warnings of the last run of `work`, such as "scrub"."""
-    causes = dict.fromkeys(f"{crc32(_VARYING.sub('', warning).encode()):08x}" for warning in warnings)
-    return found(
+    causes = dict.fromkeys(
+        f"{crc32(_VARYING_TEXT_PATTERN.sub('', warning).encode()):08x}" for warning in warnings
+    )
+    return build_finding(
         Code.RUN_WARNING, at, f"the {work} warned: {'; '.join(warnings)}", subject=work, causes=causes
     )
 
 
-def findings_of_restore(namespace: str, name: str, status: RestoreStatus) -> Iterator[Finding]:
+def restore_findings(namespace: str, name: str, status: RestoreStatus) -> Iterator[Finding]:
     """Yield the findings of a finished restore: its failure, remaining manual steps, and warnings."""
     completed_at = status.completion_time
     if completed_at is None:
@@ -40,7 +42,7 @@ def findings_of_restore(namespace: str, name: str, status: RestoreStatus) -> Ite
 
     def restore_finding(code: Code, message: str, *, critical: bool = False) -> Finding:
         remedy = f"{CODES[code].remedy}: kubectl -n {namespace} describe openbaorestore {name}"
-        return found(
+        return build_finding(
             code, completed_at, message, critical=critical, remedy=remedy, subject=name, reason=status.reason
         )
 
@@ -54,6 +56,10 @@ def findings_of_restore(namespace: str, name: str, status: RestoreStatus) -> Ite
         message = f"the restore {name} needs manual action: {summarize_action(action)}"
         yield restore_finding(Code.RESTORE_UNFINISHED, message)
     if restart := status.condition(RESTART_REQUIRED):
-        yield found(Code.STALE_STANDBYS, restart.last_transition_time, in_brief(restart), subject=name)
-    if warnings := [warning for warning in warnings_of(status) if not warning.startswith(NOT_CHECKED)]:
-        yield run_warning(f"restore {name}", completed_at, warnings)
+        yield build_finding(
+            Code.STALE_STANDBYS, restart.last_transition_time, summarize_restart(restart), subject=name
+        )
+    if warnings := [
+        warning for warning in status_warnings(status) if not warning.startswith(NOT_CHECKED_PREFIX)
+    ]:
+        yield run_warning_finding(f"restore {name}", completed_at, warnings)

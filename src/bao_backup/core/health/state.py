@@ -14,12 +14,12 @@ from typing import NamedTuple
 from bao_backup.core.documents.secondary_targets import COPY, PRIMARY
 from bao_backup.core.documents.status import BackupStatus, Condition, TargetStatus
 from bao_backup.core.health.finding import Code, Finding
-from bao_backup.core.reconcile.backup.conditions import pending_pods
-from bao_backup.core.text import time_in_words
+from bao_backup.core.reconcile.backup.conditions import find_pending_pods_condition
+from bao_backup.core.text import format_time
 
 #: While the manager has one of these findings, the clusters' statuses may be outdated.
-_STATUS_IS_STALE = frozenset({Code.MANAGER_DOWN, Code.WRITES_REFUSED})
-_OF_TARGETS = frozenset(
+_STALE_STATUS_CODES = frozenset({Code.MANAGER_DOWN, Code.WRITES_REFUSED})
+_TARGET_CODES = frozenset(
     {
         Code.PRIMARY_TARGET_FAILING,
         Code.RETENTION_FAILED,
@@ -29,7 +29,7 @@ _OF_TARGETS = frozenset(
 
 READY = "Ready"
 #: Distinguishes our condition from another operator's, whose reasons may be the same.
-MARK = "bao-backup: "
+READY_MESSAGE_PREFIX = "bao-backup: "
 
 
 class LastBackup(IntEnum):
@@ -41,7 +41,7 @@ class LastBackup(IntEnum):
     RUNNING = 3
 
 
-def last_backup_of(status: BackupStatus) -> LastBackup:
+def last_backup_state(status: BackupStatus) -> LastBackup:
     """Return the state of the last backup."""
     if status.attempt is not None and status.attempt.under_way:
         return LastBackup.RUNNING
@@ -50,15 +50,17 @@ def last_backup_of(status: BackupStatus) -> LastBackup:
     return LastBackup.GOOD if status.last_backup_time else LastBackup.NONE
 
 
-def state_of(status: BackupStatus, findings: Sequence[Finding], of_manager: Sequence[Finding]) -> str:
+def summarize_state(
+    status: BackupStatus, findings: Sequence[Finding], manager_findings: Sequence[Finding]
+) -> str:
     """Return the cluster's state in one word: the first that applies. "Ready" requires no findings."""
     attempt = status.attempt
     waiting = status.waiting
     codes = {finding.code for finding in findings}
     # If the attempt's own slot is waiting, its run could not be created yet.
     running = attempt is not None and attempt.under_way and (waiting is None or waiting.slot != attempt.slot)
-    stuck = running and attempt is not None and pending_pods(status, attempt.name) is not None
-    stale = any(finding.code in _STATUS_IS_STALE for finding in of_manager)
+    stuck = running and attempt is not None and find_pending_pods_condition(status, attempt.name) is not None
+    stale = any(finding.code in _STALE_STATUS_CODES for finding in manager_findings)
     states = {
         "Running": running and not stuck and not stale,
         "Blocked": waiting is not None or stuck,
@@ -80,7 +82,7 @@ class TargetState(NamedTuple):
     findings: tuple[Finding, ...]
 
 
-def targets_of(status: BackupStatus, findings: Sequence[Finding]) -> list[TargetState]:
+def target_states(status: BackupStatus, findings: Sequence[Finding]) -> list[TargetState]:
     """Return the state of each target, primary first. Empty if none of `secondaryTargets` is known."""
     last_backups = filter(None, (status.last_primary_backup, status.last_successful_backup))
     backup_times = {backup.target or PRIMARY: backup.time for backup in last_backups}
@@ -101,7 +103,7 @@ def targets_of(status: BackupStatus, findings: Sequence[Finding]) -> list[Target
 
 def _affected_target(finding: Finding) -> str:
     """Return the name of the target that a finding is about, or "" if it is not about a target."""
-    if finding.code not in _OF_TARGETS:
+    if finding.code not in _TARGET_CODES:
         return ""
     return finding.subject or (COPY if finding.code.startswith("Copy") else PRIMARY)
 
@@ -124,12 +126,12 @@ def ready_condition(findings: Sequence[Finding], status: BackupStatus, now: date
         message = "no findings, and no backup yet"
     else:
         reason = "Healthy"
-        message = f"no findings; the last good backup was taken at {time_in_words(status.last_backup_time)}"
+        message = f"no findings; the last good backup was taken at {format_time(status.last_backup_time)}"
     return Condition(
         type=READY,
         status="False" if findings else "True",
         reason=reason,
-        message=MARK + message,
+        message=READY_MESSAGE_PREFIX + message,
         last_transition_time=now,
         observed_generation=status.observed_generation,
     )

@@ -15,45 +15,47 @@ from typing import NamedTuple, NoReturn
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.names import is_encrypted, plain_key
 from bao_backup.core.catalog.selection import (
     CLOCK_TOLERANCE,
     ENCRYPTION_STOPPED,
     Selection,
-    describe_newer,
-    encryption_stopped,
+    describe_skipped_newer,
+    find_encryption_stop,
 )
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import COPY, PRIMARY
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.health.finding import Code, Finding, found, worst_first
-from bao_backup.core.health.objectives import LEAST_GRACE, MOST_GRACE, Subject, judge_objectives
-from bao_backup.core.health.remedies import remedy_of_damage
-from bao_backup.core.resolve.overrides import copies_with
+from bao_backup.core.health.finding import Code, Finding, build_finding, worst_first
+from bao_backup.core.health.objectives import MAX_GRACE, MIN_GRACE, Subject, evaluate_objectives
+from bao_backup.core.health.remedies import damage_remedy
+from bao_backup.core.resolve.overrides import apply_copy_max_age
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.schedule.cron import Schedule
-from bao_backup.core.targets.copies import kept_there, missing_copies, offered_by_fallback
-from bao_backup.core.text import count_in_words, duration_in_words, time_in_words
+from bao_backup.core.targets.copies import kept_by_target, missing_copies, offered_by_fallback
+from bao_backup.core.text import format_count, format_time, humanize_duration
 
 #: The findings of `target_findings` that also apply to a target with copies, which may be archived.
-_OF_COPIES = {Code.SCRUB_FAILED, Code.ENCRYPTION_STOPPED}
-_LOOK = "check the manager and its recent runs; bao-backup list shows the backups and their states"
-_VERIFY = "bao-backup verify --all records the damage, and the next copy repairs a secondary target"
+_COPY_TARGET_CODES = {Code.SCRUB_FAILED, Code.ENCRYPTION_STOPPED}
+_CHECK_MANAGER_REMEDY = (
+    "check the manager and its recent runs; bao-backup list shows the backups and their states"
+)
+_VERIFY_REMEDY = "bao-backup verify --all records the damage, and the next copy repairs a secondary target"
 
 #: The copy rate that deadlines assume, in bytes per second.
 MIN_COPY_RATE = 2**20
 #: The minimum overhead of the age format: a header with one recipient and a nonce, and a tag per chunk.
-_MIN_AGE_HEADER = 184
-_AGE_TAG = 16
-_AGE_CHUNK = 64 * 1024
+_MIN_AGE_HEADER_BYTES = 184
+_AGE_TAG_BYTES = 16
+_AGE_CHUNK_BYTES = 64 * 1024
 
 
 def target_findings(
     backups: Sequence[StoredBackup],
     newest: StoredBackup | None,
-    refused: Sequence[str],
+    rejections: Sequence[str],
     max_age: timedelta,
     now: datetime,
 ) -> tuple[Finding, ...]:
@@ -70,26 +72,28 @@ def target_findings(
     newer = [backup for backup in backups if newest is None or backup.taken > newest.taken]
     broken = [backup for backup in newer if backup.damaged or backup.lost]
     status = BackupStatus(last_backup_time=newest.taken if newest else None)
-    if newest is None or judge_objectives(max_age, None, status, now)[Subject.BACKUP].is_missed(now):
-        findings.append(_overdue(newer, newest, refused, max_age, now))
-    elif refused or broken:
-        why = refused[0] if refused else f"{broken[0].key} is damaged or lost"
-        remedy = _LOOK if refused else remedy_of_damage(why)
-        findings.append(found(Code.SCRUB_FAILED, newer[0].taken if newer else now, why, remedy=remedy))
+    if newest is None or evaluate_objectives(max_age, None, status, now)[Subject.BACKUP].is_missed(now):
+        findings.append(_backup_overdue_finding(newer, newest, rejections, max_age, now))
+    elif rejections or broken:
+        why = rejections[0] if rejections else f"{broken[0].key} is damaged or lost"
+        remedy = _CHECK_MANAGER_REMEDY if rejections else damage_remedy(why)
+        findings.append(
+            build_finding(Code.SCRUB_FAILED, newer[0].taken if newer else now, why, remedy=remedy)
+        )
     if newest is not None and newest.archived:
         why = f"the newest backup {newest.key} is in an archive tier: a restore can take hours to start"
-        findings.append(found(Code.BACKUP_ARCHIVED, newest.taken, why))
-    if unencrypted := encryption_stopped(backups):
-        findings.append(found(Code.ENCRYPTION_STOPPED, unencrypted.taken, ENCRYPTION_STOPPED))
+        findings.append(build_finding(Code.BACKUP_ARCHIVED, newest.taken, why))
+    if unencrypted := find_encryption_stop(backups):
+        findings.append(build_finding(Code.ENCRYPTION_STOPPED, unencrypted.taken, ENCRYPTION_STOPPED))
     return worst_first(findings)
 
 
-class SeenTarget(NamedTuple):
+class ObservedTarget(NamedTuple):
     """The contents of one target. The first three fields are the arguments of `target_findings`."""
 
     backups: Sequence[StoredBackup]
     newest: StoredBackup | None
-    refused: Sequence[str]
+    rejections: Sequence[str]
     #: A message for each older backup whose size differs from its receipt.
     wrong_sizes: Sequence[str] = ()
     #: Describes both sides of the newest fork that waits for `accept`.
@@ -100,8 +104,8 @@ class SeenTarget(NamedTuple):
     signed: bool = False
 
 
-def findings_across(
-    seen: Mapping[str, SeenTarget | BaoBackupError],
+def assess_targets(
+    listings: Mapping[str, ObservedTarget | BaoBackupError],
     spec: BackupSpec | None,
     max_age: timedelta | None,
     now: datetime,
@@ -118,23 +122,23 @@ def findings_across(
         BaoBackupError: a trusted target could not be listed, and no other has a fresh backup. The health
             is unknown then, because that target may have one.
     """
-    reachable = {name: listing for name, listing in seen.items() if isinstance(listing, SeenTarget)}
-    trusted, listing_error = _select_trusted(seen, spec)
+    reachable = {name: listing for name, listing in listings.items() if isinstance(listing, ObservedTarget)}
+    trusted, listing_error = _select_trusted(listings, spec)
     newest_by_target = {
         name: target.newest for name, target in reachable.items() if name in trusted and target.newest
     }
     freshest_name = max(newest_by_target, key=lambda name: newest_by_target[name].taken, default=PRIMARY)
     newest = newest_by_target.get(freshest_name)
-    max_age = max_age or _max_age_of(spec, newest, now)
+    max_age = max_age or _configured_max_age(spec, newest, now)
 
     findings_by_target = {
-        name: target_findings(target.backups, target.newest, target.refused, max_age, now)
+        name: target_findings(target.backups, target.newest, target.rejections, max_age, now)
         for name, target in reachable.items()
     }
     fresh_names = {
         name for name in reachable if not _with_code(findings_by_target[name], Code.BACKUP_OVERDUE)
     }
-    untrusted_newer = _newer_elsewhere(reachable, newest, now)
+    untrusted_newer = _find_newer_backup(reachable, newest, now)
     if listing_error is not None and freshest_name not in fresh_names:
         _raise_listing_error(listing_error, untrusted_newer)
 
@@ -150,39 +154,39 @@ def findings_across(
 
     for name, target in reachable.items():
         rules = copy_rules(spec, name, now) if spec and spec.secondaries else None
-        originals = _originals(name, target, trusted)
+        originals = _backups_to_copy(name, target, trusted)
         overdue = overdue_copies(originals, target.backups, rules, max_age, now) if rules else []
 
         storage_findings = _select_storage_findings(
             findings_by_target[name], copies_only=name not in {PRIMARY, freshest_name}
         )
         if not _with_code(storage_findings, Code.SCRUB_FAILED):
-            storage_findings += _damage(target, overdue, rules, now)
-        findings += (_in_target(name, finding, spec) for finding in storage_findings)
+            storage_findings += _damage_findings(target, overdue, rules, now)
+        findings += (_attribute_to_target(name, finding, spec) for finding in storage_findings)
 
-        copies_every_backup = rules is not None and rules.schedule is None
+        copies_every_backup = rules is not None and rules.copy_schedule is None
         lags_behind_primary = PRIMARY in fresh_names and name not in fresh_names
         if overdue:
-            findings.append(_lacks_copies(name, overdue))
+            findings.append(_copy_overdue_finding(name, overdue))
         elif copies_every_backup and lags_behind_primary:
-            why = f"the target {name} has no good backup from the last {duration_in_words(max_age)}"
-            findings.append(found(Code.COPY_OVERDUE, now, why, subject=name))
+            why = f"the target {name} has no good backup from the last {humanize_duration(max_age)}"
+            findings.append(build_finding(Code.COPY_OVERDUE, now, why, subject=name))
 
-    findings += _holds(reachable)
-    findings += _failing_targets(seen, freshest_name, newest, now)
+    findings += _hold_findings(reachable)
+    findings += _failing_target_findings(listings, freshest_name, newest, now)
     return newest, worst_first(findings)
 
 
 def _select_trusted(
-    listings: Mapping[str, SeenTarget | BaoBackupError], spec: BackupSpec | None
-) -> tuple[dict[str, SeenTarget], BaoBackupError | None]:
+    listings: Mapping[str, ObservedTarget | BaoBackupError], spec: BackupSpec | None
+) -> tuple[dict[str, ObservedTarget], BaoBackupError | None]:
     """Return the primary and fallback targets that were listed, and the first error among the rest."""
     fallback_names = spec.fallback_names if spec else ()
-    trusted: dict[str, SeenTarget] = {}
+    trusted: dict[str, ObservedTarget] = {}
     first_error: BaoBackupError | None = None
     for name in (PRIMARY, *fallback_names):
         listing = listings[name]
-        if isinstance(listing, SeenTarget):
+        if isinstance(listing, ObservedTarget):
             trusted[name] = listing
         elif first_error is None:
             first_error = listing
@@ -197,7 +201,7 @@ def _with_code(findings: Sequence[Finding], code: Code) -> list[Finding]:
 def _select_storage_findings(findings: Sequence[Finding], *, copies_only: bool) -> list[Finding]:
     """Drop `BackupOverdue` from a target's findings and, with `copies_only`, those irrelevant to copies."""
     if copies_only:
-        return [finding for finding in findings if finding.code in _OF_COPIES]
+        return [finding for finding in findings if finding.code in _COPY_TARGET_CODES]
     return [finding for finding in findings if finding.code is not Code.BACKUP_OVERDUE]
 
 
@@ -220,13 +224,13 @@ class _NewerBackup(NamedTuple):
         )
 
 
-def _newer_elsewhere(
-    answered: Mapping[str, SeenTarget], newest: StoredBackup | None, now: datetime
+def _find_newer_backup(
+    targets: Mapping[str, ObservedTarget], newest: StoredBackup | None, now: datetime
 ) -> _NewerBackup | None:
     """Return the newest backup of all targets if it is newer than `newest`, or else None."""
     newer = (
         _NewerBackup(name, target.newest)
-        for name, target in answered.items()
+        for name, target in targets.items()
         if target.newest and (newest is None or target.newest.taken > newest.taken)
         # Skip a backup that arrived during the listings: the primary target may have it by now.
         if target.newest.modified <= now
@@ -242,42 +246,44 @@ def _raise_listing_error(error: BaoBackupError, newer: _NewerBackup | None) -> N
 
 
 def _missing_from_primary_findings(
-    newer: _NewerBackup, trusted: Mapping[str, SeenTarget]
+    newer: _NewerBackup, trusted: Mapping[str, ObservedTarget]
 ) -> Iterator[Finding]:
     """Yield `PrimaryTargetFailing` if no trusted target lists this backup."""
     if not _is_listed(newer.backup, list(trusted.values())):
         why = f"the primary target lacks the newest backup; {newer.description}"
-        yield found(Code.PRIMARY_TARGET_FAILING, newer.backup.taken, why, remedy=newer.remedy)
+        yield build_finding(Code.PRIMARY_TARGET_FAILING, newer.backup.taken, why, remedy=newer.remedy)
 
 
-def _is_listed(backup: StoredBackup, targets: Sequence[SeenTarget]) -> bool:
+def _is_listed(backup: StoredBackup, targets: Sequence[ObservedTarget]) -> bool:
     """Whether one of the targets has the backup in any state. A broken one has a finding of its own."""
     return any(
         plain_key(listed.key) == plain_key(backup.key) for target in targets for listed in target.backups
     )
 
 
-def _in_target(name: str, finding: Finding, spec: BackupSpec | None) -> Finding:
+def _attribute_to_target(name: str, finding: Finding, spec: BackupSpec | None) -> Finding:
     """Return the finding with its target named, since the same backup may be intact in another target."""
     subject = "" if name == PRIMARY else name
     secondary_names = spec.target_names[1:] if spec else None
-    if finding.remedy == remedy_of_damage(finding.message):
-        finding = replace(finding, remedy=remedy_of_damage(finding.message, subject, secondary_names, spec))
+    if finding.remedy == damage_remedy(finding.message):
+        finding = replace(finding, remedy=damage_remedy(finding.message, subject, secondary_names, spec))
     prefix = f"in the target {name}, " if secondary_names else ""
     return replace(finding, subject=subject, message=prefix + finding.message)
 
 
-def _max_age_of(spec: BackupSpec | None, newest: StoredBackup | None, now: datetime) -> timedelta:
+def _configured_max_age(spec: BackupSpec | None, newest: StoredBackup | None, now: datetime) -> timedelta:
     """Return the maximum age of the newest backup, derived from the document as a manager would."""
     assert spec is not None  # noqa: S101 - without a document, the caller has an age
     status = BackupStatus(last_backup_time=newest.taken if newest else None)
     schedule = Schedule.parse(spec.schedule, spec.time_zone)
-    objective = judge_objectives(spec, schedule, status, now)[Subject.BACKUP]
+    objective = evaluate_objectives(spec, schedule, status, now)[Subject.BACKUP]
     jitter = timedelta(seconds=spec.jitter_seconds if objective.by_schedule else 0)
     return objective.deadline.max_age + jitter
 
 
-def _originals(name: str, held: SeenTarget, trusted: Mapping[str, SeenTarget]) -> list[StoredBackup]:
+def _backups_to_copy(
+    name: str, target: ObservedTarget, trusted: Mapping[str, ObservedTarget]
+) -> list[StoredBackup]:
     """Return the backups of the other trusted targets that are copied to the target `name`, newest first."""
     originals: dict[str, StoredBackup] = {}
     for source_name, source_target in trusted.items():
@@ -286,21 +292,21 @@ def _originals(name: str, held: SeenTarget, trusted: Mapping[str, SeenTarget]) -
         offered = (
             source_target.backups
             if source_name == PRIMARY
-            else offered_by_fallback(source_target.backups, held.backups, signed=held.signed)
+            else offered_by_fallback(source_target.backups, target.backups, signed=target.signed)
         )
         for backup in offered:
             if backup.good or plain_key(backup.key) not in originals:
                 originals[plain_key(backup.key)] = backup
-    return sorted(originals.values(), key=age_order, reverse=True)
+    return sorted(originals.values(), key=age_sort_key, reverse=True)
 
 
-def _holds(answered: Mapping[str, SeenTarget]) -> Iterator[Finding]:
+def _hold_findings(targets: Mapping[str, ObservedTarget]) -> Iterator[Finding]:
     """Yield a finding for each target's newest `shrunk` and `forked` mark.
 
     A mark that several targets share is reported only for the first.
     """
     reported: set[tuple[Code, str]] = set()
-    for name, target in answered.items():
+    for name, target in targets.items():
         shrunk = [backup for backup in target.backups if backup.shrunk]
         forked = [backup for backup in target.backups if backup.forked]
         for code, marked in ((Code.INVENTORY_DROPPED, shrunk), (Code.CLUSTER_FORKED, forked)):
@@ -308,12 +314,12 @@ def _holds(answered: Mapping[str, SeenTarget]) -> Iterator[Finding]:
                 why = target.fork if code is Code.CLUSTER_FORKED else target.loss
                 prefix = "" if name == PRIMARY else f"in the target {name}, "
                 subject = "" if name == PRIMARY else name
-                yield found(code, marked[0].taken, prefix + why, subject=subject)
+                yield build_finding(code, marked[0].taken, prefix + why, subject=subject)
             reported.update((code, plain_key(backup.key)) for backup in marked)
 
 
-def _damage(
-    held: SeenTarget, overdue: Sequence[OverdueCopy], rules: CopyRules | None, now: datetime
+def _damage_findings(
+    target: ObservedTarget, overdue: Sequence[OverdueCopy], rules: CopyRules | None, now: datetime
 ) -> Iterator[Finding]:
     """Yield a finding if a target has damaged or lost backups, or else backups of the wrong size.
 
@@ -322,7 +328,7 @@ def _damage(
     overdue_keys = {plain_key(copy.backup.key) for copy in overdue}
     window = rules.window if rules else None
     broken = []
-    for backup in held.backups:
+    for backup in target.backups:
         # Beyond `maxAge`, a target deletes by its own rules, and may leave receipts behind.
         is_lost = backup.lost and (window is None or now - backup.taken <= window)
         if (backup.damaged or is_lost) and plain_key(backup.key) not in overdue_keys:
@@ -330,43 +336,46 @@ def _damage(
     if broken:
         more = f"; so are {len(broken) - 1} more" if len(broken) > 1 else ""
         why = f"{broken[0].key} is damaged or lost{more}"
-        yield found(Code.SCRUB_FAILED, broken[0].taken, why, remedy=remedy_of_damage(why))
-    elif held.wrong_sizes:
-        yield found(Code.SCRUB_FAILED, now, held.wrong_sizes[0], remedy=_VERIFY)
+        yield build_finding(Code.SCRUB_FAILED, broken[0].taken, why, remedy=damage_remedy(why))
+    elif target.wrong_sizes:
+        yield build_finding(Code.SCRUB_FAILED, now, target.wrong_sizes[0], remedy=_VERIFY_REMEDY)
 
 
-def _lacks_copies(name: str, overdue: Sequence[OverdueCopy]) -> Finding:
+def _copy_overdue_finding(name: str, overdue: Sequence[OverdueCopy]) -> Finding:
     names = [copy.backup.key.rpartition("/")[2] for copy in overdue]
     detail = names[0] if len(names) == 1 else f"the newest is {names[0]}"
-    why = f"the target {name} has no good copy of {count_in_words(len(names), 'backup')}: {detail}"
+    why = f"the target {name} has no good copy of {format_count(len(names), 'backup')}: {detail}"
     since = min(copy.since for copy in overdue)
     remedy = f"run bao-backup copy --into {name} with the cluster's document, and check its output"
-    return found(Code.COPY_OVERDUE, since, why, remedy=remedy, subject=name, causes=names)
+    return build_finding(Code.COPY_OVERDUE, since, why, remedy=remedy, subject=name, causes=names)
 
 
-def _failing_targets(
-    seen: Mapping[str, SeenTarget | BaoBackupError], best: str, newest: StoredBackup | None, now: datetime
+def _failing_target_findings(
+    listings: Mapping[str, ObservedTarget | BaoBackupError],
+    freshest_name: str,
+    newest: StoredBackup | None,
+    now: datetime,
 ) -> Iterator[Finding]:
     """Yield findings for targets that could not be listed, and for a primary without the newest backup."""
-    primary = seen[PRIMARY]
+    primary = listings[PRIMARY]
     if isinstance(primary, BaoBackupError):
         why = f"the primary target could not be listed; {primary.reason}: {primary.message}"
-        yield found(Code.PRIMARY_TARGET_FAILING, now, why, reason=primary.reason)
+        yield build_finding(Code.PRIMARY_TARGET_FAILING, now, why, reason=primary.reason)
     elif newest is not None and plain_key(newest.key) not in {
         plain_key(backup.key) for backup in primary.backups
     }:
-        why = f"the last backup is in the target {best}, and not in the primary one"
-        yield found(Code.PRIMARY_TARGET_FAILING, newest.taken, why, remedy=_LOOK)
-    for name, error in seen.items():
+        why = f"the last backup is in the target {freshest_name}, and not in the primary one"
+        yield build_finding(Code.PRIMARY_TARGET_FAILING, newest.taken, why, remedy=_CHECK_MANAGER_REMEDY)
+    for name, error in listings.items():
         if name != PRIMARY and isinstance(error, BaoBackupError):
             why = f"the target {name} could not be listed; {error.reason}: {error.message}"
-            yield found(Code.COPY_FAILED, now, why, reason=error.reason, subject=name)
+            yield build_finding(Code.COPY_FAILED, now, why, reason=error.reason, subject=name)
 
 
-def _overdue(
+def _backup_overdue_finding(
     newer: Sequence[StoredBackup],
     newest: StoredBackup | None,
-    refused: Sequence[str],
+    rejections: Sequence[str],
     max_age: timedelta,
     now: datetime,
 ) -> Finding:
@@ -378,23 +387,26 @@ def _overdue(
         since = now
         parts = ["the target has no good backup"]
         if newer:
-            parts.append(f"none of its {count_in_words(len(newer), 'backup')} can be used")
+            parts.append(f"none of its {format_count(len(newer), 'backup')} can be used")
     else:
-        limit = duration_in_words(max_age)
+        limit = humanize_duration(max_age)
         since = newest.taken + max_age
-        parts = [f"the last good backup was taken at {time_in_words(newest.taken)}, more than {limit} ago"]
-        parts += describe_newer(newest, newer, now + CLOCK_TOLERANCE)
-    return found(
-        Code.BACKUP_OVERDUE, since, "; ".join((*parts, *refused[:1], *future_dated[:1])), remedy=_LOOK
+        parts = [f"the last good backup was taken at {format_time(newest.taken)}, more than {limit} ago"]
+        parts += describe_skipped_newer(newest, newer, now + CLOCK_TOLERANCE)
+    return build_finding(
+        Code.BACKUP_OVERDUE,
+        since,
+        "; ".join((*parts, *rejections[:1], *future_dated[:1])),
+        remedy=_CHECK_MANAGER_REMEDY,
     )
 
 
 class CopyRules(NamedTuple):
     """When a target gets copies, and which ones it keeps."""
 
-    backups: Schedule
+    backup_schedule: Schedule
     #: None: copy after every backup.
-    schedule: Schedule | None
+    copy_schedule: Schedule | None
     policy: RetentionPolicy | None
     #: `spec.backup.copy.maxAge`: older backups are not copied.
     window: timedelta | None
@@ -412,12 +424,12 @@ class OverdueCopy(NamedTuple):
 
 def copy_rules(spec: BackupSpec, name: str, now: datetime) -> CopyRules:
     """Build the copy rules of the document's target `name`."""
-    target_spec = spec.at(name)
+    target_spec = spec.for_target(name)
     expression = next((target.schedule for target in spec.secondaries if target.name == name), "")
-    since = copies_with(spec, Selection(), now).since if name == COPY else None
+    since = apply_copy_max_age(spec, Selection(), now).since if name == COPY else None
     return CopyRules(
-        backups=Schedule.parse(spec.schedule, spec.time_zone),
-        schedule=Schedule.parse(expression, spec.time_zone) if expression else None,
+        backup_schedule=Schedule.parse(spec.schedule, spec.time_zone),
+        copy_schedule=Schedule.parse(expression, spec.time_zone) if expression else None,
         policy=target_spec.policy,
         window=now - since if since else None,
         timeout=timedelta(seconds=spec.active_deadline_seconds),
@@ -447,23 +459,25 @@ def overdue_copies(
         return []
     good_copies = [copy for copy in copies if copy.good]
     broken_keys = {plain_key(copy.key) for copy in copies if copy.damaged or copy.lost}
-    was_skipped = _gap_test(good_copies, rules)
+    was_skipped = _build_skipped_predicate(good_copies, rules)
     deadlines = {}
-    for backup, deadline in _deadlines(missing, originals, good_copies, rules, max_age, now):
+    for backup, deadline in _copy_deadlines(missing, originals, good_copies, rules, max_age, now):
         if deadline <= now or was_skipped(backup.taken) or plain_key(backup.key) in broken_keys:
             deadlines[backup.key] = min(deadline, now)
     if not deadlines:
-        stopped_since = _stopped_since(originals, good_copies, rules, max_age)
+        stopped_since = _copies_stopped_since(originals, good_copies, rules, max_age)
         if stopped_since and stopped_since <= now:
             deadlines[missing[0].key] = stopped_since
     # Apply retention to the due backups only: a newer one that is not due yet has displaced none of them.
-    due = _within_window([backup for backup in missing if backup.key in deadlines], good_copies, rules, now)
+    due = _filter_by_window(
+        [backup for backup in missing if backup.key in deadlines], good_copies, rules, now
+    )
     if rules.policy is not None:
-        due = kept_there(due, copies, rules.policy, now)
+        due = kept_by_target(due, copies, rules.policy, now)
     return [OverdueCopy(backup, deadlines[backup.key]) for backup in due]
 
 
-def _deadlines(
+def _copy_deadlines(
     missing: Sequence[StoredBackup],
     originals: Sequence[StoredBackup],
     copies: Sequence[StoredBackup],
@@ -472,12 +486,12 @@ def _deadlines(
     now: datetime,
 ) -> Iterator[tuple[StoredBackup, datetime]]:
     """Yield each missing backup with the time by which its copy must be complete."""
-    schedule = rules.schedule
-    grace = MOST_GRACE
+    schedule = rules.copy_schedule
+    grace = MAX_GRACE
     if schedule is not None:
         slot = schedule.next_after(now)
         period = schedule.next_after(slot) - slot
-        grace = min(max(period, LEAST_GRACE), MOST_GRACE)
+        grace = min(max(period, MIN_GRACE), MAX_GRACE)
     grace = min(grace, max_age)
     backup_times = sorted(backup.modified for backup in originals)
     copy_times = sorted(copy.modified for copy in copies)
@@ -489,13 +503,13 @@ def _deadlines(
             start = stored_at
         else:
             manager_start = schedule.next_after(stored_at)
-            cron_start = _start_from_cron(stored_at, backup_times, copy_times, schedule, max_age)
+            cron_start = _cron_copy_start(stored_at, backup_times, copy_times, schedule, max_age)
             start = max(manager_start, cron_start)
         transfer_time = min(timedelta(seconds=total_bytes // rules.bytes_per_second), rules.timeout)
         yield backup, start + grace + transfer_time
 
 
-def _stopped_since(
+def _copies_stopped_since(
     originals: Sequence[StoredBackup], copies: Sequence[StoredBackup], rules: CopyRules, max_age: timedelta
 ) -> datetime | None:
     """Return when the next scheduled copy was due, if the newest copy is older than all originals.
@@ -503,24 +517,24 @@ def _stopped_since(
     Returns None otherwise. A short retention deletes each backup before its copy is overdue, so no single
     backup shows that copying has stopped.
     """
-    if rules.schedule is None or not copies or originals[-1].taken <= copies[0].taken:
+    if rules.copy_schedule is None or not copies or originals[-1].taken <= copies[0].taken:
         return None
     # The next backup came within `max_age`, and cron needs another one after the slot.
-    slot = rules.schedule.next_after(max(copies[0].taken + max_age, copies[0].modified))
-    return slot + max_age + MOST_GRACE
+    slot = rules.copy_schedule.next_after(max(copies[0].taken + max_age, copies[0].modified))
+    return slot + max_age + MAX_GRACE
 
 
 def _stored_at(backup: StoredBackup, rules: CopyRules) -> datetime:
     """Return when the backup was first stored. A rewrite by a repair or move gets no new grace period."""
     if backup.modified <= backup.taken + rules.timeout:
         return backup.modified
-    return min(backup.modified, rules.backups.next_after(backup.taken) + rules.timeout)
+    return min(backup.modified, rules.backup_schedule.next_after(backup.taken) + rules.timeout)
 
 
-def _start_from_cron(
-    stored: datetime,
-    runs: Sequence[datetime],
-    writes: Sequence[datetime],
+def _cron_copy_start(
+    stored_at: datetime,
+    backup_times: Sequence[datetime],
+    copy_times: Sequence[datetime],
     schedule: Schedule,
     max_age: timedelta,
 ) -> datetime:
@@ -528,30 +542,32 @@ def _start_from_cron(
 
     That command copies with the first backup after the slot that follows the previous copy.
     """
-    earlier_copies = bisect_left(writes, stored)
+    earlier_copies = bisect_left(copy_times, stored_at)
     if not earlier_copies:
-        return stored
-    previous_copy = writes[earlier_copies - 1]
+        return stored_at
+    previous_copy = copy_times[earlier_copies - 1]
     slot = schedule.next_after(previous_copy)
-    if slot <= stored or _follows_slot(previous_copy, runs, schedule):
-        return stored
+    if slot <= stored_at or _was_started_by_slot(previous_copy, backup_times, schedule):
+        return stored_at
     latest_start = slot + max_age
-    next_backup = bisect_left(runs, slot)
-    return min(runs[next_backup], latest_start) if next_backup < len(runs) else latest_start
+    next_backup = bisect_left(backup_times, slot)
+    return min(backup_times[next_backup], latest_start) if next_backup < len(backup_times) else latest_start
 
 
-def _follows_slot(written: datetime, runs: Sequence[datetime], schedule: Schedule) -> bool:
+def _was_started_by_slot(copied_at: datetime, backup_times: Sequence[datetime], schedule: Schedule) -> bool:
     """Whether a slot, rather than a backup, started this copy. Then the next copy needs no backup either."""
-    slot = schedule.latest_between(written - MOST_GRACE, written)
-    return slot is not None and not any(slot - MOST_GRACE <= backup_time <= written for backup_time in runs)
+    slot = schedule.latest_between(copied_at - MAX_GRACE, copied_at)
+    return slot is not None and not any(
+        slot - MAX_GRACE <= backup_time <= copied_at for backup_time in backup_times
+    )
 
 
-def _gap_test(copies: Sequence[StoredBackup], rules: CopyRules) -> Callable[[datetime], bool]:
+def _build_skipped_predicate(copies: Sequence[StoredBackup], rules: CopyRules) -> Callable[[datetime], bool]:
     """Return a predicate: do the copies show that a run skipped the backup taken at a given time?"""
     if not copies:
         return lambda _taken: False
     newest = copies[0].taken
-    if rules.schedule is None:
+    if rules.copy_schedule is None:
         return lambda taken: taken < newest
     # A scheduled run has many backups to copy, the newest first. It may still be busy with those between
     # the one that it wrote last and the copies of the previous run.
@@ -560,12 +576,12 @@ def _gap_test(copies: Sequence[StoredBackup], rules: CopyRules) -> Callable[[dat
     return lambda taken: last_written < taken < newest or (previous is not None and taken < previous)
 
 
-def _within_window(
+def _filter_by_window(
     due: Sequence[StoredBackup], copies: Sequence[StoredBackup], rules: CopyRules, now: datetime
 ) -> Sequence[StoredBackup]:
     """Drop the due backups that are older than `maxAge`: the target may have deleted them by itself."""
     window = rules.window
-    schedule = rules.schedule
+    schedule = rules.copy_schedule
     if window is None or schedule is None or not due:
         return due
     if recent := [backup for backup in due if now - backup.taken <= window]:
@@ -576,13 +592,15 @@ def _within_window(
     return [newest] if was_in_window and not any(copy.taken > newest.taken for copy in copies) else []
 
 
-def of_doubtful_size(held: Mapping[str, Sequence[StoredBackup]]) -> dict[str, list[StoredBackup]]:
+def find_size_mismatches(
+    backups_by_target: Mapping[str, Sequence[StoredBackup]],
+) -> dict[str, list[StoredBackup]]:
     """Return, by target, the good backups whose size is inconsistent with another target's copy.
 
     Only their receipts show which one is wrong, if any: separate encryptions differ in size.
     """
     by_key: dict[str, list[tuple[str, StoredBackup]]] = {}
-    for name, backups in held.items():
+    for name, backups in backups_by_target.items():
         for backup in backups:
             if backup.good:
                 by_key.setdefault(plain_key(backup.key), []).append((name, backup))
@@ -590,17 +608,17 @@ def of_doubtful_size(held: Mapping[str, Sequence[StoredBackup]]) -> dict[str, li
     for copies in by_key.values():
         plain = {copy.size for _, copy in copies if not is_encrypted(copy.key)}
         encrypted = {copy.size for _, copy in copies if is_encrypted(copy.key)}
-        if not _sizes_fit(plain, encrypted):
+        if not _sizes_are_consistent(plain, encrypted):
             for name, copy in copies:
                 mismatches.setdefault(name, []).append(copy)
     return mismatches
 
 
-def _sizes_fit(plain: set[int], encrypted: set[int]) -> bool:
+def _sizes_are_consistent(plain: set[int], encrypted: set[int]) -> bool:
     """Whether the sizes of a backup's unencrypted and encrypted copies agree, allowing for age's overhead."""
     if len(plain) != 1:
         return not plain and len(encrypted) == 1
     (size,) = plain
-    chunks = (size + _AGE_CHUNK - 1) // _AGE_CHUNK
-    min_encrypted_size = size + _MIN_AGE_HEADER + _AGE_TAG * chunks
+    chunks = (size + _AGE_CHUNK_BYTES - 1) // _AGE_CHUNK_BYTES
+    min_encrypted_size = size + _MIN_AGE_HEADER_BYTES + _AGE_TAG_BYTES * chunks
     return all(encrypted_size >= min_encrypted_size for encrypted_size in encrypted)

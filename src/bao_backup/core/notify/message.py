@@ -16,21 +16,21 @@ import msgspec
 
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.health.finding import Code, Severity, is_damage
-from bao_backup.core.health.remedies import cause_of
-from bao_backup.core.notify.run_findings import FAILURES
+from bao_backup.core.health.remedies import describe_cause
+from bao_backup.core.notify.run_findings import FAILURE_CODE_BY_COMMAND
 from bao_backup.core.notify.summary import Summary
-from bao_backup.core.text import count_in_words, time_in_words
+from bao_backup.core.text import format_count, format_time
 from bao_backup.core.values import Moment, Value
 
 #: The number of findings that a message lists. Further ones are only counted.
-MOST_IN_JSON = 100
-MOST_IN_TEXT = 5
+MAX_JSON_FINDINGS = 100
+MAX_TEXT_FINDINGS = 5
 #: The lengths to which a finding's message is truncated, tried in order until the text fits.
-_DETAILS = (1000, 300, 100, 0)
+_DETAIL_LENGTHS = (1000, 300, 100, 0)
 #: Chat servers that accept the webhook truncate or reject a longer text.
-_LONGEST_TEXT = 4000
+_MAX_TEXT_LENGTH = 4000
 
-_SENTENCES: dict[str, str] = {
+_LEAD_SENTENCES: dict[str, str] = {
     Code.MANAGER_DOWN: "No manager is running, so no backup can start",
     Code.WRITES_REFUSED: "The manager cannot save its state, so no backup can start",
     Code.DOCUMENTS_UNREADABLE: "The manager cannot read its documents",
@@ -66,7 +66,7 @@ _SENTENCES: dict[str, str] = {
     Code.RECEIVER_UNKNOWN: "A document names a receiver that does not exist",
 }
 #: The subject of these is a secondary target, or empty.
-_OF_TARGETS = frozenset(
+_TARGET_CODES = frozenset(
     {
         Code.BACKUPS_MISSING,
         Code.CLUSTER_FORKED,
@@ -80,13 +80,13 @@ _OF_TARGETS = frozenset(
 
 #: No escape prevents a mention in every chat service, but a space does. Schedules and mail addresses are
 #: exempt.
-_MENTION = re.compile(
+_MENTION_PATTERN = re.compile(
     r"(?<![A-Za-z0-9])@(?!(?:yearly|annually|monthly|weekly|daily|midnight|hourly|every)(?![\w-]))(?=[^\s@])"
     r"|@(?=everyone|here|room)|(?<=<)[!#](?=\w)"
 )
 #: Matches only markup that can take effect. An asterisk after a space ends no emphasis, so schedules need no
 #: escape.
-_MARKDOWN = re.compile(r"[\\`<>\[\]]|(?<=\S)[*~]|(?<![^\W_])_|_(?![^\W_])|(?<=\|)\||^#")
+_MARKDOWN_PATTERN = re.compile(r"[\\`<>\[\]]|(?<=\S)[*~]|(?<![^\W_])_|_(?![^\W_])|(?<=\|)\||^#")
 
 
 def lead_sentence(code: str, reason: str, cluster: str, subject: str = "") -> str:
@@ -96,29 +96,29 @@ def lead_sentence(code: str, reason: str, cluster: str, subject: str = "") -> st
     """
     is_copy = code == Code.COPY_FAILED
     location = ""
-    if subject and code in _OF_TARGETS:
+    if subject and code in _TARGET_CODES:
         location = f" to the target {subject}" if is_copy else f" in the target {subject}"
     if is_damage(code, reason):
         consequence = ", and was not copied" if is_copy else ""
         return f"A stored backup of {cluster} is damaged{consequence}{location}."
-    if code not in _SENTENCES:
+    if code not in _LEAD_SENTENCES:
         return ""
-    sentence = _SENTENCES[code].format(cluster) + location
-    cause = cause_of(reason)
+    sentence = _LEAD_SENTENCES[code].format(cluster) + location
+    cause = describe_cause(reason)
     return f"{sentence}: {cause}." if cause else f"{sentence}."
 
 
-def as_text(line: str) -> str:
+def escape_text(line: str) -> str:
     """Reduce a text to one line, and disable its mentions, for a plain-text receiver."""
-    return _MENTION.sub(r"\g<0> ", one_line(line))
+    return _MENTION_PATTERN.sub(r"\g<0> ", one_line(line))
 
 
-def as_markdown(line: str) -> str:
+def escape_markdown(line: str) -> str:
     """Escape a line's mentions and markup for a receiver that renders Markdown."""
-    return _MARKDOWN.sub(r"\\\g<0>", as_text(line))
+    return _MARKDOWN_PATTERN.sub(r"\\\g<0>", escape_text(line))
 
 
-class State(StrEnum):
+class NoticeState(StrEnum):
     """The state of a finding, as a message reports it."""
 
     FIRING = "firing"
@@ -128,7 +128,7 @@ class State(StrEnum):
     REMOVED = "removed"
 
 
-class Kind(StrEnum):
+class MessageKind(StrEnum):
     """Why a message is sent."""
 
     FINDINGS = "findings"
@@ -143,7 +143,7 @@ class Kind(StrEnum):
 class Notice(Value, frozen=True, kw_only=True, omit_defaults=False):
     """One finding in a message."""
 
-    state: State
+    state: NoticeState
     #: NAMESPACE/NAME. Empty: the manager itself.
     cluster: str
     code: str
@@ -157,32 +157,34 @@ class Notice(Value, frozen=True, kw_only=True, omit_defaults=False):
     causes: tuple[str, ...] = ()
 
     @property
-    def over(self) -> bool:
+    def has_ended(self) -> bool:
         """Whether the finding was resolved or removed."""
-        return self.state in {State.RESOLVED, State.REMOVED}
+        return self.state in {NoticeState.RESOLVED, NoticeState.REMOVED}
 
     @property
     def label(self) -> str:
         """The label that begins its heading: "CRITICAL", "STILL WARNING", "RESOLVED"."""
-        if self.over:
+        if self.has_ended:
             return self.state.upper()
-        return f"STILL {self.severity.upper()}" if self.state is State.REMINDER else self.severity.upper()
+        return (
+            f"STILL {self.severity.upper()}" if self.state is NoticeState.REMINDER else self.severity.upper()
+        )
 
     @property
-    def who(self) -> str:
+    def cluster_label(self) -> str:
         """The cluster's name, or a substitute. A run from cron may fail before it knows its cluster."""
-        is_from_run = self.code in {*FAILURES.values(), Code.RUN_WARNING}
+        is_from_run = self.code in {*FAILURE_CODE_BY_COMMAND.values(), Code.RUN_WARNING}
         return self.cluster or ("an unknown cluster" if is_from_run else "the manager")
 
     @property
     def heading(self) -> str:
         """A heading such as "CRITICAL BackupFailing of default/vault"."""
         subject = f" ({self.subject})" if self.subject else ""
-        return f"{self.label} {self.code}{subject} of {self.who}"
+        return f"{self.label} {self.code}{subject} of {self.cluster_label}"
 
 
-def _is_short(_title: str, text: str) -> bool:
-    return len(text) <= _LONGEST_TEXT
+def _fits_default_limit(_title: str, text: str) -> bool:
+    return len(text) <= _MAX_TEXT_LENGTH
 
 
 class Message(Value, frozen=True, kw_only=True):
@@ -190,14 +192,14 @@ class Message(Value, frozen=True, kw_only=True):
 
     #: The same when the message is repeated.
     id: str
-    kind: Kind
+    kind: MessageKind
     time: Moment
     #: The sender, such as "serve on host-1".
     source: str
     #: The most urgent first.
     notices: tuple[Notice, ...] = ()
     #: The number of open findings for this receiver, including those that this message does not list.
-    open: int = 0
+    open_count: int = 0
     #: The address of the status page, if it is configured.
     page: str = ""
     summary: Summary | None = None
@@ -205,13 +207,13 @@ class Message(Value, frozen=True, kw_only=True):
     @property
     def severity(self) -> Severity | None:
         """The highest severity of the findings that have not ended."""
-        severities = {notice.severity for notice in self.notices if not notice.over}
+        severities = {notice.severity for notice in self.notices if not notice.has_ended}
         return Severity.CRITICAL if Severity.CRITICAL in severities else next(iter(severities), None)
 
     @property
     def title(self) -> str:
         """One line of plain text."""
-        return as_text(self._title)
+        return escape_text(self._unescaped_title)
 
     @property
     def text(self) -> str:
@@ -219,9 +221,9 @@ class Message(Value, frozen=True, kw_only=True):
         return self.render()[1]
 
     @property
-    def _title(self) -> str:
-        if self.kind is Kind.SUMMARY:
-            return f"bao-backup: summary, {count_in_words(self.open, 'open finding')}"
+    def _unescaped_title(self) -> str:
+        if self.kind is MessageKind.SUMMARY:
+            return f"bao-backup: summary, {format_count(self.open_count, 'open finding')}"
         if len(self.notices) == 1:
             return f"bao-backup: {self.notices[0].heading}"
         labels = Counter(notice.label for notice in self.notices)
@@ -229,16 +231,18 @@ class Message(Value, frozen=True, kw_only=True):
         return f"bao-backup: {counts or self.kind}"
 
     def render(
-        self, escape: Callable[[str], str] = as_text, fits: Callable[[str, str], bool] = _is_short
+        self,
+        escape: Callable[[str], str] = escape_text,
+        fits: Callable[[str, str], bool] = _fits_default_limit,
     ) -> tuple[str, str]:
         """Return the title and the most detailed text for which `fits(title, text)` holds.
 
         Each line is escaped. To shorten the text, details are dropped first, then findings, then lines from
         the end, so that the first sentence and its remedy stay.
         """
-        title = escape(self._title)
-        for max_notices in range(MOST_IN_TEXT, 0, -1):
-            detail_lengths = _DETAILS if max_notices == 1 else _DETAILS[:2]
+        title = escape(self._unescaped_title)
+        for max_notices in range(MAX_TEXT_FINDINGS, 0, -1):
+            detail_lengths = _DETAIL_LENGTHS if max_notices == 1 else _DETAIL_LENGTHS[:2]
             for detail_length in detail_lengths:
                 lines = [escape(line) for line in self._lines(max_notices, detail_length)]
                 if fits(title, "\n".join(lines)):
@@ -249,23 +253,25 @@ class Message(Value, frozen=True, kw_only=True):
             lines[0] = lines[0][: len(lines[0]) * 9 // 10]
         return title, "\n".join(lines).rstrip()
 
-    def _lines(self, shown: int, longest: int) -> Iterator[str]:
+    def _lines(self, max_notices: int, max_detail_length: int) -> Iterator[str]:
         """Yield the unescaped text. Notices beyond `max_notices` are grouped by label and code."""
-        if self.kind is Kind.TEST:
+        if self.kind is MessageKind.TEST:
             yield "This is a test notification. Findings will be delivered the same way."
         if self.summary is not None:
-            yield from self.summary.lines(shown * 2 if longest else 0)
-            yield f"{count_in_words(self.open, 'finding')} {'is' if self.open == 1 else 'are'} open."
+            yield from self.summary.lines(max_notices * 2 if max_detail_length else 0)
+            yield (
+                f"{format_count(self.open_count, 'finding')} {'is' if self.open_count == 1 else 'are'} open."
+            )
             yield ""
-        for notice in self.notices[:shown]:
-            yield from _describe(notice, longest)
+        for notice in self.notices[:max_notices]:
+            yield from _notice_lines(notice, max_detail_length)
             yield ""
         others: dict[str, list[str]] = {}
-        for notice in self.notices[shown:]:
-            others.setdefault(f"{notice.label} {notice.code}", []).append(notice.who)
+        for notice in self.notices[max_notices:]:
+            others.setdefault(f"{notice.label} {notice.code}", []).append(notice.cluster_label)
         for group, names in others.items():
-            more = f" and {len(names) - MOST_IN_TEXT} more" if len(names) > MOST_IN_TEXT else ""
-            yield f"Also {group}: {', '.join(names[:MOST_IN_TEXT])}{more}."
+            more = f" and {len(names) - MAX_TEXT_FINDINGS} more" if len(names) > MAX_TEXT_FINDINGS else ""
+            yield f"Also {group}: {', '.join(names[:MAX_TEXT_FINDINGS])}{more}."
         if others:
             yield "bao-backup status shows all findings."
         if self.page:
@@ -278,29 +284,29 @@ class Message(Value, frozen=True, kw_only=True):
         data = {
             "source": self.source,
             "severity": self.severity,
-            "open": self.open,
+            "open": self.open_count,
             "counts": [
                 {"state": state, "code": code, "severity": severity, "count": count}
                 for (state, code, severity), count in counts.items()
             ],
-            "findings": self.notices[:MOST_IN_JSON],
-            "omitted": max(0, len(self.notices) - MOST_IN_JSON),
+            "findings": self.notices[:MAX_JSON_FINDINGS],
+            "omitted": max(0, len(self.notices) - MAX_JSON_FINDINGS),
         }
         optional = {
             name: value for name, value in {"page": self.page, "summary": self.summary}.items() if value
         }
-        title, text = self.render(as_markdown)
+        title, text = self.render(escape_markdown)
         head = {"type": f"bao-backup.{self.kind}", "timestamp": self.time}
         return msgspec.json.encode(head | {"title": title, "text": text, "data": data | optional})
 
 
-def _describe(notice: Notice, longest: int) -> Iterator[str]:
+def _notice_lines(notice: Notice, max_detail_length: int) -> Iterator[str]:
     """Yield a notice's lines: its lead sentence, remedy, truncated details and heading."""
-    cluster_label = notice.who
-    since = time_in_words(notice.since)
-    if notice.state is State.REMOVED:
+    cluster_label = notice.cluster_label
+    since = format_time(notice.since)
+    if notice.state is NoticeState.REMOVED:
         yield f"No longer monitored for {cluster_label}: its document, or the relevant section, was removed."
-    elif notice.over:
+    elif notice.has_ended:
         yield f"Resolved for {cluster_label}."
     else:
         subject = notice.subject if notice.cluster else ""
@@ -308,15 +314,15 @@ def _describe(notice: Notice, longest: int) -> Iterator[str]:
         if sentence:
             yield sentence
         else:
-            message = _cut(notice.message, longest or _DETAILS[1])
+            message = _truncate_middle(notice.message, max_detail_length or _DETAIL_LENGTHS[1])
             yield f"{notice.cluster or cluster_label.capitalize()}: {message}"
         yield f"What to do: {notice.remedy}"
-        if sentence and longest:
+        if sentence and max_detail_length:
             details = notice.message.replace(f"; {notice.remedy}", "")
-            yield f"Details: {_cut(details, longest)}"
-    yield f"{notice.heading}, {'first seen' if notice.over else 'since'} {since}"
+            yield f"Details: {_truncate_middle(details, max_detail_length)}"
+    yield f"{notice.heading}, {'first seen' if notice.has_ended else 'since'} {since}"
 
 
-def _cut(text: str, longest: int) -> str:
+def _truncate_middle(text: str, max_length: int) -> str:
     """Shorten a text in the middle, because an error ends with its hint."""
-    return text if len(text) <= longest else f"{text[: longest // 2]} ... {text[-longest // 2 :]}"
+    return text if len(text) <= max_length else f"{text[: max_length // 2]} ... {text[-max_length // 2 :]}"

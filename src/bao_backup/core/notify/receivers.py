@@ -8,28 +8,28 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from bao_backup.core.assignments import UnclearLineError, read_assignments
-from bao_backup.core.notify.run_findings import FAILURES
+from bao_backup.core.assignments import UnclearLineError, parse_assignments
+from bao_backup.core.notify.run_findings import FAILURE_CODE_BY_COMMAND
 
 #: The name of the first unnamed receiver. The second is "default-2".
-DEFAULT = "default"
+DEFAULT_RECEIVER = "default"
 #: The name of the dead man's ping. "ping-scrub" is that of `scrub` from cron, and so on.
-PING = "ping"
+PING_RECEIVER = "ping"
 #: The Secret of `serve` with one key for each receiver.
-SECRET = "bao-backup-notify"  # noqa: S105 - its name
+RECEIVERS_SECRET = "bao-backup-notify"  # noqa: S105 - its name
 
-_NAMED = re.compile(r"([A-Za-z0-9][A-Za-z0-9._-]{0,62})\s*=\s*(.*)")
+_NAMED_RECEIVER_PATTERN = re.compile(r"([A-Za-z0-9][A-Za-z0-9._-]{0,62})\s*=\s*(.*)")
 #: How Healthchecks names a check: by its UUID, or by the project's ping key and a slug.
-CHECK_ID = r"[0-9a-f]{8}(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}|[\w-]{22}/[\w-]+"
+CHECK_ID_PATTERN = r"[0-9a-f]{8}(?:-?[0-9a-f]{4}){3}-?[0-9a-f]{12}|[\w-]{22}/[\w-]+"
 #: The hosted service, or a check on any server. `/log` changes no check's state.
-_HEALTHCHECKS = re.compile(
+_HEALTHCHECKS_URL_PATTERN = re.compile(
     r"https?://([^/@]*@)?((www\.)?(hc-ping\.com|hchk\.io)\.?(:\d+)?/"
-    rf"|[^?#]+/ping/({CHECK_ID})(?=[/?#]|$))"
+    rf"|[^?#]+/ping/({CHECK_ID_PATTERN})(?=[/?#]|$))"
     r"(?!([^?#]*/)?log/*([?#]|$))",
     re.IGNORECASE,
 )
 #: A push monitor of Uptime Kuma.
-KUMA = re.compile(r"https?://[^?#]+/api/push/[\w-]+/*([?#]|$)", re.IGNORECASE)
+KUMA_URL_PATTERN = re.compile(r"https?://[^?#]+/api/push/[\w-]+/*([?#]|$)", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
@@ -60,30 +60,35 @@ def parse_receivers(lines: Iterable[str]) -> tuple[Receiver, ...]:
     receivers = []
     unnamed_count = 0
     for line in map(str.strip, lines):
-        if assigned := _as_in_a_shell(line):
+        if assigned := _parse_shell_assignments(line):
             receivers += assigned
             continue
         text = re.split(r"\s#(?:\s|$)", line)[0].rstrip()
-        if match := _NAMED.fullmatch(text):
+        if match := _NAMED_RECEIVER_PATTERN.fullmatch(text):
             receivers.append(Receiver(match[1], match[2].strip("\"'")))
         elif text and not text.startswith("#"):
             unnamed_count += 1
             receivers.append(
-                Receiver(DEFAULT if unnamed_count == 1 else f"{DEFAULT}-{unnamed_count}", text.strip("\"'"))
+                Receiver(
+                    DEFAULT_RECEIVER if unnamed_count == 1 else f"{DEFAULT_RECEIVER}-{unnamed_count}",
+                    text.strip("\"'"),
+                )
             )
     return tuple(receivers)
 
 
-def _as_in_a_shell(line: str) -> list[Receiver]:
+def _parse_shell_assignments(line: str) -> list[Receiver]:
     """Parse a line in shell syntax, with `export`, a comment or a semicolon. Returns [] for other lines.
 
     A bare URL may contain any character, so it is not parsed this way.
     """
     with suppress(UnclearLineError):
-        assignments = read_assignments(line) if re.search(r"\s|;$", line) else []
+        assignments = parse_assignments(line) if re.search(r"\s|;$", line) else []
         # Unless the later values are URLs too, the semicolon is part of the first URL.
         are_urls = all("://" in assignment.value for assignment in assignments[1:])
-        if are_urls and all(_NAMED.fullmatch(f"{assignment.name}=") for assignment in assignments):
+        if are_urls and all(
+            _NAMED_RECEIVER_PATTERN.fullmatch(f"{assignment.name}=") for assignment in assignments
+        ):
             return [Receiver(assignment.name, assignment.value) for assignment in assignments]
     return []
 
@@ -96,31 +101,31 @@ def watched_command(receiver: Receiver, command: str = "backup") -> str:
     words = re.split(r"[-_.]", receiver.name.lower())
     # A signed webhook, or a service, may have such a name by chance.
     is_plain_http = receiver.url.lower().startswith(("http://", "https://")) and "#" not in receiver.url
-    is_named_like_ping = words[0] in {PING, "healthchecks"} and is_plain_http
+    is_named_like_ping = words[0] in {PING_RECEIVER, "healthchecks"} and is_plain_http
     if not (is_named_like_ping or is_ping_name(receiver.name) or is_ping_url(receiver.url)):
         return ""
-    return next((word for word in words if word in FAILURES), command)
+    return next((word for word in words if word in FAILURE_CODE_BY_COMMAND), command)
 
 
 def is_ping_name(name: str) -> bool:
     """Whether the name is reserved for pings."""
-    return name.partition("-")[0] == PING
+    return name.partition("-")[0] == PING_RECEIVER
 
 
 def is_ping_url(url: str) -> bool:
     """Whether any request to the URL counts as a heartbeat, so that failures must not be posted to it."""
-    return bool(_HEALTHCHECKS.match(url) or KUMA.match(url))
+    return bool(_HEALTHCHECKS_URL_PATTERN.match(url) or KUMA_URL_PATTERN.match(url))
 
 
-def unknown_receivers(chosen: Iterable[str], names: Collection[str]) -> list[str]:
+def unknown_receivers(chosen: Iterable[str], available: Collection[str]) -> list[str]:
     """Return the receivers that a document chose, but that are not available for messages."""
-    return [name for name in chosen if name not in names]
+    return [name for name in chosen if name not in available]
 
 
-def receivers_for(chosen: Collection[str], names: Collection[str]) -> list[str]:
+def select_receivers(chosen: Collection[str], available: Collection[str]) -> list[str]:
     """Return the receivers to notify: the chosen ones, or else the default ones, or else all.
 
     A document that chooses an unknown receiver therefore loses no notifications.
     """
-    default = [name for name in names if name.partition("-")[0] == DEFAULT]
-    return [name for name in names if name in chosen] or default or list(names)
+    default = [name for name in available if name.partition("-")[0] == DEFAULT_RECEIVER]
+    return [name for name in available if name in chosen] or default or list(available)

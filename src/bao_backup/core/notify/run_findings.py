@@ -6,16 +6,16 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
-from bao_backup.core.health.finding import Code, Finding, failure, found
-from bao_backup.core.health.remedies import backup_named_in
-from bao_backup.core.health.run_warnings import run_warning
+from bao_backup.core.health.finding import Code, Finding, build_finding, failure_finding
+from bao_backup.core.health.remedies import first_backup_name
+from bao_backup.core.health.run_warnings import run_warning_finding
 from bao_backup.core.reconcile.backup.fallback import describe_fallback
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.warnings import warnings_to_tell
-from bao_backup.core.schedule.credential_expiry import is_due
+from bao_backup.core.run.warnings import warnings_to_notify
+from bao_backup.core.schedule.credential_expiry import is_warning_due
 
 #: Command -> the finding when it fails.
-FAILURES = {
+FAILURE_CODE_BY_COMMAND = {
     "backup": Code.BACKUP_FAILING,
     "scrub": Code.SCRUB_FAILED,
     "drill": Code.DRILL_FAILED,
@@ -32,37 +32,39 @@ class RunReport(NamedTuple):
     #: The result of the whole command.
     result: Result
     #: The result for each target that was tried. For `backup`, that of an attempt or of a copy.
-    tried: Mapping[str, Result]
+    target_results: Mapping[str, Result]
     #: The targets that the document configures for this command. None: unknown.
-    covered: Collection[str] | None = None
+    configured_targets: Collection[str] | None = None
     #: The target selected on the command line.
-    picked: str = ""
+    selected_target: str = ""
     #: Whether the backup job has found that the primary target lost its earlier backups.
     primary_emptied: bool = False
 
     @property
-    def holder(self) -> str:
+    def backup_target(self) -> str:
         """For `backup`: the target that has the new backup."""
-        return self.result.target or self.picked
+        return self.result.target or self.selected_target
 
 
 def run_findings(run: RunReport) -> Iterator[Finding]:
     """Yield the findings of a run. No manager retries it, so a failure is urgent."""
     command = run.command
     finished = run.result.finished
-    results = {run.picked: run.result} if command == "backup" else run.tried
+    results = {run.selected_target: run.result} if command == "backup" else run.target_results
     for name, result in results.items():
         if result.exit_code:
-            work = _work(command, name)
-            code = FAILURES[command]
-            yield failure(code, finished, work, result.reason, result.message, urgent=True, subject=name)
-    if warnings := warnings_to_tell(run.result, reports_holds=command == "backup"):
-        yield run_warning(command, finished, warnings)
+            work = _describe_work(command, name)
+            code = FAILURE_CODE_BY_COMMAND[command]
+            yield failure_finding(
+                code, finished, work, result.reason, result.message, urgent=True, subject=name
+            )
+    if warnings := warnings_to_notify(run.result, reports_holds=command == "backup"):
+        yield run_warning_finding(command, finished, warnings)
     if command == "backup" and run.result.succeeded:
         yield from _backup_findings(run)
 
 
-def _work(command: str, target: str) -> str:
+def _describe_work(command: str, target: str) -> str:
     preposition = "to" if command in {"backup", "copy"} else "of"
     return f"{command} {preposition} the target {target}" if target else command
 
@@ -71,37 +73,48 @@ def _backup_findings(run: RunReport) -> Iterator[Finding]:
     """Yield the findings of a successful backup: failed targets, retention, holds, encryption, expiry."""
     result = run.result
     finished = result.finished
-    for name, attempt in run.tried.items():
+    for name, attempt in run.target_results.items():
         if attempt.succeeded:
             continue
         if name:
-            yield failure(
-                Code.COPY_FAILED, finished, _work("copy", name), attempt.reason, attempt.message, subject=name
+            yield failure_finding(
+                Code.COPY_FAILED,
+                finished,
+                _describe_work("copy", name),
+                attempt.reason,
+                attempt.message,
+                subject=name,
             )
         else:
             message = describe_fallback(result.target, attempt.reason, attempt.message)
-            yield found(Code.PRIMARY_TARGET_FAILING, finished, message, reason=attempt.reason)
+            yield build_finding(Code.PRIMARY_TARGET_FAILING, finished, message, reason=attempt.reason)
     if result.retention is not None and result.retention.failed:
-        yield found(Code.RETENTION_FAILED, finished, result.retention.failed[0], subject=run.holder)
-    yield from _holds(run)
+        yield build_finding(
+            Code.RETENTION_FAILED, finished, result.retention.failed[0], subject=run.backup_target
+        )
+    yield from _hold_findings(run)
     if result.encryption_stopped:
-        yield found(Code.ENCRYPTION_STOPPED, finished, ENCRYPTION_STOPPED, subject=run.picked)
+        yield build_finding(
+            Code.ENCRYPTION_STOPPED, finished, ENCRYPTION_STOPPED, subject=run.selected_target
+        )
     for expiry in result.expiries:
-        if is_due(expiry, None, finished):
+        if is_warning_due(expiry, None, finished):
             message = expiry.describe(finished)
-            yield found(
+            yield build_finding(
                 Code.CREDENTIAL_EXPIRING, finished, message, remedy=expiry.remedy, subject=expiry.subject
             )
 
 
-def _holds(run: RunReport) -> Iterator[Finding]:
+def _hold_findings(run: RunReport) -> Iterator[Finding]:
     """Yield the fork and loss findings of each target. One shared with the source is reported once."""
     finished = run.result.finished
-    source = run.tried[run.holder]
-    for name, result in run.tried.items():
+    source = run.target_results[run.backup_target]
+    for name, result in run.target_results.items():
         prefix = f"in the target {name}, " if name else ""
-        if result.forked and (name == run.holder or not source.forked):
-            causes = (backup_named_in(result.forked),)
-            yield found(Code.CLUSTER_FORKED, finished, prefix + result.forked, subject=name, causes=causes)
-        if result.shrunk and (name == run.holder or not source.shrunk):
-            yield found(Code.INVENTORY_DROPPED, finished, prefix + result.loss_in_words, subject=name)
+        if result.forked and (name == run.backup_target or not source.forked):
+            causes = (first_backup_name(result.forked),)
+            yield build_finding(
+                Code.CLUSTER_FORKED, finished, prefix + result.forked, subject=name, causes=causes
+            )
+        if result.shrunk and (name == run.backup_target or not source.shrunk):
+            yield build_finding(Code.INVENTORY_DROPPED, finished, prefix + result.loss_in_words, subject=name)

@@ -13,12 +13,12 @@ from bao_backup.core.errors.drill import CanaryError, MountsNotServedError
 from bao_backup.core.health.finding import Code
 from bao_backup.core.health.resolution import Absence
 from bao_backup.core.notify.ledger import JobNotes
-from bao_backup.core.notify.run_findings import FAILURES, RunReport
+from bao_backup.core.notify.run_findings import FAILURE_CODE_BY_COMMAND, RunReport
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.repairs import DAMAGED_OR_LOST, misses_damage
-from bao_backup.core.targets.emptied import KnownHoldings, follow_holdings, is_primary_emptied
+from bao_backup.core.run.repairs import DAMAGED_OR_LOST_REASONS, may_have_missed_damage
+from bao_backup.core.targets.emptied import KnownHoldings, is_primary_emptied, update_known_holdings
 
-_OF_UNSEALING = (
+_UNSEAL_ERRORS = (
     keys.KeysUnusableError,
     keys.KeysRefusedError,
     keys.KeyServiceError,
@@ -28,45 +28,51 @@ _OF_UNSEALING = (
     MountsNotServedError,
 )
 #: A drill's failure reason -> the drill levels that retest it. A drill without keys retests none of them.
-_LEVELS_THAT_TEST = {
-    **{error.reason: {DrillLevel.UNSEALED, DrillLevel.ANSWERED} for error in _OF_UNSEALING},
+_RETESTING_LEVELS = {
+    **{error.reason: {DrillLevel.UNSEALED, DrillLevel.ANSWERED} for error in _UNSEAL_ERRORS},
     **{error.reason: {DrillLevel.ANSWERED} for error in (CanaryError, keys.SecretNotInBackupError)},
 }
 
 
-def notes_after(notes: JobNotes, run: RunReport, failed_before: Collection[str]) -> JobNotes:
+def update_job_notes(notes: JobNotes, run: RunReport, failed_before: Collection[str]) -> JobNotes:
     """Return the job's notes after this run. `failed_before` lists the targets with an open failure."""
-    configured = run.covered
+    configured = run.configured_targets
     holdings = tuple(
         entry
         for entry in notes.holdings
         if not entry.target or configured is None or entry.target in configured
     )
     damage = dict(notes.damage)
-    for target, result in run.tried.items():
-        holdings = follow_holdings(
+    for target, result in run.target_results.items():
+        holdings = update_known_holdings(
             holdings, target, result.holdings, result.finished, after_failure=target in failed_before
         )
-        if result.reason in DAMAGED_OR_LOST:
+        if result.reason in DAMAGED_OR_LOST_REASONS:
             damage[target] = bool(result.damaged)
-        elif result.succeeded and not _misses_damage(run, target, result, holdings):
+        elif result.succeeded and not _may_have_missed_damage(run, target, result, holdings):
             damage.pop(target, None)
     drill_failure = run.result.reason if run.command == "drill" and run.result.exit_code else ""
     return replace(notes, holdings=holdings, damage=damage, drill_failure=drill_failure)
 
 
-def _misses_damage(run: RunReport, target: str, result: Result, holdings: Sequence[KnownHoldings]) -> bool:
+def _may_have_missed_damage(
+    run: RunReport, target: str, result: Result, holdings: Sequence[KnownHoldings]
+) -> bool:
     """Whether the target's earlier damage may remain even though the run succeeded there."""
     if run.command == "backup":
-        return target != run.holder and misses_damage(result, emptied=is_primary_emptied(holdings))
+        return target != run.backup_target and may_have_missed_damage(
+            result, emptied=is_primary_emptied(holdings)
+        )
     reads_primary = run.command == "copy" or (run.command in {"scrub", "verify"} and not target)
     emptied = reads_primary and run.primary_emptied
-    return _found_nothing(run.command, result) or misses_damage(result, emptied=emptied)
+    return _passed_on_empty_target(run.command, result) or may_have_missed_damage(result, emptied=emptied)
 
 
-def backup_disproves(run: RunReport, code: str, target: str, since: datetime, of_job: JobNotes) -> bool:
+def backup_resolves_failure(
+    run: RunReport, code: str, target: str, since: datetime, job_notes: JobNotes
+) -> bool:
     """Whether what a backup run observed in this target resolves another job's failure there."""
-    result = run.tried.get(target)
+    result = run.target_results.get(target)
     if result is None or not result.succeeded or result.damaged is None:
         return False
 
@@ -76,73 +82,77 @@ def backup_disproves(run: RunReport, code: str, target: str, since: datetime, of
 
     match code:
         case Code.DRILL_FAILED:
-            levels = _LEVELS_THAT_TEST.get(of_job.drill_failure)
+            levels = _RETESTING_LEVELS.get(job_notes.drill_failure)
             return passed_since(result.last_drilled) and (levels is None or result.last_drill_level in levels)
         case Code.SCRUB_FAILED | Code.VERIFY_FAILED:
             # Unrecorded damage appears in no listing, whether or not it was repaired.
-            return result.damaged == 0 and of_job.damage.get(target, passed_since(result.last_verified))
+            return result.damaged == 0 and job_notes.damage.get(target, passed_since(result.last_verified))
         case Code.COPY_FAILED:
-            missed = target in of_job.damage and misses_damage(result, emptied=run.primary_emptied)
-            return target != run.holder and not missed
+            missed = target in job_notes.damage and may_have_missed_damage(
+                result, emptied=run.primary_emptied
+            )
+            return target != run.backup_target and not missed
         case _:
             return False
 
 
-def absence_after(run: RunReport, code: str, subject: str, notes: JobNotes) -> Absence:
+def classify_absence_after_run(run: RunReport, code: str, subject: str, notes: JobNotes) -> Absence:
     """Return why this run does not have a finding of the job's earlier runs. `notes` include this run."""
     if code == Code.CREDENTIAL_EXPIRING:  # its subject is not a target
-        return _repaired_if(_has_listed(run, run.picked))
-    if subject and run.covered is not None and subject not in run.covered:
+        return _repaired_if(_has_listed_target(run, run.selected_target))
+    if subject and run.configured_targets is not None and subject not in run.configured_targets:
         return Absence.UNWATCHED
     damaged = subject in notes.damage and code in {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.COPY_FAILED}
-    if code == FAILURES[run.command]:
-        return _repaired_if(_has_worked(run, subject) and not damaged)
-    target = subject or run.picked
-    result = run.tried.get(target)
+    if code == FAILURE_CODE_BY_COMMAND[run.command]:
+        return _repaired_if(_succeeded_in_target(run, subject) and not damaged)
+    target = subject or run.selected_target
+    result = run.target_results.get(target)
     if result is None or not result.succeeded or damaged:
         return Absence.UNKNOWN
-    if code == Code.RETENTION_FAILED and target == run.holder and result.retention is None:
+    if code == Code.RETENTION_FAILED and target == run.backup_target and result.retention is None:
         return Absence.UNWATCHED
-    return _repaired_if(_disproves(run, code, target, result))
+    return _repaired_if(_resolves_finding(run, code, target, result))
 
 
-def _has_worked(run: RunReport, target: str) -> bool:
+def _succeeded_in_target(run: RunReport, target: str) -> bool:
     # A run may have failed before it knew its target. That finding has no subject.
-    if run.command == "backup" or (not target and target not in run.tried):
+    if run.command == "backup" or (not target and target not in run.target_results):
         return run.result.succeeded
-    result = run.tried.get(target)
-    return result is not None and result.succeeded and not _found_nothing(run.command, result)
+    result = run.target_results.get(target)
+    return result is not None and result.succeeded and not _passed_on_empty_target(run.command, result)
 
 
-def _found_nothing(command: str, result: Result) -> bool:
+def _passed_on_empty_target(command: str, result: Result) -> bool:
     """Whether the command succeeded only because its target is empty, like a newly created folder."""
     if command == "prune":
         return result.retention is not None and not result.retention.kept
     return command in {"scrub", "verify"} and not result.stored
 
 
-def _disproves(run: RunReport, code: str, target: str, result: Result) -> bool:
+def _resolves_finding(run: RunReport, code: str, target: str, result: Result) -> bool:
     """Whether a successful backup or copy to this target resolves the finding."""
     match code:
         case Code.PRIMARY_TARGET_FAILING:
             return True
         case Code.COPY_FAILED:
-            return target != run.holder  # a fallback that took a backup may still lack the earlier ones
+            return (
+                target != run.backup_target
+            )  # a fallback that took a backup may still lack the earlier ones
         case Code.BACKUPS_MISSING:  # the job's notes have dropped the loss
             return result.holdings is not None
         case Code.CLUSTER_FORKED:
-            return _has_listed(run, target) and not result.forked
+            return _has_listed_target(run, target) and not result.forked
         case Code.INVENTORY_DROPPED:
-            return _has_listed(run, target) and not result.shrunk
+            return _has_listed_target(run, target) and not result.shrunk
         case _:
-            return _has_listed(run, target)
+            return _has_listed_target(run, target)
 
 
-def _has_listed(run: RunReport, target: str) -> bool:
+def _has_listed_target(run: RunReport, target: str) -> bool:
     """Whether the run listed the target's backups. A backup succeeds even if that listing fails."""
-    result = run.tried.get(target)
-    return result is not None and result.succeeded and (target != run.holder or result.stored > 0)
+    result = run.target_results.get(target)
+    return result is not None and result.succeeded and (target != run.backup_target or result.stored > 0)
 
 
-def _repaired_if(shown: bool) -> Absence:
-    return Absence.REPAIRED if shown else Absence.UNKNOWN
+def _repaired_if(is_repaired: bool) -> Absence:
+    return Absence.REPAIRED if is_repaired else Absence.UNKNOWN

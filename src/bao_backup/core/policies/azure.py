@@ -10,35 +10,41 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, command
-from bao_backup.core.policies.request import Operation, Permissions, PolicyRequest, Purpose, needed
-from bao_backup.core.policies.stores import JSON, Expiry, StorePolicies
-from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
+from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
+from bao_backup.core.policies.request import (
+    Operation,
+    Permissions,
+    PolicyRequest,
+    Purpose,
+    required_permissions,
+)
+from bao_backup.core.policies.stores import LIFECYCLE_JSON_FILE, LifecycleExpiry, StorePolicies
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
-ROLE = "store-role.json"
-CONDITION = "store-condition.txt"
+ROLE_FILE = "store-role.json"
+CONDITION_FILE = "store-condition.txt"
 #: The audience of a pod's token for Azure.
 AUDIENCE = "api://AzureADTokenExchange"
-_BLOBS = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
+_BLOB_ACTION_PREFIX = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
 _SUBSCRIPTION = "/subscriptions/<SUBSCRIPTION>"
 #: The read permission includes listing, and the write permission includes creating and replacing.
 _ACTIONS: Permissions = {
-    f"{_BLOBS}/read": {Operation.READ},
-    f"{_BLOBS}/write": {Operation.UPLOAD, Operation.WRITE},
-    f"{_BLOBS}/delete": {Operation.DELETE},
-    f"{_BLOBS}/tags/write": {Operation.TAG},
-    f"{_BLOBS}/immutableStorage/runAsSuperUser/action": {Operation.LOCK},
+    f"{_BLOB_ACTION_PREFIX}/read": {Operation.READ},
+    f"{_BLOB_ACTION_PREFIX}/write": {Operation.UPLOAD, Operation.WRITE},
+    f"{_BLOB_ACTION_PREFIX}/delete": {Operation.DELETE},
+    f"{_BLOB_ACTION_PREFIX}/tags/write": {Operation.TAG},
+    f"{_BLOB_ACTION_PREFIX}/immutableStorage/runAsSuperUser/action": {Operation.LOCK},
 }
 
 
 def azure_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the steps that create a custom role and assign it on the container."""
-    about = f"the container {request.target.bucket} of {request.where}"
-    steps = (_role_step(request), _assignment(request), *_identity(request))
+    about = f"the container {request.target.bucket} of {request.title}"
+    steps = (_role_step(request), _assignment_step(request), *_workload_identity_steps(request))
     return PolicyBundle(subject="store", about=about, steps=steps, notes=_notes(request))
 
 
-def role(request: PolicyRequest) -> dict[str, Any]:
+def role_definition(request: PolicyRequest) -> dict[str, Any]:
     """Build the custom role's definition. It allows only operations on blobs."""
     return {
         "Name": request.label,
@@ -46,51 +52,58 @@ def role(request: PolicyRequest) -> dict[str, Any]:
         "IsCustom": True,
         "Actions": [],
         "NotActions": [],
-        "DataActions": needed(_ACTIONS, request.operations.all),
+        "DataActions": required_permissions(_ACTIONS, request.operations.all),
         "NotDataActions": [],
         "AssignableScopes": [_SUBSCRIPTION],
     }
 
 
-def written_condition(request: PolicyRequest) -> str:
+def assignment_condition(request: PolicyRequest) -> str:
     """Build the role assignment condition that limits writes and deletes to certain names, or ""."""
     # These characters are special in patterns or string literals. ? matches any one character.
     prefix = re.sub(r"[*?\\']", "?", request.prefix)
 
     def restrict(patterns: tuple[str, ...], *actions: str) -> str:
         name_matches = " OR ".join(
-            f"@Resource[{_BLOBS}:path] StringLike '{prefix}/{pattern}'" for pattern in patterns
+            f"@Resource[{_BLOB_ACTION_PREFIX}:path] StringLike '{prefix}/{pattern}'" for pattern in patterns
         )
-        is_other_action = " AND ".join(f"!(ActionMatches{{'{_BLOBS}/{action}'}})" for action in actions)
+        is_other_action = " AND ".join(
+            f"!(ActionMatches{{'{_BLOB_ACTION_PREFIX}/{action}'}})" for action in actions
+        )
         return f"(({is_other_action}) OR ({name_matches}))" if patterns else ""
 
     operations = request.operations
-    limits = (restrict(operations.names, "write", "add/action"), restrict(operations.marks, "delete"))
+    limits = (
+        restrict(operations.restricted_patterns, "write", "add/action"),
+        restrict(operations.deletable_patterns, "delete"),
+    )
     return " AND ".join(filter(None, limits))
 
 
 def _role_step(request: PolicyRequest) -> PolicyStep:
-    create = command("az", "role", "definition", "create", "--role-definition", f"@{ROLE}")
+    create = shell_command("az", "role", "definition", "create", "--role-definition", f"@{ROLE_FILE}")
     return PolicyStep(
         why=(
             "Create the role. If you cannot create roles, use Storage Blob Data Contributor, which grants "
             "more permissions."
         ),
-        files=(File(name=ROLE, content=role(request)),),
+        files=(File(name=ROLE_FILE, content=role_definition(request)),),
         commands=(create,),
     )
 
 
-def _assignment(request: PolicyRequest) -> PolicyStep:
+def _assignment_step(request: PolicyRequest) -> PolicyStep:
     account = request.target.account or "<STORAGE-ACCOUNT>"
     scope = (
         f"{_SUBSCRIPTION}/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/"
         f"{account}/blobServices/default/containers/{request.target.bucket}"
     )
-    condition = written_condition(request)
-    files = (File(name=CONDITION, content=condition),) if condition else ()
-    condition_options = ("--condition", f"@{CONDITION}", "--condition-version", "2.0") if condition else ()
-    assign = command(
+    condition = assignment_condition(request)
+    files = (File(name=CONDITION_FILE, content=condition),) if condition else ()
+    condition_options = (
+        ("--condition", f"@{CONDITION_FILE}", "--condition-version", "2.0") if condition else ()
+    )
+    assign = shell_command(
         "az",
         "role",
         "assignment",
@@ -112,10 +125,10 @@ def _assignment(request: PolicyRequest) -> PolicyStep:
     )
 
 
-def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
-    if request.keys:
+def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
+    if request.has_static_keys:
         return ()
-    create = command(
+    create = shell_command(
         "az",
         "identity",
         "federated-credential",
@@ -167,9 +180,9 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     return tuple(notes)
 
 
-def azure_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> dict[str, Any]:
+def azure_rules(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) -> dict[str, Any]:
     """Build a storage account's management policy. Its prefixes start with the container's name."""
-    tag = {"name": EXPIRY_TAG, "op": "==", "value": EXPIRES}
+    tag = {"name": EXPIRY_TAG, "op": "==", "value": EXPIRY_TAG_EXPIRES}
     return {
         "rules": [
             {
@@ -190,12 +203,12 @@ def azure_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> dict[st
     }
 
 
-def azure_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[PolicyStep, ...]:
+def azure_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) -> tuple[PolicyStep, ...]:
     """Build the step that sets the account's lifecycle rules, if there are any."""
     if not expiries:
         return ()
     account = request.target.account or "<STORAGE-ACCOUNT>"
-    create = command(
+    create = shell_command(
         "az",
         "storage",
         "account",
@@ -206,7 +219,7 @@ def azure_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tup
         "--resource-group",
         "<RESOURCE-GROUP>",
         "--policy",
-        f"@{JSON}",
+        f"@{LIFECYCLE_JSON_FILE}",
     )
     why = (
         "Set the account's lifecycle rules. This replaces all existing rules, so add any that you want to "
@@ -214,7 +227,9 @@ def azure_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tup
     )
     return (
         PolicyStep(
-            why=why, files=(File(name=JSON, content=azure_rules(request, expiries)),), commands=(create,)
+            why=why,
+            files=(File(name=LIFECYCLE_JSON_FILE, content=azure_rules(request, expiries)),),
+            commands=(create,),
         ),
     )
 

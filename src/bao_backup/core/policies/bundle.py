@@ -11,11 +11,11 @@ import msgspec
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.values import Value
 
-_WIDTH = 100
-_END = "END"
+_LINE_WIDTH = 100
+_HEREDOC_DELIMITER = "END"
 
 #: Placeholders that only the reader can fill in: placeholder -> its meaning.
-BLANKS = {
+PLACEHOLDERS = {
     "<ISSUER>": (
         "the issuer URL of the runs' tokens: kubectl get --raw /.well-known/openid-configuration | jq -r "
         ".issuer (or pass --issuer)"
@@ -68,69 +68,76 @@ class PolicyBundle(Value, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
 
     @property
-    def blanks(self) -> dict[str, str]:
+    def placeholders(self) -> dict[str, str]:
         """The placeholders that the reader must fill in, with their meanings."""
         texts: list[str] = []
         for step in self.steps:
             texts += [file.text for file in step.files]
             texts += step.commands
         script = "\n".join(texts)
-        return {placeholder: meaning for placeholder, meaning in BLANKS.items() if placeholder in script}
+        return {
+            placeholder: meaning for placeholder, meaning in PLACEHOLDERS.items() if placeholder in script
+        }
 
 
-def command(*arguments: str) -> str:
+def shell_command(*arguments: str) -> str:
     """Format a shell command, quoting its arguments as needed and wrapping long lines."""
     lines = [""]
     for argument in map(shlex.quote, arguments):
-        if lines[-1] and len(lines[-1]) + len(argument) + 3 > _WIDTH:
+        if lines[-1] and len(lines[-1]) + len(argument) + 3 > _LINE_WIDTH:
             lines.append(f"  {argument}")
         else:
             lines[-1] += f" {argument}" if lines[-1] else argument
     return " \\\n".join(lines)
 
 
-def only_if(condition: str, *commands: str) -> str:
+def shell_if(condition: str, *commands: str) -> str:
     """Wrap commands in a shell `if`, which succeeds without running them if the condition is false."""
     return "\n".join((f"if {condition}; then", *(textwrap.indent(line, "  ") for line in commands), "fi"))
 
 
 def to_script(bundles: tuple[PolicyBundle, ...]) -> str:
     """Format bundles as one shell script, with the notes as comments."""
-    return "\n\n".join(_lines_of(bundle) for bundle in bundles)
+    return "\n\n".join(_format_bundle(bundle) for bundle in bundles)
 
 
-def to_value(bundle: PolicyBundle) -> dict[str, Any]:
+def to_json_value(bundle: PolicyBundle) -> dict[str, Any]:
     """Convert a bundle to a JSON value: files by name, commands, notes and placeholders."""
     return {
         "about": bundle.about,
         "files": {file.name: file.content for step in bundle.steps for file in step.files},
         "commands": [line for step in bundle.steps for line in step.commands],
         "notes": list(bundle.notes),
-        "fillIn": bundle.blanks,
+        "fillIn": bundle.placeholders,
     }
 
 
-def _lines_of(bundle: PolicyBundle) -> str:
-    parts = [_comment(f"{bundle.subject}: {bundle.about}")]
-    parts += [_comment(note, "- ") for note in bundle.notes]
+def _format_bundle(bundle: PolicyBundle) -> str:
+    parts = [_format_comment(f"{bundle.subject}: {bundle.about}")]
+    parts += [_format_comment(note, "- ") for note in bundle.notes]
     parts += [
-        _comment(f"{placeholder}: {meaning}", "fill in ") for placeholder, meaning in bundle.blanks.items()
+        _format_comment(f"{placeholder}: {meaning}", "fill in ")
+        for placeholder, meaning in bundle.placeholders.items()
     ]
     for number, step in enumerate(bundle.steps, 1):
-        parts += ["", _comment(step.why, f"{number}. ")]
+        parts += ["", _format_comment(step.why, f"{number}. ")]
         for file in step.files:
-            parts += [f"cat > {shlex.quote(file.name)} <<'{_END}'", file.text, _END]
+            parts += [
+                f"cat > {shlex.quote(file.name)} <<'{_HEREDOC_DELIMITER}'",
+                file.text,
+                _HEREDOC_DELIMITER,
+            ]
         parts += step.commands
     return "\n".join(parts)
 
 
-def _comment(text: str, mark: str = "") -> str:
+def _format_comment(text: str, bullet: str = "") -> str:
     """Wrap text as a shell comment, with a hanging indent after `bullet`."""
     return textwrap.fill(
         one_line(text),
-        _WIDTH,
-        initial_indent=f"# {mark}",
-        subsequent_indent="# " + " " * len(mark),
+        _LINE_WIDTH,
+        initial_indent=f"# {bullet}",
+        subsequent_indent="# " + " " * len(bullet),
         break_long_words=False,
         break_on_hyphens=False,
     )

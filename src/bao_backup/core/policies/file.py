@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep, command, only_if
+from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep, shell_command, shell_if
 from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.policies.stores import StorePolicies
 
 #: The system user that docs/start/embedded.md creates.
-USER = "bao-backup"
+SERVICE_USER = "bao-backup"
 #: The user and group of pods.
 POD_USER = 1000
 
@@ -16,9 +16,9 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the commands that create the folder and set its owner and mode."""
     mode = "0750"
     path = request.target.path
-    create = command("mkdir", "-p", "-m", mode, path)
-    can_set_owner = f'[ "$(id -u)" = 0 ] && id {USER} > /dev/null 2>&1'
-    set_owner = command("install", "-d", "-o", USER, "-g", USER, "-m", mode, path)
+    create = shell_command("mkdir", "-p", "-m", mode, path)
+    can_set_owner = f'[ "$(id -u)" = 0 ] && id {SERVICE_USER} > /dev/null 2>&1'
+    set_owner = shell_command("install", "-d", "-o", SERVICE_USER, "-g", SERVICE_USER, "-m", mode, path)
     notes = [
         (
             "New folders get mode 0750 and files 0640, reduced by the umask. They are owned by the "
@@ -34,12 +34,12 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
         notes.append("verify writes receipts and results only if it runs as that user.")
     why = (
         "Create the folder, writable only by the user who takes backups. When run as root, this makes the "
-        f"service user, {USER}, the owner, if that user exists."
+        f"service user, {SERVICE_USER}, the owner, if that user exists."
     )
     return PolicyBundle(
         subject="store",
-        about=f"the folder {request.target.path} of {request.where}",
-        steps=(PolicyStep(why=why, commands=(create, only_if(can_set_owner, set_owner))),),
+        about=f"the folder {request.target.path} of {request.title}",
+        steps=(PolicyStep(why=why, commands=(create, shell_if(can_set_owner, set_owner))),),
         notes=tuple(notes),
     )
 

@@ -12,14 +12,16 @@ from bao_backup.core.documents.target import WorkloadIdentity
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.run.tasks import document_at
+from bao_backup.core.run.tasks import document_for_target
 from bao_backup.core.server.auth_methods import AuthMethod
 
 #: The role that the existing operator creates with `selfInit.oidc`.
 OIDC_RESTORE_ROLE = "openbao-operator-restore"
 
 
-def request_of_document(document: OpenBaoCluster, purpose: Purpose, accounts: Accounts) -> PolicyRequest:
+def policy_request_for_document(
+    document: OpenBaoCluster, purpose: Purpose, accounts: Accounts
+) -> PolicyRequest:
     """Build the policy request for a document. `accounts` are the ServiceAccounts that the manager creates.
 
     Raises DocumentError for a document without `spec.backup`.
@@ -36,7 +38,7 @@ def request_of_document(document: OpenBaoCluster, purpose: Purpose, accounts: Ac
         retention = backup.policy
     if purpose is Purpose.COPY:
         if backup.copy is None:
-            raise _without_copies(metadata.namespace, metadata.name)
+            raise _missing_copy_error(metadata.namespace, metadata.name)
         target = replace(backup.copy.target, path_prefix=target.path_prefix)
         retention = None
     if backup.job_template and backup.job_template.service_account_name:
@@ -48,14 +50,14 @@ def request_of_document(document: OpenBaoCluster, purpose: Purpose, accounts: Ac
         target=target,
         retention=retention,
         auth=document.login,
-        seconds=backup.active_deadline_seconds,
+        deadline_seconds=backup.active_deadline_seconds,
         account=accounts.backup,
         issuer=oidc.issuer,
-        keys=bool(target.credentials_secret) and not target.role_arn,
+        has_static_keys=bool(target.credentials_secret) and not target.role_arn,
         annotations=(target.workload_identity or WorkloadIdentity()).service_account_annotations,
         project=target.gcs.project if target.gcs else "",
     )
-    return _for(request, purpose, accounts, _restore_role_login(document))
+    return _apply_purpose(request, purpose, accounts, _restore_role_login(document))
 
 
 def _restore_role_login(document: OpenBaoCluster) -> Auth | None:
@@ -75,30 +77,30 @@ def _restore_role_login(document: OpenBaoCluster) -> Auth | None:
     return Auth(method=AuthMethod.JWT, role=role, audience=oidc.audience)
 
 
-def request_of_target(
+def policy_request_for_target(
     document: OpenBaoCluster, name: str, purpose: Purpose, accounts: Accounts
 ) -> PolicyRequest:
     """Build the policy request for the target `name`.
 
     Backups to a secondary target get the permissions for copies, which also cover a fallback.
     """
-    target_document = document_at(document, name)
+    target_document = document_for_target(document, name)
     if name == PRIMARY or target_document.spec.backup is None:
-        return request_of_document(target_document, purpose, accounts)
+        return policy_request_for_document(target_document, purpose, accounts)
     if purpose not in {Purpose.BACKUP, Purpose.COPY}:
-        return replace(request_of_document(target_document, purpose, accounts), target_name=name)
-    request = request_of_document(target_document, Purpose.BACKUP, accounts)
+        return replace(policy_request_for_document(target_document, purpose, accounts), target_name=name)
+    request = policy_request_for_document(target_document, Purpose.BACKUP, accounts)
     return replace(request, purpose=Purpose.COPY, target_name=name)
 
 
-def request_of_run(settings: RunSettings, purpose: Purpose, accounts: Accounts) -> PolicyRequest:
+def policy_request_for_run(settings: RunSettings, purpose: Purpose, accounts: Accounts) -> PolicyRequest:
     """Build the policy request from a run's settings. `accounts` are the ServiceAccounts of its pods."""
     target = settings.target
     credentials = settings.credentials
     retention = settings.retention
     if purpose is Purpose.COPY:
         if settings.copies is None:
-            raise _without_copies(settings.namespace, settings.name)
+            raise _missing_copy_error(settings.namespace, settings.name)
         target = settings.copies.target
         credentials = settings.copies.credentials
         retention = None
@@ -109,19 +111,19 @@ def request_of_run(settings: RunSettings, purpose: Purpose, accounts: Accounts) 
         target=target,
         retention=retention,
         auth=settings.bao.auth,
-        seconds=settings.deadline_seconds,
+        deadline_seconds=settings.deadline_seconds,
         account=accounts.backup,
-        keys=bool(credentials.folder) and not target.role_arn,
+        has_static_keys=bool(credentials.folder) and not target.role_arn,
     )
-    return _for(request, purpose, accounts, None)
+    return _apply_purpose(request, purpose, accounts, None)
 
 
-def _without_copies(namespace: str, name: str) -> DocumentError:
+def _missing_copy_error(namespace: str, name: str) -> DocumentError:
     problem = Problem("spec.backup.copy", "expected this field, which says where copies are stored")
     return DocumentError(f"read the document {namespace}/{name}", [problem])
 
 
-def _for(
+def _apply_purpose(
     request: PolicyRequest, purpose: Purpose, accounts: Accounts, restore_login: Auth | None
 ) -> PolicyRequest:
     """Return the request with its purpose set, and with the identity that this purpose uses.
@@ -131,7 +133,9 @@ def _for(
     if purpose is Purpose.PRUNE:
         # Pruning always uses keys from a Secret: backups share its ServiceAccount, and could assume its
         # roles.
-        return replace(request, purpose=purpose, keys=True, target=replace(request.target, role_arn=""))
+        return replace(
+            request, purpose=purpose, has_static_keys=True, target=replace(request.target, role_arn="")
+        )
     if purpose is not Purpose.RESTORE:
         return replace(request, purpose=purpose)
     auth = restore_login
@@ -139,5 +143,5 @@ def _for(
         # An empty role is printed with the policy's name.
         auth = replace(request.auth, role="")
     return replace(
-        request, purpose=purpose, auth=auth, account=accounts.restore, beside=request.token_subject
+        request, purpose=purpose, auth=auth, account=accounts.restore, backup_subject=request.token_subject
     )

@@ -12,14 +12,20 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, command
-from bao_backup.core.policies.request import Operation, Permissions, PolicyRequest, Purpose, needed
-from bao_backup.core.policies.stores import JSON, Expiry, StorePolicies
+from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
+from bao_backup.core.policies.request import (
+    Operation,
+    Permissions,
+    PolicyRequest,
+    Purpose,
+    required_permissions,
+)
+from bao_backup.core.policies.stores import LIFECYCLE_JSON_FILE, LifecycleExpiry, StorePolicies
 
 #: The annotation that links a Kubernetes ServiceAccount to a Google service account.
-GKE_ACCOUNT = "iam.gke.io/gcp-service-account"
+GKE_ACCOUNT_ANNOTATION = "iam.gke.io/gcp-service-account"
 LIST_ROLE = "baoBackupList"
-CONDITION = "store-condition.json"
+CONDITION_FILE = "store-condition.json"
 _PERMISSIONS: Permissions = {
     "storage.objects.create": {Operation.UPLOAD, Operation.WRITE},
     "storage.objects.get": {Operation.READ},
@@ -32,63 +38,63 @@ class Grant(NamedTuple):
     """A role for objects, and the condition of its binding."""
 
     #: Distinguishes it from the other roles of the request. Empty for the first.
-    word: str
+    suffix: str
     permissions: list[str]
     expression: str
 
 
 def gcs_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the steps for a role on objects below the prefix, roles for certain names, and a list role."""
-    about = f"gs://{request.target.bucket}/{request.prefix}/ of {request.where}"
-    steps = (_roles(request), _bindings(request), *_identity(request))
+    about = f"gs://{request.target.bucket}/{request.prefix}/ of {request.title}"
+    steps = (_roles_step(request), _bindings_step(request), *_workload_identity_steps(request))
     return PolicyBundle(subject="store", about=about, steps=steps, notes=_notes(request))
 
 
-def permissions(request: PolicyRequest) -> list[str]:
+def object_permissions(request: PolicyRequest) -> list[str]:
     """Return the permissions needed on all objects below the prefix."""
-    return needed(_PERMISSIONS, request.operations.objects)
+    return required_permissions(_PERMISSIONS, request.operations.unrestricted)
 
 
-def grants(request: PolicyRequest) -> list[Grant]:
+def build_grants(request: PolicyRequest) -> list[Grant]:
     """Return the grant for all objects, followed by those that write and delete certain names."""
     operations = request.operations
-    base_permissions = permissions(request)
-    role_grants = [Grant("", base_permissions, _condition(request, "*"))]
+    base_permissions = object_permissions(request)
+    role_grants = [Grant("", base_permissions, _name_condition(request, "*"))]
     for suffix, allowed, patterns in (
-        ("write", operations.named, operations.names),
-        ("delete", {Operation.DELETE}, operations.marks),
+        ("write", operations.restricted, operations.restricted_patterns),
+        ("delete", {Operation.DELETE}, operations.deletable_patterns),
     ):
-        required = needed(_PERMISSIONS, allowed)
+        required = required_permissions(_PERMISSIONS, allowed)
         extra_permissions = [permission for permission in required if permission not in base_permissions]
         if extra_permissions and patterns:
-            expression = " || ".join(f"({_condition(request, pattern)})" for pattern in patterns)
+            expression = " || ".join(f"({_name_condition(request, pattern)})" for pattern in patterns)
             role_grants.append(Grant(suffix, extra_permissions, expression))
     return role_grants
 
 
-def _condition(request: PolicyRequest, pattern: str) -> str:
+def _name_condition(request: PolicyRequest, pattern: str) -> str:
     """Translate an object name pattern into a CEL expression. A second * stands for a timestamp."""
     start, _, end = pattern.partition("*")
-    parts = [f"resource.name.startsWith({_quoted(_objects(request) + start)})"]
+    parts = [f"resource.name.startsWith({_cel_string(_resource_prefix(request) + start)})"]
     if "*" in end:
         parts.append(
-            f"resource.name.extract({_quoted(end.replace('*', '{time}'))}).startsWith({_quoted('2')})"
+            f"resource.name.extract({_cel_string(end.replace('*', '{time}'))}).startsWith({_cel_string('2')})"
         )
     elif end:
-        parts.append(f"resource.name.endsWith({_quoted(end)})")
+        parts.append(f"resource.name.endsWith({_cel_string(end)})")
     return " && ".join(parts)
 
 
-def _roles(request: PolicyRequest) -> PolicyStep:
+def _roles_step(request: PolicyRequest) -> PolicyStep:
     def create(role: str, title: str, allowed: list[str]) -> str:
-        return command(
+        return shell_command(
             "gcloud",
             "iam",
             "roles",
             "create",
             role,
             "--project",
-            _project(request),
+            _project_id(request),
             "--title",
             title,
             "--permissions",
@@ -97,35 +103,35 @@ def _roles(request: PolicyRequest) -> PolicyStep:
 
     base_title = f"bao-backup, {request.purpose}"
     commands = []
-    for suffix, allowed, _ in grants(request):
+    for suffix, allowed, _ in build_grants(request):
         title = f"{base_title}, {suffix}" if suffix else base_title
-        commands.append(create(_role(request, suffix), title, allowed))
+        commands.append(create(_role_id(request, suffix), title, allowed))
     commands.append(create(LIST_ROLE, "bao-backup, list", ["storage.objects.list"]))
     return PolicyStep(why="Create roles with only the required permissions.", commands=tuple(commands))
 
 
-def _bindings(request: PolicyRequest) -> PolicyStep:
+def _bindings_step(request: PolicyRequest) -> PolicyStep:
     def bind(role: str, condition_option: str) -> str:
-        return command(
+        return shell_command(
             "gcloud",
             "storage",
             "buckets",
             "add-iam-policy-binding",
             f"gs://{request.target.bucket}",
             "--member",
-            f"serviceAccount:{_member(request)}",
+            f"serviceAccount:{_service_account_email(request)}",
             "--role",
-            f"projects/{_project(request)}/roles/{role}",
+            f"projects/{_project_id(request)}/roles/{role}",
             condition_option,
         )
 
     files = []
     commands = []
-    for suffix, _, expression in grants(request):
-        file_name = f"store-{suffix}-condition.json" if suffix else CONDITION
+    for suffix, _, expression in build_grants(request):
+        file_name = f"store-{suffix}-condition.json" if suffix else CONDITION_FILE
         title = f"{request.label}-{suffix}" if suffix else request.label
         files.append(File(name=file_name, content={"title": title, "expression": expression}))
-        commands.append(bind(_role(request, suffix), f"--condition-from-file={file_name}"))
+        commands.append(bind(_role_id(request, suffix), f"--condition-from-file={file_name}"))
     commands.append(bind(LIST_ROLE, "--condition=None"))
     why = "Bind the roles: the first for objects under the prefix, the second for listing the bucket."
     if len(files) > 1:
@@ -136,26 +142,26 @@ def _bindings(request: PolicyRequest) -> PolicyStep:
     return PolicyStep(why=why, files=tuple(files), commands=tuple(commands))
 
 
-def _objects(request: PolicyRequest) -> str:
+def _resource_prefix(request: PolicyRequest) -> str:
     """Return the resource name prefix of the cluster's objects, for IAM conditions."""
     return f"projects/_/buckets/{request.target.bucket}/objects/{request.prefix}/"
 
 
-def _quoted(text: str) -> str:
+def _cel_string(text: str) -> str:
     """Quote text as a CEL string literal. CEL accepts JSON's escapes."""
     return msgspec.json.encode(text).decode()
 
 
-def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
-    if request.keys:
+def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
+    if request.has_static_keys:
         return ()
-    project = _project(request)
-    binding = command(
+    project = _project_id(request)
+    binding = shell_command(
         "gcloud",
         "iam",
         "service-accounts",
         "add-iam-policy-binding",
-        _member(request),
+        _service_account_email(request),
         "--role",
         "roles/iam.workloadIdentityUser",
         "--member",
@@ -163,7 +169,7 @@ def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
     )
     why = (
         "On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as "
-        f"{GKE_ACCOUNT} in target.workloadIdentity.serviceAccountAnnotations."
+        f"{GKE_ACCOUNT_ANNOTATION} in target.workloadIdentity.serviceAccountAnnotations."
     )
     return (PolicyStep(why=why, commands=(binding,)),)
 
@@ -205,24 +211,24 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     return tuple(notes)
 
 
-def _role(request: PolicyRequest, suffix: str) -> str:
+def _role_id(request: PolicyRequest, suffix: str) -> str:
     """Return the ID of a grant's custom role: 3 to 64 letters, digits, dots and underscores."""
     purpose = f"{request.purpose}_{suffix}" if suffix else request.purpose
     name = f"bao_{purpose}_{request.namespace}_{request.name}"
     return re.sub(r"[^A-Za-z0-9_.]", "_", name)[:64]
 
 
-def _project(request: PolicyRequest) -> str:
+def _project_id(request: PolicyRequest) -> str:
     # user@PROJECT.iam.gserviceaccount.com
-    host = request.annotations.get(GKE_ACCOUNT, "").partition("@")[2]
+    host = request.annotations.get(GKE_ACCOUNT_ANNOTATION, "").partition("@")[2]
     return request.project or host.removesuffix(".iam.gserviceaccount.com") or "<PROJECT>"
 
 
-def _member(request: PolicyRequest) -> str:
-    return request.annotations.get(GKE_ACCOUNT) or "<SERVICE-ACCOUNT>"
+def _service_account_email(request: PolicyRequest) -> str:
+    return request.annotations.get(GKE_ACCOUNT_ANNOTATION) or "<SERVICE-ACCOUNT>"
 
 
-def gcs_rules(expiries: tuple[Expiry, ...]) -> dict[str, Any]:
+def gcs_rules(expiries: tuple[LifecycleExpiry, ...]) -> dict[str, Any]:
     """Build the lifecycle configuration of a Google Cloud Storage bucket."""
     return {
         "rule": [
@@ -235,18 +241,27 @@ def gcs_rules(expiries: tuple[Expiry, ...]) -> dict[str, Any]:
     }
 
 
-def gcs_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[PolicyStep, ...]:
+def gcs_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) -> tuple[PolicyStep, ...]:
     """Build the step that sets the bucket's lifecycle rules, if there are any."""
     if not expiries:
         return ()
-    update = command(
-        "gcloud", "storage", "buckets", "update", f"gs://{request.target.bucket}", f"--lifecycle-file={JSON}"
+    update = shell_command(
+        "gcloud",
+        "storage",
+        "buckets",
+        "update",
+        f"gs://{request.target.bucket}",
+        f"--lifecycle-file={LIFECYCLE_JSON_FILE}",
     )
     why = (
         "Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want to "
         "keep."
     )
-    return (PolicyStep(why=why, files=(File(name=JSON, content=gcs_rules(expiries)),), commands=(update,)),)
+    return (
+        PolicyStep(
+            why=why, files=(File(name=LIFECYCLE_JSON_FILE, content=gcs_rules(expiries)),), commands=(update,)
+        ),
+    )
 
 
 POLICIES = StorePolicies(gcs_bundle, gcs_lifecycle)

@@ -12,72 +12,73 @@ from collections.abc import Iterator
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
 from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep
 from bao_backup.core.policies.request import PolicyRequest
-from bao_backup.core.policies.stores import Expiry, load_policies
+from bao_backup.core.policies.stores import LifecycleExpiry, load_policies
 from bao_backup.core.retention.policy import ClassPolicy
 from bao_backup.core.schedule.duration import format_duration
-from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
 #: The names of ordinary backups start with this until the year 2099.
-CENTURY = "20"
-_DAY = 24 * 3600
+CENTURY_PREFIX = "20"
+_SECONDS_PER_DAY = 24 * 3600
 
 
 def lifecycle_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the store's lifecycle rules, with notes on what they cannot express."""
-    expiries, limitations = plan(request)
+    expiries, limitations = plan_expiries(request)
     steps = load_policies(request.target.provider).lifecycle(request, expiries)
     return PolicyBundle(
         subject="lifecycle",
-        about=request.where,
+        about=request.title,
         steps=steps,
         notes=(*limitations, *_notes(request, expiries, steps)),
     )
 
 
-def plan(request: PolicyRequest) -> tuple[tuple[Expiry, ...], tuple[str, ...]]:
+def plan_expiries(request: PolicyRequest) -> tuple[tuple[LifecycleExpiry, ...], tuple[str, ...]]:
     """Split the retention policy into expiry rules, and notes on what rules cannot express."""
     if request.retention is None:
         return (), ("There is no retention policy: all backups are kept, and no lifecycle rule expires any.",)
-    expiries: list[Expiry] = []
+    expiries: list[LifecycleExpiry] = []
     limitations: list[str] = []
-    classes: list[tuple[str, str, ClassPolicy]] = [("", CENTURY, request.retention)]
+    classes: list[tuple[str, str, ClassPolicy]] = [("", CENTURY_PREFIX, request.retention)]
     if request.retention.pre_upgrade is not None:
         classes.append((f"-{PRE_UPGRADE_KIND}", f"{PRE_UPGRADE_KIND}-", request.retention.pre_upgrade))
     for suffix, name_prefix, policy in classes:
         class_label = f"backups of the class {PRE_UPGRADE_KIND}" if suffix else "ordinary backups"
         if policy.max_age is not None and not policy.keep_rules:
-            days = max(1, math.ceil(policy.max_age.total_seconds() / _DAY))
+            days = max(1, math.ceil(policy.max_age.total_seconds() / _SECONDS_PER_DAY))
             prefix = f"{request.prefix}/{name_prefix}"
             expiries.append(
-                Expiry(
+                LifecycleExpiry(
                     id=f"bao-backup-{request.namespace}-{request.name}{suffix}"[:255],
                     prefix=prefix,
                     days=days,
-                    tagged=request.target.tags.get(EXPIRY_TAG) == EXPIRES,
+                    tagged=request.target.tags.get(EXPIRY_TAG) == EXPIRY_TAG_EXPIRES,
                 )
             )
-        limitations += _unsaid(policy, class_label)
+        limitations += _limitation_notes(policy, class_label)
     return tuple(expiries), tuple(limitations)
 
 
-def _unsaid(policy: ClassPolicy, whose: str) -> Iterator[str]:
+def _limitation_notes(policy: ClassPolicy, class_label: str) -> Iterator[str]:
     """Yield notes on the settings that a rule by age and prefix cannot express."""
     if policy.keep_rules:
         names = ", ".join(f"keep{name.capitalize()} {count}" for name, count, _ in policy.keep_rules)
         max_age_clause = f" and maxAge {format_duration(policy.max_age)}" if policy.max_age else ""
         yield (
             f"Lifecycle rules cannot express {names}{max_age_clause}: an age-based rule would delete backups "
-            f"that these settings keep. There is therefore no rule for {whose}; runs or bao-backup "
+            f"that these settings keep. There is therefore no rule for {class_label}; runs or bao-backup "
             "prune must apply retention."
         )
     if policy.max_count:
         yield (
-            f"Lifecycle rules cannot express maxCount {policy.max_count} for {whose}, because they do not "
+            "Lifecycle rules cannot express maxCount "
+            f"{policy.max_count} for {class_label}, because they do not "
             "count objects."
         )
     if policy.max_age is not None and not policy.keep_rules and policy.min_keep > 1:
-        yield f"Lifecycle rules cannot express minKeep {policy.min_keep} for {whose}."
-    if policy.max_age is not None and policy.max_age.total_seconds() % _DAY:
+        yield f"Lifecycle rules cannot express minKeep {policy.min_keep} for {class_label}."
+    if policy.max_age is not None and policy.max_age.total_seconds() % _SECONDS_PER_DAY:
         yield (
             f"Lifecycle rules support only whole days, so maxAge {format_duration(policy.max_age)} is "
             "rounded up."
@@ -85,7 +86,7 @@ def _unsaid(policy: ClassPolicy, whose: str) -> Iterator[str]:
 
 
 def _notes(
-    request: PolicyRequest, expiries: tuple[Expiry, ...], steps: tuple[PolicyStep, ...]
+    request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...], steps: tuple[PolicyStep, ...]
 ) -> Iterator[str]:
     facts = request.target.provider.facts
     if not facts.remote:
@@ -97,7 +98,7 @@ def _notes(
             "long as maxAge. bao-backup's own retention never does. Prefer it, and set the rules to "
             "expire objects later."
         )
-        yield _about_pins(request, tagged=expiries[0].tagged)
+        yield _pin_note(request, tagged=expiries[0].tagged)
         yield (
             "If the bucket is versioned, expired objects remain as noncurrent versions. Add another "
             "rule to delete those."
@@ -108,19 +109,20 @@ def _notes(
         yield "There is nothing to configure."
 
 
-def _about_pins(request: PolicyRequest, *, tagged: bool) -> str:
+def _pin_note(request: PolicyRequest, *, tagged: bool) -> str:
     if tagged:
         return (
             f"The rule skips pinned backups: bao-backup pin changes their {EXPIRY_TAG} tag, which requires "
             "permission to read and write tags. Backups taken before you configured the tag do not expire."
         )
-    if "tags" in request.target.provider.facts.lacks:
+    if "tags" in request.target.provider.facts.unsupported_fields:
         return (
             "WARNING: the rule also deletes backups that are pinned with --until. For a pin without an end "
             "date, bao-backup pin sets a temporary hold, which the rule respects. That requires the "
             "storage.objects.update permission."
         )
     return (
-        f'WARNING: the rule also deletes pinned backups. To protect them, add {EXPIRY_TAG}: "{EXPIRES}" '
+        "WARNING: the rule also deletes pinned backups. "
+        f'To protect them, add {EXPIRY_TAG}: "{EXPIRY_TAG_EXPIRES}" '
         "to spec.backup.target.tags, and print the policies again."
     )

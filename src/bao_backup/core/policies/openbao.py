@@ -9,31 +9,31 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, command
+from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
 from bao_backup.core.policies.openbao_roles import login_steps
 from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.server.auth_methods import AuthMethod
 
-SNAPSHOT = "sys/storage/raft/snapshot"
-FORCE = "sys/storage/raft/snapshot-force"
-REVOKE = "auth/token/revoke-self"
-LOOKUP = "auth/token/lookup-self"
-RENEW = "auth/token/renew-self"
-MARKER = "sys/wrapping/wrap"
-MEMBERS = "sys/storage/raft/configuration"
-CAPABILITIES = "sys/capabilities-self"
+SNAPSHOT_PATH = "sys/storage/raft/snapshot"
+SNAPSHOT_FORCE_PATH = "sys/storage/raft/snapshot-force"
+REVOKE_PATH = "auth/token/revoke-self"
+LOOKUP_PATH = "auth/token/lookup-self"
+RENEW_PATH = "auth/token/renew-self"
+MARKER_PATH = "sys/wrapping/wrap"
+RAFT_CONFIGURATION_PATH = "sys/storage/raft/configuration"
+CAPABILITIES_PATH = "sys/capabilities-self"
 
 _VAULT_AS_BAO = 'command -v bao > /dev/null || bao() { vault "$@"; }'
 
-_WHY = {
-    SNAPSHOT: "Snapshots of the whole cluster: read is for backups, update is for restores.",
-    FORCE: "Restores a backup that has different unseal keys (force: true).",
-    REVOKE: "Revokes the token when the run ends.",
-    LOOKUP: "Reads when the token expires, and whether it is still valid after a restore.",
-    RENEW: "Renews a periodic token on each run, so that it does not expire.",
-    MARKER: "Writes a marker that a restore erases, to detect whether the restore happened.",
-    MEMBERS: "Reads the number of nodes, to show what will be overwritten.",
-    CAPABILITIES: "Checks the token's permissions before starting.",
+_PATH_COMMENTS = {
+    SNAPSHOT_PATH: "Snapshots of the whole cluster: read is for backups, update is for restores.",
+    SNAPSHOT_FORCE_PATH: "Restores a backup that has different unseal keys (force: true).",
+    REVOKE_PATH: "Revokes the token when the run ends.",
+    LOOKUP_PATH: "Reads when the token expires, and whether it is still valid after a restore.",
+    RENEW_PATH: "Renews a periodic token on each run, so that it does not expire.",
+    MARKER_PATH: "Writes a marker that a restore erases, to detect whether the restore happened.",
+    RAFT_CONFIGURATION_PATH: "Reads the number of nodes, to show what will be overwritten.",
+    CAPABILITIES_PATH: "Checks the token's permissions before starting.",
 }
 
 
@@ -41,14 +41,14 @@ def server_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the steps that write the server policy and set up the document's login method."""
     if request.purpose in {Purpose.VERIFY, Purpose.PRUNE, Purpose.COPY}:
         note = "No policy is needed: verify, list, show, download, prune and copy never contact the server."
-        return PolicyBundle(subject="server", about=request.where, notes=(note,))
+        return PolicyBundle(subject="server", about=request.title, notes=(note,))
     policy = policy_name(request)
-    file = File(name=f"{policy}.hcl", content=to_hcl(rules(request)))
-    write = command("bao", "policy", "write", policy, file.name)
+    file = File(name=f"{policy}.hcl", content=to_hcl(acl_rules(request)))
+    write = shell_command("bao", "policy", "write", policy, file.name)
     policy_step = PolicyStep(why="Write the policy.", files=(file,), commands=(_VAULT_AS_BAO, write))
     login = login_steps(request, policy) if request.auth else ()
     return PolicyBundle(
-        subject="server", about=request.where, steps=(policy_step, *login), notes=_notes(request)
+        subject="server", about=request.title, steps=(policy_step, *login), notes=_notes(request)
     )
 
 
@@ -57,35 +57,35 @@ def policy_name(request: PolicyRequest) -> str:
     return f"bao-{request.purpose}"
 
 
-def rules(request: PolicyRequest) -> dict[str, tuple[str, ...]]:
+def acl_rules(request: PolicyRequest) -> dict[str, tuple[str, ...]]:
     """Return all capabilities that a run needs, by path. The `default` policy is not required."""
     capabilities: dict[str, tuple[str, ...]] = {}
     if request.purpose is Purpose.BACKUP:
-        capabilities[SNAPSHOT] = ("read",)
+        capabilities[SNAPSHOT_PATH] = ("read",)
     else:
         # Reading is for the safety backup, and for checking afterwards whose data the server holds.
-        capabilities[SNAPSHOT] = ("read", "update")
+        capabilities[SNAPSHOT_PATH] = ("read", "update")
         if request.force:
-            capabilities[FORCE] = ("update",)
-        capabilities[LOOKUP] = ("read",)
-        capabilities[MARKER] = ("update",)
-        capabilities[MEMBERS] = ("read",)
+            capabilities[SNAPSHOT_FORCE_PATH] = ("update",)
+        capabilities[LOOKUP_PATH] = ("read",)
+        capabilities[MARKER_PATH] = ("update",)
+        capabilities[RAFT_CONFIGURATION_PATH] = ("read",)
     if request.auth is None or request.auth.method is not AuthMethod.TOKEN:
-        capabilities[REVOKE] = ("update",)
+        capabilities[REVOKE_PATH] = ("update",)
     else:
-        capabilities[LOOKUP] = ("read",)
+        capabilities[LOOKUP_PATH] = ("read",)
         if request.purpose is Purpose.BACKUP:
-            capabilities[RENEW] = ("update",)
-    capabilities[CAPABILITIES] = ("update",)
+            capabilities[RENEW_PATH] = ("update",)
+    capabilities[CAPABILITIES_PATH] = ("update",)
     return capabilities
 
 
-def to_hcl(rules_: Mapping[str, Sequence[str]]) -> str:
+def to_hcl(capabilities_by_path: Mapping[str, Sequence[str]]) -> str:
     """Format ACL rules as an HCL policy, with a comment on each path."""
     blocks = []
-    for path, capabilities in rules_.items():
+    for path, capabilities in capabilities_by_path.items():
         quoted = ", ".join(f'"{capability}"' for capability in capabilities)
-        blocks.append(f'# {_WHY[path]}\npath "{path}" {{\n  capabilities = [{quoted}]\n}}')
+        blocks.append(f'# {_PATH_COMMENTS[path]}\npath "{path}" {{\n  capabilities = [{quoted}]\n}}')
     return "\n\n".join(blocks)
 
 
@@ -119,7 +119,9 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
                 "set spec.restore.jwtAuthRole, and print this policy again."
             )
         if not request.force:
-            notes.append(f"A restore with force: true also needs {FORCE} (use --force to include it).")
+            notes.append(
+                f"A restore with force: true also needs {SNAPSHOT_FORCE_PATH} (use --force to include it)."
+            )
     if request.auth is None:
         notes.append("The document configures no login, so no role is printed.")
     elif request.auth.method is AuthMethod.TOKEN:

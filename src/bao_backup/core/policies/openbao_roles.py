@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 
 from bao_backup.core.documents.auth import Auth
-from bao_backup.core.policies.bundle import PolicyStep, command, only_if
+from bao_backup.core.policies.bundle import PolicyStep, shell_command, shell_if
 from bao_backup.core.policies.request import DEFAULT_AUDIENCE, PolicyRequest, Purpose
-from bao_backup.core.policies.s3_policy import partition_of, role_arn
+from bao_backup.core.policies.s3_policy import find_partition, role_arn
 from bao_backup.core.server.auth_methods import AuthMethod
 
 #: The lifetime of a token, or its period if runs renew it: 32 days, the servers' default maximum.
@@ -20,27 +20,27 @@ def login_steps(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
     if auth is None:
         return ()
     builders = {
-        AuthMethod.JWT: _jwt,
-        AuthMethod.KUBERNETES: _kubernetes,
-        AuthMethod.APPROLE: _approle,
-        AuthMethod.USERPASS: _userpass,
-        AuthMethod.LDAP: _ldap,
-        AuthMethod.CERT: _cert,
-        AuthMethod.AWS: _aws,
-        AuthMethod.AZURE: _azure,
-        AuthMethod.GCP: _gcp,
-        AuthMethod.TOKEN: _token,
+        AuthMethod.JWT: _jwt_steps,
+        AuthMethod.KUBERNETES: _kubernetes_steps,
+        AuthMethod.APPROLE: _approle_steps,
+        AuthMethod.USERPASS: _userpass_steps,
+        AuthMethod.LDAP: _ldap_steps,
+        AuthMethod.CERT: _cert_steps,
+        AuthMethod.AWS: _aws_steps,
+        AuthMethod.AZURE: _azure_steps,
+        AuthMethod.GCP: _gcp_steps,
+        AuthMethod.TOKEN: _token_steps,
     }
     return builders[auth.method](request, auth, policy)
 
 
-def _jwt(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _jwt_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     mount = auth.mount
     issuer = request.issuer or "<ISSUER>"
     issuer_settings = [f"oidc_discovery_url={issuer}", f"bound_issuer={issuer}"]
     if request.issuer_ca:
         issuer_settings.append(f"oidc_discovery_ca_pem=@{request.issuer_ca}")
-    role = command(
+    role = shell_command(
         "bao",
         "write",
         f"auth/{mount}/role/{auth.role or policy}",
@@ -51,7 +51,7 @@ def _jwt(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
         *_token_parameters(request, policy),
     )
     return (
-        _mount(auth, command("bao", "write", f"auth/{mount}/config", *issuer_settings)),
+        _enable_method_step(auth, shell_command("bao", "write", f"auth/{mount}/config", *issuer_settings)),
         PolicyStep(
             why="Create the role, restricted to tokens with this subject and audience.",
             commands=(role,),
@@ -59,10 +59,12 @@ def _jwt(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
     )
 
 
-def _kubernetes(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _kubernetes_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     mount = auth.mount
-    config = command("bao", "write", f"auth/{mount}/config", "kubernetes_host=https://kubernetes.default.svc")
-    role = command(
+    config = shell_command(
+        "bao", "write", f"auth/{mount}/config", "kubernetes_host=https://kubernetes.default.svc"
+    )
+    role = shell_command(
         "bao",
         "write",
         f"auth/{mount}/role/{auth.role or policy}",
@@ -76,55 +78,60 @@ def _kubernetes(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Policy
         "server, so its own ServiceAccount needs the system:auth-delegator ClusterRole. A server outside "
         "Kubernetes needs kubernetes_ca_cert and token_reviewer_jwt in its config."
     )
-    return _mount(auth, config), PolicyStep(why=why, commands=(role,))
+    return _enable_method_step(auth, config), PolicyStep(why=why, commands=(role,))
 
 
-def _approle(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     role = f"auth/{auth.mount}/role/{auth.role or policy}"
-    write = command("bao", "write", role, *_token_parameters(request, policy))
+    write = shell_command("bao", "write", role, *_token_parameters(request, policy))
     credentials = (
         "umask 077",
-        command("bao", "read", "-field=role_id", f"{role}/role-id") + " > role_id",
-        command("bao", "write", "-f", "-field=secret_id", f"{role}/secret-id") + " > secret_id",
+        shell_command("bao", "read", "-field=role_id", f"{role}/role-id") + " > role_id",
+        shell_command("bao", "write", "-f", "-field=secret_id", f"{role}/secret-id") + " > secret_id",
     )
     return (
-        _mount(auth),
+        _enable_method_step(auth),
         PolicyStep(why="Create the role.", commands=(write,)),
         PolicyStep(
             why=(
-                f"Write the credentials to files. Store them in {_secret_of(request)}, then delete the files."
+                "Write the credentials to files. "
+                f"Store them in {_describe_secret(request)}, then delete the files."
             ),
             commands=credentials,
         ),
     )
 
 
-def _userpass(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _userpass_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     user = auth.role or policy
     path = f"auth/{auth.mount}/users/{user}"
     commands = (
         "umask 077",
-        command("printf", "%s", user) + " > username",
+        shell_command("printf", "%s", user) + " > username",
         "head -c 32 /dev/urandom | base64 | tr -d '\\n' > password",
-        command("bao", "write", path, "password=@password", *_token_parameters(request, policy)),
+        shell_command("bao", "write", path, "password=@password", *_token_parameters(request, policy)),
     )
     why = (
-        f"Create the user with a random password. Store both files in {_secret_of(request)}, then delete "
+        "Create the user with a random password. "
+        f"Store both files in {_describe_secret(request)}, then delete "
         "the files."
     )
-    return _mount(auth), PolicyStep(why=why, commands=commands)
+    return _enable_method_step(auth), PolicyStep(why=why, commands=commands)
 
 
-def _ldap(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _ldap_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     user = auth.role or policy
-    config = command("bao", "write", f"auth/{auth.mount}/config", "url=<LDAP_URL>", "userdn=<USER_DN>")
-    grant = command("bao", "write", f"auth/{auth.mount}/users/{user}", f"policies={policy}")
-    why = f"Assign the policy to this LDAP user. Store the username and password in {_secret_of(request)}."
-    return _mount(auth, config), PolicyStep(why=why, commands=(grant,))
+    config = shell_command("bao", "write", f"auth/{auth.mount}/config", "url=<LDAP_URL>", "userdn=<USER_DN>")
+    grant = shell_command("bao", "write", f"auth/{auth.mount}/users/{user}", f"policies={policy}")
+    why = (
+        "Assign the policy to this LDAP user. "
+        f"Store the username and password in {_describe_secret(request)}."
+    )
+    return _enable_method_step(auth, config), PolicyStep(why=why, commands=(grant,))
 
 
-def _cert(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    role = command(
+def _cert_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+    role = shell_command(
         "bao",
         "write",
         f"auth/{auth.mount}/certs/{auth.role or policy}",
@@ -135,18 +142,20 @@ def _cert(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, 
     why = (
         "Create the role, restricted to certificates from this CA with this common name, so that renewed "
         "certificates also work. Store the certificate and key as tls.crt and tls.key in "
-        f"{_secret_of(request)}."
+        f"{_describe_secret(request)}."
     )
-    return _mount(auth), PolicyStep(why=why, commands=(role,))
+    return _enable_method_step(auth), PolicyStep(why=why, commands=(role,))
 
 
-def _aws(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _aws_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     settings = [f"iam_server_id_header_value={auth.audience}"] if auth.audience else []
     if auth.region:
-        _, domain = partition_of(auth.region)
+        _, domain = find_partition(auth.region)
         settings += [f"sts_region={auth.region}", f"sts_endpoint=https://sts.{auth.region}.{domain}"]
-    config = [command("bao", "write", f"auth/{auth.mount}/config/client", *settings)] if settings else []
-    role = command(
+    config = (
+        [shell_command("bao", "write", f"auth/{auth.mount}/config/client", *settings)] if settings else []
+    )
+    role = shell_command(
         "bao",
         "write",
         f"auth/{auth.mount}/role/{auth.role or policy}",
@@ -158,14 +167,14 @@ def _aws(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
         "Create the role, restricted to this IAM role. To look it up, the server needs the iam:GetRole "
         "permission; otherwise add resolve_aws_unique_ids=false here."
     )
-    return _mount(auth, *config), PolicyStep(why=why, commands=(role,))
+    return _enable_method_step(auth, *config), PolicyStep(why=why, commands=(role,))
 
 
-def _azure(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    config = command(
+def _azure_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+    config = shell_command(
         "bao", "write", f"auth/{auth.mount}/config", "tenant_id=<TENANT>", f"resource={auth.audience}"
     )
-    role = command(
+    role = shell_command(
         "bao",
         "write",
         f"auth/{auth.mount}/role/{auth.role or policy}",
@@ -176,11 +185,11 @@ def _azure(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep,
         "Create the role, restricted to this managed identity or application by its object ID in Microsoft "
         "Entra ID."
     )
-    return _mount(auth, config), PolicyStep(why=why, commands=(role,))
+    return _enable_method_step(auth, config), PolicyStep(why=why, commands=(role,))
 
 
-def _gcp(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    role = command(
+def _gcp_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+    role = shell_command(
         "bao",
         "write",
         f"auth/{auth.mount}/role/{auth.role or policy}",
@@ -193,12 +202,12 @@ def _gcp(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
         "Create the role, restricted to this Google Cloud service account. To look it up, the server needs "
         "the iam.serviceAccounts.get permission."
     )
-    return _mount(auth), PolicyStep(why=why, commands=(role,))
+    return _enable_method_step(auth), PolicyStep(why=why, commands=(role,))
 
 
-def _token(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
+def _token_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     lifetime = "-ttl" if request.purpose is Purpose.RESTORE else "-period"
-    create = command(
+    create = shell_command(
         "bao",
         "token",
         "create",
@@ -224,20 +233,20 @@ def _token(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep,
     return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
 
 
-def _secret_of(request: PolicyRequest) -> str:
+def _describe_secret(request: PolicyRequest) -> str:
     """Describe where to store the credentials. A restore's must never replace those of backups."""
     if request.purpose is Purpose.RESTORE:
         return "a separate Secret for restores (never the one for backups)"
     return "the run's Secret"
 
 
-def _mount(auth: Auth, *configure: str) -> PolicyStep:
+def _enable_method_step(auth: Auth, *configure: str) -> PolicyStep:
     """Build the step that enables and configures the auth method, unless it is already enabled."""
-    enable = command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
+    enable = shell_command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
     # A method that exists may serve other logins, so its configuration must not be replaced.
-    is_missing = f"! {command('bao', 'read', f'sys/auth/{auth.mount}')} > /dev/null 2>&1"
+    is_missing = f"! {shell_command('bao', 'read', f'sys/auth/{auth.mount}')} > /dev/null 2>&1"
     why = "Enable the auth method, unless it is already enabled."
-    return PolicyStep(why=why, commands=(only_if(is_missing, enable, *configure),))
+    return PolicyStep(why=why, commands=(shell_if(is_missing, enable, *configure),))
 
 
 def _token_parameters(request: PolicyRequest, policy: str) -> tuple[str, ...]:
@@ -245,7 +254,7 @@ def _token_parameters(request: PolicyRequest, policy: str) -> tuple[str, ...]:
 
     A token that expired earlier could not be revoked at the end of the run.
     """
-    ttl = f"{max(1, math.ceil(request.seconds / 60))}m"
+    ttl = f"{max(1, math.ceil(request.deadline_seconds / 60))}m"
     return (
         f"token_policies={policy}",
         "token_no_default_policy=true",

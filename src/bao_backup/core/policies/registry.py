@@ -13,7 +13,7 @@ from bao_backup.core.policies.stores import load_policies
 
 def store_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the least-privilege bundle for the target's store."""
-    return load_policies(request.target.provider).rights(request)
+    return load_policies(request.target.provider).permissions(request)
 
 
 #: Subject -> the function that builds its bundle, in the order of printing.

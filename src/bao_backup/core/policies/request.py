@@ -16,9 +16,9 @@ from bao_backup.core.values import Value
 
 #: The default audience of a pod's token for OpenBao.
 DEFAULT_AUDIENCE = "openbao-internal"
-_LONGEST_LABEL = 100
+_MAX_LABEL_LENGTH = 100
 #: The names of receipts, and of the history's objects.
-_RECEIPTS = ("*.snap.json", "*.snap.age.json")
+_RECEIPT_PATTERNS = ("*.snap.json", "*.snap.age.json")
 
 
 class Purpose(StrEnum):
@@ -61,26 +61,26 @@ class Operations(NamedTuple):
     """The store operations that one purpose needs, and the objects that they apply to."""
 
     #: On all objects below the prefix.
-    objects: AbstractSet[Operation]
+    unrestricted: AbstractSet[Operation]
     #: Allowed only on the objects below the prefix that match `restricted_patterns`.
-    named: AbstractSet[Operation] = frozenset()
-    names: tuple[str, ...] = ()
+    restricted: AbstractSet[Operation] = frozenset()
+    restricted_patterns: tuple[str, ...] = ()
     #: Patterns of further objects that may be deleted.
-    marks: tuple[str, ...] = ()
+    deletable_patterns: tuple[str, ...] = ()
 
     @property
     def all(self) -> AbstractSet[Operation]:
         """The operations on any of the objects."""
-        deletes = {Operation.DELETE} if self.marks else set()
-        return self.objects | self.named | deletes
+        deletes = {Operation.DELETE} if self.deletable_patterns else set()
+        return self.unrestricted | self.restricted | deletes
 
 
-def needed(permissions: Permissions, operations: AbstractSet[Operation]) -> list[str]:
+def required_permissions(permissions: Permissions, operations: AbstractSet[Operation]) -> list[str]:
     """Return the permissions that any of these operations needs."""
     return [permission for permission, needed_by in permissions.items() if needed_by & operations]
 
 
-def _statements(*kinds: str) -> tuple[str, ...]:
+def _attestation_patterns(*kinds: str) -> tuple[str, ...]:
     """Return the name patterns of these kinds of attestation.
 
     Each covers both plain and encrypted backups, because Google allows too few conditions for two lists.
@@ -108,19 +108,19 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
     #: None if the document has no login.
     auth: Auth | None = None
     #: The time limit of a run, in seconds.
-    seconds: float = 4 * 3600
+    deadline_seconds: float = 4 * 3600
     #: The ServiceAccount of the run.
     account: str
     #: The subject of the run's tokens, if it is not the ServiceAccount's.
     subject: str = ""
     #: For a restore: the subject of backups. Both use the target's role.
-    beside: str = ""
+    backup_subject: str = ""
     #: URL of the issuer of the run's tokens. Empty: unknown.
     issuer: str = ""
     #: The file with the issuer's CA. Empty: a public CA.
     issuer_ca: str = ""
     #: Whether the store's own keys are configured, instead of a cloud identity.
-    keys: bool = False
+    has_static_keys: bool = False
     #: `workloadIdentity.serviceAccountAnnotations`
     annotations: dict[str, str] = msgspec.field(default_factory=dict)
     #: The Google Cloud project. Empty: unknown.
@@ -134,7 +134,7 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
     def label(self) -> str:
         """The name of roles and rules that belong only to this cluster."""
         purpose = "-".join(filter(None, (self.purpose, self.target_name)))
-        return f"bao-{purpose}-{self.namespace}-{self.name}"[:_LONGEST_LABEL].rstrip("-.")
+        return f"bao-{purpose}-{self.namespace}-{self.name}"[:_MAX_LABEL_LENGTH].rstrip("-.")
 
     @property
     def token_subject(self) -> str:
@@ -142,7 +142,7 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         return self.subject or f"system:serviceaccount:{self.namespace}:{self.account}"
 
     @property
-    def drops(self) -> bool:
+    def deletes_backups(self) -> bool:
         """Whether a run of this purpose deletes old backups."""
         if self.purpose is Purpose.PRUNE:
             return True
@@ -161,24 +161,26 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
             write.add(Operation.LOCK)
         locked = self.target.object_lock or (self.target.s3 and self.target.s3.object_lock)
         # Deleting requires reading locks, including bucket defaults that the document does not mention.
-        read = {Operation.READ, Operation.READ_LOCK} if locked or self.drops else {Operation.READ}
+        read = {Operation.READ, Operation.READ_LOCK} if locked or self.deletes_backups else {Operation.READ}
         if self.purpose is Purpose.VERIFY:
             # These patterns allow neither creating nor removing a pin, or a `shrunk` or `forked` mark.
-            results = _statements("verified", "damaged", "opened", "drilled")
-            return Operations({Operation.READ}, write, (*_RECEIPTS, *results), _statements("damaged"))
+            results = _attestation_patterns("verified", "damaged", "opened", "drilled")
+            return Operations(
+                {Operation.READ}, write, (*_RECEIPT_PATTERNS, *results), _attestation_patterns("damaged")
+            )
         if self.purpose is Purpose.PRUNE:
             # A probe reads the store's clock. A backup that could not be deleted gets its receipt back.
-            names = (*_RECEIPTS, ".bao-backup-check-*")
+            names = (*_RECEIPT_PATTERNS, ".bao-backup-check-*")
             return Operations({*read, Operation.DELETE}, write, names)
         # A restore reads the backup, and writes a safety backup like any run. A copy replaces a damaged one.
         replaces = {Operation.REPLACE} if self.purpose in {Purpose.BACKUP, Purpose.COPY} else set()
-        deletes = {Operation.DELETE} if self.drops else set()
+        deletes = {Operation.DELETE} if self.deletes_backups else set()
         # A copy repeats `accept` and `unpin`.
-        marks = _statements("pinned", "shrunk", "forked") if self.purpose is Purpose.COPY else ()
-        return Operations({Operation.UPLOAD, *read, *replaces, *deletes, *write}, marks=marks)
+        marks = _attestation_patterns("pinned", "shrunk", "forked") if self.purpose is Purpose.COPY else ()
+        return Operations({Operation.UPLOAD, *read, *replaces, *deletes, *write}, deletable_patterns=marks)
 
     @property
-    def where(self) -> str:
+    def title(self) -> str:
         """The cluster and the purpose, for the title of a bundle."""
         target = f", target {self.target_name}" if self.target_name else ""
         return f"{self.namespace}/{self.name}, for {self.purpose}{target}"

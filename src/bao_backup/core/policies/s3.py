@@ -11,36 +11,36 @@ from typing import Any
 from xml.sax.saxutils import escape
 
 from bao_backup.core.documents.provider_options import Encryption
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, command
+from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
 from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.policies.s3_policy import (
-    VERSION,
+    POLICY_VERSION,
+    arn_partition,
     aws_policy,
     is_amazon,
     minio_policy,
-    partition,
     role_arn,
 )
-from bao_backup.core.policies.stores import JSON, Expiry, StorePolicies
-from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
+from bao_backup.core.policies.stores import LIFECYCLE_JSON_FILE, LifecycleExpiry, StorePolicies
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
 #: The audience of a pod's token for AWS.
 AUDIENCE = "sts.amazonaws.com"
-POLICY = "store-policy.json"
-TRUST = "store-trust.json"
+POLICY_FILE = "store-policy.json"
+TRUST_POLICY_FILE = "store-trust.json"
 
-XML = "lifecycle.xml"
-_DAY = 24 * 3600
-_S3 = "http://s3.amazonaws.com/doc/2006-03-01/"
+LIFECYCLE_XML_FILE = "lifecycle.xml"
+_SECONDS_PER_DAY = 24 * 3600
+_XML_NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 
 
-def s3_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> list[dict[str, Any]]:
+def s3_rules(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) -> list[dict[str, Any]]:
     """Build the lifecycle rules of an S3 bucket. On AWS, one of them removes abandoned uploads."""
     rules: list[dict[str, Any]] = [
         {
             "ID": expiry.id,
             "Status": "Enabled",
-            "Filter": _filter(expiry),
+            "Filter": _lifecycle_filter(expiry),
             "Expiration": {"Days": expiry.days},
         }
         for expiry in expiries
@@ -51,56 +51,67 @@ def s3_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> list[dict[
                 "ID": f"bao-backup-{request.namespace}-{request.name}-abandoned"[:255],
                 "Status": "Enabled",
                 "Filter": {"Prefix": f"{request.prefix}/"},
-                "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": abandoned_after(request)},
+                "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": abandoned_after_days(request)},
             }
         )
     return rules
 
 
-def _filter(expiry: Expiry) -> dict[str, Any]:
+def _lifecycle_filter(expiry: LifecycleExpiry) -> dict[str, Any]:
     if not expiry.tagged:
         return {"Prefix": expiry.prefix}
-    return {"And": {"Prefix": expiry.prefix, "Tags": [{"Key": EXPIRY_TAG, "Value": EXPIRES}]}}
+    return {"And": {"Prefix": expiry.prefix, "Tags": [{"Key": EXPIRY_TAG, "Value": EXPIRY_TAG_EXPIRES}]}}
 
 
-def s3_xml(rules: list[dict[str, Any]]) -> str:
+def format_lifecycle_xml(rules: list[dict[str, Any]]) -> str:
     """Format lifecycle rules as the XML of the S3 API."""
-    lines = [f'<LifecycleConfiguration xmlns="{_S3}">']
+    lines = [f'<LifecycleConfiguration xmlns="{_XML_NAMESPACE}">']
     for rule in rules:
-        lines += ["  <Rule>", *(f"    {_element(name, value)}" for name, value in rule.items()), "  </Rule>"]
+        lines += [
+            "  <Rule>",
+            *(f"    {_format_xml_element(name, value)}" for name, value in rule.items()),
+            "  </Rule>",
+        ]
     return "\n".join([*lines, "</LifecycleConfiguration>"])
 
 
-def abandoned_after(request: PolicyRequest) -> int:
+def abandoned_after_days(request: PolicyRequest) -> int:
     """Return the days after which an unfinished upload counts as abandoned: the run's deadline, 1 to 7."""
-    return min(7, max(1, math.ceil(request.seconds / _DAY)))
+    return min(7, max(1, math.ceil(request.deadline_seconds / _SECONDS_PER_DAY)))
 
 
-def s3_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[PolicyStep, ...]:
+def s3_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) -> tuple[PolicyStep, ...]:
     """Build the steps that set the bucket's lifecycle rules."""
     rules = s3_rules(request, expiries)
     bucket = request.target.bucket
     if is_amazon(request):
-        put = command(
+        put = shell_command(
             "aws",
             "s3api",
             "put-bucket-lifecycle-configuration",
             "--bucket",
             bucket,
             "--lifecycle-configuration",
-            f"file://{JSON}",
+            f"file://{LIFECYCLE_JSON_FILE}",
         )
         why = (
             "Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want "
             "to keep."
         )
-        return (PolicyStep(why=why, files=(File(name=JSON, content={"Rules": rules}),), commands=(put,)),)
-    expiry = f"stale_uploads_expiry={24 * abandoned_after(request)}h"
-    set_stale_expiry = command("mc", "admin", "config", "set", "<ALIAS>", "api", expiry)
+        return (
+            PolicyStep(
+                why=why, files=(File(name=LIFECYCLE_JSON_FILE, content={"Rules": rules}),), commands=(put,)
+            ),
+        )
+    expiry = f"stale_uploads_expiry={24 * abandoned_after_days(request)}h"
+    set_stale_expiry = shell_command("mc", "admin", "config", "set", "<ALIAS>", "api", expiry)
     steps = []
     if rules:
-        files = (File(name=JSON, content={"Rules": rules}), File(name=XML, content=s3_xml(rules)))
-        put = command("mc", "ilm", "rule", "import", f"<ALIAS>/{bucket}") + f" < {JSON}"
+        files = (
+            File(name=LIFECYCLE_JSON_FILE, content={"Rules": rules}),
+            File(name=LIFECYCLE_XML_FILE, content=format_lifecycle_xml(rules)),
+        )
+        put = shell_command("mc", "ilm", "rule", "import", f"<ALIAS>/{bucket}") + f" < {LIFECYCLE_JSON_FILE}"
         why = (
             "Set the bucket's lifecycle rules with the MinIO client; the XML file has the same rules for "
             "other stores. This replaces all existing rules, so add any that you want to keep."
@@ -113,11 +124,11 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[
     return (*steps, PolicyStep(why=why, commands=(set_stale_expiry,)))
 
 
-def _element(name: str, value: Any) -> str:
+def _format_xml_element(name: str, value: Any) -> str:
     if isinstance(value, list):  # XML repeats the element, under its singular name
-        return "".join(_element(name.removesuffix("s"), item) for item in value)
+        return "".join(_format_xml_element(name.removesuffix("s"), item) for item in value)
     if isinstance(value, dict):
-        inner = "".join(_element(tag, child) for tag, child in value.items())
+        inner = "".join(_format_xml_element(tag, child) for tag, child in value.items())
         return f"<{name}>{inner}</{name}>"
     return f"<{name}>{escape(str(value))}</{name}>"
 
@@ -125,7 +136,7 @@ def _element(name: str, value: Any) -> str:
 def s3_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the access policy bundle for AWS, or for MinIO if the target has another endpoint."""
     steps = _aws_steps(request) if is_amazon(request) else _minio_steps(request)
-    about = f"s3://{request.target.bucket}/{request.prefix}/ of {request.where}"
+    about = f"s3://{request.target.bucket}/{request.prefix}/ of {request.title}"
     return PolicyBundle(subject="store", about=about, steps=steps, notes=_notes(request))
 
 
@@ -135,10 +146,14 @@ def web_identity_trust(request: PolicyRequest) -> dict[str, Any]:
     For a restore, it also admits the ServiceAccount of backups, because both use the target's role.
     """
     issuer = request.issuer.removeprefix("https://").rstrip("/") or "<ISSUER-HOST>"
-    provider = f"arn:{partition(request)}:iam::{_account(request)}:oidc-provider/{issuer}"
-    subjects = [request.beside, request.token_subject] if request.beside else request.token_subject
+    provider = f"arn:{arn_partition(request)}:iam::{_account_id(request)}:oidc-provider/{issuer}"
+    subjects = (
+        [request.backup_subject, request.token_subject] if request.backup_subject else request.token_subject
+    )
     condition = {f"{issuer}:aud": AUDIENCE, f"{issuer}:sub": subjects}
-    return _trust({"Federated": provider}, ["sts:AssumeRoleWithWebIdentity"], {"StringEquals": condition})
+    return _trust_policy(
+        {"Federated": provider}, ["sts:AssumeRoleWithWebIdentity"], {"StringEquals": condition}
+    )
 
 
 def pod_identity_trust(request: PolicyRequest) -> dict[str, Any]:
@@ -148,13 +163,13 @@ def pod_identity_trust(request: PolicyRequest) -> dict[str, Any]:
         "aws:RequestTag/kubernetes-service-account": request.account,
     }
     service = {"Service": "pods.eks.amazonaws.com"}
-    return _trust(service, ["sts:AssumeRole", "sts:TagSession"], {"StringEquals": tags})
+    return _trust_policy(service, ["sts:AssumeRole", "sts:TagSession"], {"StringEquals": tags})
 
 
 def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
-    policy = File(name=POLICY, content=aws_policy(request))
-    if request.keys or request.purpose is Purpose.VERIFY:
-        attach = command(
+    policy = File(name=POLICY_FILE, content=aws_policy(request))
+    if request.has_static_keys or request.purpose is Purpose.VERIFY:
+        attach = shell_command(
             "aws",
             "iam",
             "put-user-policy",
@@ -163,7 +178,7 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
             "--policy-name",
             request.label,
             "--policy-document",
-            f"file://{POLICY}",
+            f"file://{POLICY_FILE}",
         )
         return (
             PolicyStep(
@@ -173,7 +188,7 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
             ),
         )
     role = role_arn(request).rpartition("/")[2] or "<ROLE>"
-    attach = command(
+    attach = shell_command(
         "aws",
         "iam",
         "put-role-policy",
@@ -182,7 +197,7 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
         "--policy-name",
         request.label,
         "--policy-document",
-        f"file://{POLICY}",
+        f"file://{POLICY_FILE}",
     )
     return (
         _role_step(request, role),
@@ -197,7 +212,7 @@ def _role_step(request: PolicyRequest, role: str) -> PolicyStep:
     # arn:aws:iam::ACCOUNT:role/PATH/NAME
     path = role_arn(request).partition(":role/")[2].rpartition("/")[0]
     path_option = ("--path", f"/{path}/") if path else ()
-    create = command(
+    create = shell_command(
         "aws",
         "iam",
         "create-role",
@@ -205,27 +220,27 @@ def _role_step(request: PolicyRequest, role: str) -> PolicyStep:
         role,
         *path_option,
         "--assume-role-policy-document",
-        f"file://{TRUST}",
+        f"file://{TRUST_POLICY_FILE}",
     )
-    file = File(name=TRUST, content=trust)
-    if uses_web_identity and request.beside:
+    file = File(name=TRUST_POLICY_FILE, content=trust)
+    if uses_web_identity and request.backup_subject:
         why = "Allow the ServiceAccounts for restores and for backups to assume the role."
-        update = command(
+        update = shell_command(
             "aws",
             "iam",
             "update-assume-role-policy",
             "--role-name",
             role,
             "--policy-document",
-            f"file://{TRUST}",
+            f"file://{TRUST_POLICY_FILE}",
         )
         return PolicyStep(why=why, files=(file,), commands=(update,))
     if uses_web_identity:
         why = "Allow this ServiceAccount to assume the role, using the AWS token of its pods."
         return PolicyStep(why=why, files=(file,), commands=(create,))
     why = "Allow pods of this ServiceAccount to assume the role through EKS Pod Identity."
-    arn = f"arn:{partition(request)}:iam::{_account(request)}:role/{role}"
-    associate = command(
+    arn = f"arn:{arn_partition(request)}:iam::{_account_id(request)}:role/{role}"
+    associate = shell_command(
         "aws",
         "eks",
         "create-pod-identity-association",
@@ -242,8 +257,8 @@ def _role_step(request: PolicyRequest, role: str) -> PolicyStep:
 
 
 def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
-    policy = File(name=POLICY, content=minio_policy(request))
-    create = command("mc", "admin", "policy", "create", "<ALIAS>", request.label, POLICY)
+    policy = File(name=POLICY_FILE, content=minio_policy(request))
+    create = shell_command("mc", "admin", "policy", "create", "<ALIAS>", request.label, POLICY_FILE)
     if request.target.role_arn:
         why = (
             "Create the role's policy. In MinIO, a role's policies are a comma-separated list that is "
@@ -251,14 +266,14 @@ def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
             f"MINIO_IDENTITY_OPENID_CLIENT_ID={AUDIENCE}."
         )
         return (PolicyStep(why=why, files=(policy,), commands=(create,)),)
-    attach = command("mc", "admin", "policy", "attach", "<ALIAS>", request.label, "--user", "<USER>")
+    attach = shell_command("mc", "admin", "policy", "attach", "<ALIAS>", request.label, "--user", "<USER>")
     why = "Attach the policy to the user who owns the access keys."
     return (PolicyStep(why=why, files=(policy,), commands=(create, attach)),)
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     notes = []
-    if request.purpose is Purpose.BACKUP and not request.drops:
+    if request.purpose is Purpose.BACKUP and not request.deletes_backups:
         notes.append(
             "There is no retention policy, so runs get no delete permission. If an uploaded backup turns "
             "out to be damaged, it is reported and left without a receipt."
@@ -280,7 +295,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "the receipts of backups that the store did not delete."
         )
     uses_ambient_identity = (
-        not role_arn(request) and not request.keys and request.purpose is not Purpose.VERIFY
+        not role_arn(request) and not request.has_static_keys and request.purpose is not Purpose.VERIFY
     )
     if is_amazon(request) and uses_ambient_identity:
         notes.append("An instance role or ECS task role needs the same policy, but a different trust policy.")
@@ -308,20 +323,20 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     return tuple(notes)
 
 
-def _account(request: PolicyRequest) -> str:
+def _account_id(request: PolicyRequest) -> str:
     """Return the AWS account ID in the role's ARN, or a placeholder."""
     parts = role_arn(request).split(":")
     return parts[4] if len(parts) > 5 and parts[4] else "<ACCOUNT>"
 
 
-def _trust(principal: dict[str, str], actions: list[str], condition: dict[str, Any]) -> dict[str, Any]:
+def _trust_policy(principal: dict[str, str], actions: list[str], condition: dict[str, Any]) -> dict[str, Any]:
     statement = {
         "Effect": "Allow",
         "Principal": principal,
         "Action": actions,
         "Condition": condition,
     }
-    return {"Version": VERSION, "Statement": [statement]}
+    return {"Version": POLICY_VERSION, "Statement": [statement]}
 
 
 POLICIES = StorePolicies(s3_bundle, s3_lifecycle)

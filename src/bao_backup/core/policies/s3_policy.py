@@ -12,12 +12,12 @@ from collections.abc import Callable, Iterable
 from typing import Any
 from urllib.parse import urlsplit
 
-from bao_backup.core.policies.request import Operation, Permissions, PolicyRequest, needed
+from bao_backup.core.policies.request import Operation, Permissions, PolicyRequest, required_permissions
 from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
 
-VERSION = "2012-10-17"
+POLICY_VERSION = "2012-10-17"
 #: With this annotation of a ServiceAccount, EKS gives its pods a token for the role.
-IRSA = "eks.amazonaws.com/role-arn"
+IRSA_ANNOTATION = "eks.amazonaws.com/role-arn"
 #: A region name's prefix -> the name and domain of its partition.
 _PARTITIONS = {
     "cn-": ("aws-cn", "amazonaws.com.cn"),
@@ -27,8 +27,8 @@ _PARTITIONS = {
 }
 #: Characters that a policy cannot contain (IAM API Reference, the pattern of PolicyDocument), and those that
 #: must be escaped (IAM User Guide, "IAM policy elements: variables").
-_BEYOND = re.compile(r"[^\x20-\xff]")
-_SPECIAL = re.compile(r"[*?$]")
+_UNSUPPORTED_CHARACTERS = re.compile(r"[^\x20-\xff]")
+_SPECIAL_CHARACTERS = re.compile(r"[*?$]")
 #: The actions on single objects. Setting a lock also requires reading it: the bucket's default may be longer.
 _ACTIONS: Permissions = {
     "s3:PutObject": {Operation.UPLOAD, Operation.WRITE},
@@ -53,18 +53,18 @@ def is_amazon(request: PolicyRequest) -> bool:
 
 def role_arn(request: PolicyRequest) -> str:
     """Return the role that runs assume by web identity, from the target or the IRSA annotation, or ""."""
-    return request.target.role_arn or request.annotations.get(IRSA, "")
+    return request.target.role_arn or request.annotations.get(IRSA_ANNOTATION, "")
 
 
-def partition(request: PolicyRequest) -> str:
+def arn_partition(request: PolicyRequest) -> str:
     """Return the AWS partition for ARNs, from the role if there is one, or else from the region."""
     parts = role_arn(request).split(":")
     if len(parts) > 2 and parts[0] == "arn" and parts[1].startswith("aws"):
         return parts[1]
-    return partition_of(request.target.region)[0]
+    return find_partition(request.target.region)[0]
 
 
-def partition_of(region: str) -> tuple[str, str]:
+def find_partition(region: str) -> tuple[str, str]:
     """Return the name and the domain of a region's partition."""
     return next(
         name_and_domain for prefix, name_and_domain in _PARTITIONS.items() if region.startswith(prefix)
@@ -73,8 +73,8 @@ def partition_of(region: str) -> tuple[str, str]:
 
 def aws_policy(request: PolicyRequest) -> dict[str, Any]:
     """Build the least-privilege IAM policy for the runs' role or user on AWS."""
-    statements = _statements(request, f"arn:{partition(request)}:s3:::", _escaped, _ACTIONS)
-    return _policy([*statements, *_encryption(request)])
+    statements = _bucket_statements(request, f"arn:{arn_partition(request)}:s3:::", _escape_for_aws, _ACTIONS)
+    return _policy_document([*statements, *_kms_statements(request)])
 
 
 def minio_policy(request: PolicyRequest) -> dict[str, Any]:
@@ -83,38 +83,46 @@ def minio_policy(request: PolicyRequest) -> dict[str, Any]:
     MinIO requires no permission to set tags, and manages access to its KMS separately.
     """
     actions = {action: needed_by for action, needed_by in _ACTIONS.items() if Operation.TAG not in needed_by}
-    statements = _statements(request, "arn:aws:s3:::", lambda text: text, actions)
+    statements = _bucket_statements(request, "arn:aws:s3:::", lambda text: text, actions)
     if request.target.role_arn:
         for statement in statements:
             condition = statement.setdefault("Condition", {})
             condition["StringEquals"] = {"jwt:sub": request.token_subject}
-    return _policy(statements)
+    return _policy_document(statements)
 
 
-def _statements(
-    request: PolicyRequest, arn: str, escaped: Callable[[str], str], actions: Permissions
+def _bucket_statements(
+    request: PolicyRequest, arn_prefix: str, escape: Callable[[str], str], actions: Permissions
 ) -> list[Statement]:
-    bucket_arn = f"{arn}{request.target.bucket}"
-    prefix = escaped(request.prefix)
+    bucket_arn = f"{arn_prefix}{request.target.bucket}"
+    prefix = escape(request.prefix)
     operations = request.operations
-    statements = [_allow("Backups", needed(actions, operations.objects), f"{bucket_arn}/{prefix}/*")]
-    if operations.named:
-        writable_arns = [f"{bucket_arn}/{prefix}/{pattern}" for pattern in operations.names]
-        statements.append(_allow("Receipts", needed(actions, operations.named), *writable_arns))
-    if operations.marks:
-        deletable_arns = [f"{bucket_arn}/{prefix}/{pattern}" for pattern in operations.marks]
-        statements.append(_allow("Holds", needed(actions, {Operation.DELETE}), *deletable_arns))
-    listing = _allow("List", ["s3:ListBucket"], bucket_arn)
+    statements = [
+        _allow_statement(
+            "Backups", required_permissions(actions, operations.unrestricted), f"{bucket_arn}/{prefix}/*"
+        )
+    ]
+    if operations.restricted:
+        writable_arns = [f"{bucket_arn}/{prefix}/{pattern}" for pattern in operations.restricted_patterns]
+        statements.append(
+            _allow_statement("Receipts", required_permissions(actions, operations.restricted), *writable_arns)
+        )
+    if operations.deletable_patterns:
+        deletable_arns = [f"{bucket_arn}/{prefix}/{pattern}" for pattern in operations.deletable_patterns]
+        statements.append(
+            _allow_statement("Holds", required_permissions(actions, {Operation.DELETE}), *deletable_arns)
+        )
+    listing = _allow_statement("List", ["s3:ListBucket"], bucket_arn)
     # Amazon also requires this permission, with the key as the prefix, to report a missing key.
     listing["Condition"] = {"StringLike": {"s3:prefix": [f"{prefix}/*"]}}
     statements.append(listing)
-    if Operation.UPLOAD in operations.objects:
+    if Operation.UPLOAD in operations.unrestricted:
         # This applies to the whole bucket: MinIO does not honour the permission on a folder.
-        statements.append(_allow("Leftovers", ["s3:ListBucketMultipartUploads"], bucket_arn))
+        statements.append(_allow_statement("Leftovers", ["s3:ListBucketMultipartUploads"], bucket_arn))
     return statements
 
 
-def _encryption(request: PolicyRequest) -> Iterable[Statement]:
+def _kms_statements(request: PolicyRequest) -> Iterable[Statement]:
     """Yield the statement for a customer managed KMS key, if any. Amazon's own key for S3 needs none."""
     key = request.target.kms_key
     if not key:
@@ -123,27 +131,27 @@ def _encryption(request: PolicyRequest) -> Iterable[Statement]:
     region = "*" if request.target.region in {"", DEFAULT_REGION} else request.target.region
     # The name has this ending in every partition, unlike the endpoint.
     condition: dict[str, Any] = {"StringLike": {"kms:ViaService": f"s3.{region}.amazonaws.com"}}
-    resource = f"arn:{partition(request)}:kms:{region}:*:key/{key}"
+    resource = f"arn:{arn_partition(request)}:kms:{region}:*:key/{key}"
     if key.startswith("arn:") and ":alias/" not in key:
         resource = key
     elif "alias/" in key:
         alias = key[key.index("alias/") :]
-        resource = f"arn:{partition(request)}:kms:{region}:*:key/*"
+        resource = f"arn:{arn_partition(request)}:kms:{region}:*:key/*"
         condition["ForAnyValue:StringEquals"] = {"kms:ResourceAliases": alias}
     # Decrypt is needed for multipart uploads: S3 reads the parts when it completes the upload.
-    statement = _allow("Encryption", ["kms:GenerateDataKey", "kms:Decrypt"], resource)
+    statement = _allow_statement("Encryption", ["kms:GenerateDataKey", "kms:Decrypt"], resource)
     yield statement | {"Condition": condition}
 
 
-def _allow(sid: str, actions: Iterable[str], *resources: str) -> Statement:
+def _allow_statement(sid: str, actions: Iterable[str], *resources: str) -> Statement:
     resource = list(resources) if len(resources) > 1 else resources[0]
     return {"Sid": sid, "Effect": "Allow", "Action": list(actions), "Resource": resource}
 
 
-def _policy(statements: list[Statement]) -> dict[str, Any]:
-    return {"Version": VERSION, "Statement": statements}
+def _policy_document(statements: list[Statement]) -> dict[str, Any]:
+    return {"Version": POLICY_VERSION, "Statement": statements}
 
 
-def _escaped(text: str) -> str:
+def _escape_for_aws(text: str) -> str:
     """Escape the text for AWS. A character that no policy can hold becomes a wildcard for one character."""
-    return _BEYOND.sub("?", _SPECIAL.sub(lambda match: f"${{{match[0]}}}", text))
+    return _UNSUPPORTED_CHARACTERS.sub("?", _SPECIAL_CHARACTERS.sub(lambda match: f"${{{match[0]}}}", text))

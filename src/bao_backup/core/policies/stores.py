@@ -15,16 +15,16 @@ from bao_backup.core.storage.providers import Provider
 from bao_backup.core.values import Value
 
 #: The file that the lifecycle rules are written to.
-JSON = "lifecycle.json"
+LIFECYCLE_JSON_FILE = "lifecycle.json"
 
 
 class StorePolicies(NamedTuple):
     """The policies of one provider."""
 
     #: Builds the least-privilege bundle.
-    rights: Callable[[PolicyRequest], PolicyBundle]
+    permissions: Callable[[PolicyRequest], PolicyBundle]
     #: Builds the steps that set lifecycle rules. No steps if the store has no such rules.
-    lifecycle: Callable[[PolicyRequest, tuple[Expiry, ...]], tuple[PolicyStep, ...]] = lambda *_: ()
+    lifecycle: Callable[[PolicyRequest, tuple[LifecycleExpiry, ...]], tuple[PolicyStep, ...]] = lambda *_: ()
 
 
 def load_policies(provider: Provider) -> StorePolicies:
@@ -33,7 +33,7 @@ def load_policies(provider: Provider) -> StorePolicies:
     return policies
 
 
-class Expiry(Value, frozen=True, kw_only=True):
+class LifecycleExpiry(Value, frozen=True, kw_only=True):
     """Objects with this key prefix expire after this number of days."""
 
     id: str

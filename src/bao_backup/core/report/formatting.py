@@ -7,115 +7,115 @@ from datetime import UTC, timedelta
 
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import is_encrypted
-from bao_backup.core.report.report import Finding, RecoveryPoint, Report, ReportedBackup
-from bao_backup.core.text import count_in_words, duration_in_words, size_in_words, time_in_words
+from bao_backup.core.report.report import RecoveryPoint, Report, ReportedBackup, ReportedCheck
+from bao_backup.core.text import format_count, format_size, format_time, humanize_duration
 
-UNCHECKED = "not checked: no trusted key was given"
+SIGNATURES_UNCHECKED = "not checked: no trusted key was given"
 #: A note on what the report cannot cover.
-LIMITS = (
+COVERAGE_NOTE = (
     "The history keeps a record of each backup that bao-backup deleted. Backups deleted by a lifecycle rule, "
     "by hand or by an earlier release are not in this report."
 )
-COLUMNS = ("TAKEN", "SIZE", "GOOD", "SIGNED BY", "VERIFIED", "OPENED", "DRILLED", "KEY", "WHY")
+BACKUP_COLUMNS = ("TAKEN", "SIZE", "GOOD", "SIGNED BY", "VERIFIED", "OPENED", "DRILLED", "KEY", "WHY")
 
 
-def summary(report: Report) -> Iterator[tuple[str, str]]:
+def summary_rows(report: Report) -> Iterator[tuple[str, str]]:
     """Yield the report's summary as (label, value) rows."""
     counts = report.totals
     rpo = report.recovery_point
     rto = report.recovery_time
     yield "backups", f"{report.location}/{report.prefix}"
-    yield "time", f"{time_in_words(report.since)} to {time_in_words(report.until)}"
-    yield "taken", f"{count_in_words(counts.taken, 'backup')}, {counts.good} of them good"
+    yield "time", f"{format_time(report.since)} to {format_time(report.until)}"
+    yield "taken", f"{format_count(counts.taken, 'backup')}, {counts.good} of them good"
     if deleted := sum(backup.taken >= report.since for backup in report.deleted):
         yield "deleted", f"{deleted} of them, known from the history"
-    yield "verified", count_in_words(counts.verified, "backup")
-    yield "opened", count_in_words(counts.opened, "backup")
-    yield "drilled", count_in_words(counts.drilled, "backup")
+    yield "verified", format_count(counts.verified, "backup")
+    yield "opened", format_count(counts.opened, "backup")
+    yield "drilled", format_count(counts.drilled, "backup")
     if decrypted := [(check.time, backup.key) for backup, check in report.checks if check.decrypted]:
         last_time, key = max(decrypted)
-        yield "decrypted", f"last at {time_in_words(last_time)}: {key.rpartition('/')[2]}"
+        yield "decrypted", f"last at {format_time(last_time)}: {key.rpartition('/')[2]}"
     elif any(is_encrypted(backup.key) for backup in report.backups):
         yield "decrypted", "none in this period, so there is no evidence that an identity still exists"
-    yield "failed", count_in_words(counts.failed, "check")
+    yield "failed", format_count(counts.failed, "check")
     if rpo is None:
         yield "RPO", "not measured: there is no good backup"
     else:
-        yield from _of_recovery_point(report, rpo)
+        yield from _recovery_point_rows(report, rpo)
     if rto is None:
         yield "RTO", "not measured: no drill passed"
     else:
-        yield "RTO", f"{_seconds(rto.seconds)}, in the drill at {time_in_words(rto.time)} ({rto.level})"
+        yield "RTO", f"{_format_seconds(rto.seconds)}, in the drill at {format_time(rto.time)} ({rto.level})"
     ids = sorted({backup.cluster_id for backup in report.backups} - {""})
     if len(ids) > 1:
         yield "clusters", f"the backups of {len(ids)} cluster ids are counted together: {', '.join(ids)}"
     if report.older:
         yield (
             "not listed",
-            f"{count_in_words(report.older, 'backup')} taken and last checked before this period",
+            f"{format_count(report.older, 'backup')} taken and last checked before this period",
         )
     if locked := sum(
         bool(backup.locked_until and backup.locked_until > report.until) for backup in report.backups
     ):
-        yield "locked", f"{count_in_words(locked, 'backup')} with an object lock"
+        yield "locked", f"{format_count(locked, 'backup')} with an object lock"
     if archived := sum(backup.archived for backup in report.backups):
         unknown = sum(backup.unknown for backup in report.backups)
         uncounted = f"; {unknown} with an archived receipt, excluded from the RPO" if unknown else ""
-        yield "archived", f"{count_in_words(archived, 'backup')}, not readable until thawed{uncounted}"
+        yield "archived", f"{format_count(archived, 'backup')}, not readable until thawed{uncounted}"
     keys = ", ".join(report.trusted_keys)
-    yield "signatures", f"checked with the trusted keys {keys}" if keys else UNCHECKED
+    yield "signatures", f"checked with the trusted keys {keys}" if keys else SIGNATURES_UNCHECKED
 
 
-def _of_recovery_point(report: Report, point: RecoveryPoint) -> Iterator[tuple[str, str]]:
-    longest = f"{'' if point.measured else 'at most '}{_seconds(point.seconds)}"
-    span = f"{time_in_words(point.start)} to {time_in_words(point.end)}"
+def _recovery_point_rows(report: Report, point: RecoveryPoint) -> Iterator[tuple[str, str]]:
+    longest = f"{'' if point.measured else 'at most '}{_format_seconds(point.seconds)}"
+    span = f"{format_time(point.start)} to {format_time(point.end)}"
     caveat = " in the covered period only" if point.uncovered_seconds or point.unknown else ""
     yield "RPO", f"{longest}{caveat}, the longest time without a new backup ({span})"
-    yield "covered", _covered(report, point)
+    yield "covered", _format_coverage(report, point)
     if point.unknown:
-        first = time_in_words(point.unknown[0].start)
-        last = time_in_words(point.unknown[-1].end)
-        max_gap = _seconds(max(period.at_most_seconds for period in point.unknown))
+        first = format_time(point.unknown[0].start)
+        last = format_time(point.unknown[-1].end)
+        max_gap = _format_seconds(max(period.at_most_seconds for period in point.unknown))
         periods = f"{len(point.unknown)} periods from " if len(point.unknown) > 1 else ""
         why = "no record shows whether other backups were taken and checked"
         yield "not known", f"{periods}{first} to {last}: {why}; the known ones are at most {max_gap} apart"
-    yield "last backup", f"{_seconds(point.since_last_seconds)} ago"
+    yield "last backup", f"{_format_seconds(point.since_last_seconds)} ago"
 
 
-def _covered(report: Report, point: RecoveryPoint) -> str:
+def _format_coverage(report: Report, point: RecoveryPoint) -> str:
     if not point.uncovered_seconds:
         return "the whole period" + (", except for the unknown parts" if point.unknown else "")
-    covered = duration_in_words(report.until - point.covered_since)
+    covered = humanize_duration(report.until - point.covered_since)
     return (
-        f"only the last {covered}, from the oldest good backup ({time_in_words(point.covered_since)}); "
-        f"the first {_seconds(point.uncovered_seconds)} are not known: the store has no record of them"
+        f"only the last {covered}, from the oldest good backup ({format_time(point.covered_since)}); "
+        f"the first {_format_seconds(point.uncovered_seconds)} are not known: the store has no record of them"
     )
 
 
-def deleted_checks(report: Report) -> list[tuple[str, ...]]:
+def deleted_check_rows(report: Report) -> list[tuple[str, ...]]:
     """Return a row for each drill, `prove` and failed check of the deleted backups.
 
     The columns are time, check, result, backup and message.
     """
     return [
-        (time_in_words(finding.time), finding.kind, finding_in_words(finding), backup.key, finding.message)
+        (format_time(finding.time), finding.kind, format_check_result(finding), backup.key, finding.message)
         for backup in report.deleted
         for finding in backup.findings
         if finding.kind is not AttestationKind.VERIFIED or not finding.passed
     ]
 
 
-def further_tables(report: Report) -> Iterator[tuple[str, tuple[str, ...], list[tuple[str, ...]]]]:
+def extra_tables(report: Report) -> Iterator[tuple[str, tuple[str, ...], list[tuple[str, ...]]]]:
     """Yield title, columns and rows of each table that follows the backups. The last column is free text."""
-    holds = [(hold.kind, hold.backup, hold.words) for hold in report.holds]
+    holds = [(hold.kind, hold.backup, hold.description) for hold in report.holds]
     yield "Retention holds", ("Hold", "Backup", "Who and why"), list(holds)
-    releases = [(release.kind, release.backup, release.words) for release in report.releases]
+    releases = [(release.kind, release.backup, release.description) for release in report.releases]
     yield "Accepted, unpinned and discarded", ("Released", "Backup", "Who and why"), list(releases)
     rejected = [(attestation.key, attestation.why) for attestation in report.rejected]
     yield "Rejected attestations", ("Rejected attestation", "Why"), list(rejected)
 
 
-def cells(backup: ReportedBackup) -> tuple[str, ...]:
+def backup_row(backup: ReportedBackup) -> tuple[str, ...]:
     """Return a backup's table row, in the order of `BACKUP_COLUMNS`."""
     failures = [f"{finding.kind}: {finding.message}" for finding in backup.findings if not finding.passed]
     if backup.good:
@@ -126,33 +126,33 @@ def cells(backup: ReportedBackup) -> tuple[str, ...]:
         good = "no"
     note = backup.why or ("archived" if backup.archived else "")
     return (
-        time_in_words(backup.taken),
-        size_in_words(backup.size),
+        format_time(backup.taken),
+        format_size(backup.size),
         good,
         backup.signed_by or "-",
-        _last(backup, "verified"),
-        _last(backup, "opened"),
-        _last(backup, "drilled"),
+        _format_last_check(backup, "verified"),
+        _format_last_check(backup, "opened"),
+        _format_last_check(backup, "drilled"),
         backup.key,
         "; ".join(filter(None, [note, *failures])),
     )
 
 
-def finding_in_words(finding: Finding) -> str:
+def format_check_result(finding: ReportedCheck) -> str:
     """Format the result of a check: "passed", "failed", or a drill's level and duration."""
     if not finding.passed:
         return "failed"
-    return f"{finding.drill.level} in {_seconds(finding.drill.seconds)}" if finding.drill else "passed"
+    return f"{finding.drill.level} in {_format_seconds(finding.drill.seconds)}" if finding.drill else "passed"
 
 
-def _last(backup: ReportedBackup, kind: str) -> str:
+def _format_last_check(backup: ReportedBackup, kind: str) -> str:
     """Format the date of the last check of this kind, plus its result unless that is just "passed"."""
     checks = [finding for finding in backup.findings if finding.kind == AttestationKind(kind)]
     if not checks:
         return "-"
-    result = finding_in_words(checks[-1])
+    result = format_check_result(checks[-1])
     return f"{checks[-1].time.astimezone(UTC):%Y-%m-%d}" + (f" {result}" if result != "passed" else "")
 
 
-def _seconds(seconds: float) -> str:
-    return duration_in_words(timedelta(seconds=seconds))
+def _format_seconds(seconds: float) -> str:
+    return humanize_duration(timedelta(seconds=seconds))

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.attestations.predicates import DrilledBackup
 from bao_backup.core.attestations.statement import AttestationKind
-from bao_backup.core.catalog.names import KINDS_BY_NAME, parse_key
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, parse_key
 from bao_backup.core.retention.holds import Hold, Release
 from bao_backup.core.values import Moment, Value
 
@@ -21,7 +21,7 @@ REPORTED_KINDS = (AttestationKind.VERIFIED, AttestationKind.OPENED, AttestationK
 RECEIPT_ARCHIVED = "not checked: its receipt or signature is archived"
 
 
-class Finding(Value, frozen=True, kw_only=True, omit_defaults=False):
+class ReportedCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
     """One check of a backup: it was verified, opened or drilled."""
 
     kind: AttestationKind
@@ -52,7 +52,7 @@ class ReportedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: The id of the trusted key that signed the receipt. Empty without trusted keys.
     signed_by: str = ""
     #: The oldest first.
-    findings: tuple[Finding, ...] = ()
+    findings: tuple[ReportedCheck, ...] = ()
     #: The id of the server's cluster, from the receipt.
     cluster_id: str = ""
     #: When its object lock expires.
@@ -70,7 +70,7 @@ class ReportedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
         return self.why == RECEIPT_ARCHIVED
 
 
-class RejectedStatement(Value, frozen=True, kw_only=True):
+class RejectedAttestation(Value, frozen=True, kw_only=True):
     """An attestation that is invalid or untrusted, and does not count."""
 
     key: str
@@ -148,7 +148,7 @@ class Report(Value, frozen=True, kw_only=True, omit_defaults=False):
     recovery_time: RecoveryTime | None
     #: The stored backups, newest first.
     backups: tuple[ReportedBackup, ...]
-    rejected: tuple[RejectedStatement, ...]
+    rejected: tuple[RejectedAttestation, ...]
     #: How many backups are not listed, because they were taken and last checked before the report period.
     older: int = 0
     #: The current retention holds, whatever the backup's age.
@@ -159,18 +159,18 @@ class Report(Value, frozen=True, kw_only=True, omit_defaults=False):
     deleted: tuple[ReportedBackup, ...] = ()
 
     @property
-    def checks(self) -> list[tuple[ReportedBackup, Finding]]:
+    def checks(self) -> list[tuple[ReportedBackup, ReportedCheck]]:
         """All checks, of stored and of deleted backups."""
         return [(backup, check) for backup in (*self.backups, *self.deleted) for check in backup.findings]
 
 
-def merged(one: ReportedBackup, other: ReportedBackup) -> ReportedBackup:
+def merge_checks(backup: ReportedBackup, other: ReportedBackup) -> ReportedBackup:
     """Return `backup` with the checks from another record of the same backup added."""
-    findings = {(check.time, check.kind): check for check in (*other.findings, *one.findings)}
-    return replace(one, findings=tuple(findings[key] for key in sorted(findings)))
+    findings = {(check.time, check.kind): check for check in (*other.findings, *backup.findings)}
+    return replace(backup, findings=tuple(findings[key] for key in sorted(findings)))
 
 
-def totals(backups: Iterable[ReportedBackup], since: datetime) -> Totals:
+def count_totals(backups: Iterable[ReportedBackup], since: datetime) -> Totals:
     """Count the backups and their checks. Of a backup taken before `since`, only the checks count."""
     backups = tuple(backups)
     taken = [backup for backup in backups if backup.taken >= since]
@@ -192,41 +192,41 @@ def totals(backups: Iterable[ReportedBackup], since: datetime) -> Totals:
 
 
 def measure_recovery_point(
-    known: Sequence[ReportedBackup], since: datetime, now: datetime
+    backups: Sequence[ReportedBackup], since: datetime, now: datetime
 ) -> RecoveryPoint | None:
     """Measure the RPO from stored and deleted backups. None if no good one is stored."""
-    good = [backup for backup in known if backup.good and backup.taken <= now]
-    good = [backup for backup in good if _name(backup.key)[0] not in KINDS_BY_NAME]
+    good = [backup for backup in backups if backup.good and backup.taken <= now]
+    good = [backup for backup in good if _parse_class_and_slot(backup.key)[0] not in EXPLICIT_ONLY_KINDS]
     good.sort(key=lambda backup: backup.taken)
     stored_times = [backup.taken for backup in good if backup.deleted is None]
-    previous_keys = {backup.key: backup.previous for backup in known}
+    previous_keys = {backup.key: backup.previous for backup in backups}
 
     def are_linked(earlier: str, later: str) -> bool:
         """Whether the receipts' `previous` links lead from the later backup to the earlier, or past it."""
         seen = set()
         key = previous_keys.get(later)
         while key and key not in seen:
-            if key == earlier or _name(key)[1] <= _name(earlier)[1]:
+            if key == earlier or _parse_class_and_slot(key)[1] <= _parse_class_and_slot(earlier)[1]:
                 return True
             seen.add(key)
             key = previous_keys.get(key)
         return False
 
     unrecorded = {later.taken for earlier, later in pairwise(good) if not are_linked(earlier.key, later.key)}
-    point = recovery_point([backup.taken for backup in good], since, now, unrecorded)
+    point = recovery_point_from_times([backup.taken for backup in good], since, now, unrecorded)
     if point is None or not stored_times:
         return None
     return replace(point, since_last_seconds=(now - stored_times[-1]).total_seconds())
 
 
-def _name(key: str) -> tuple[str, float]:
+def _parse_class_and_slot(key: str) -> tuple[str, float]:
     """Return the class and the slot's timestamp from a backup's key. An invalid key sorts last."""
     name = parse_key(key, key.rpartition("/")[0])
     return (name.kind, name.taken.timestamp()) if name else ("", inf)
 
 
-def recovery_point(
-    good: Sequence[datetime], since: datetime, now: datetime, unrecorded: Container[datetime] = ()
+def recovery_point_from_times(
+    good_times: Sequence[datetime], since: datetime, now: datetime, unrecorded: Container[datetime] = ()
 ) -> RecoveryPoint | None:
     """Measure the RPO from the times of the good backups, in any order. None if there are none.
 
@@ -234,7 +234,7 @@ def recovery_point(
     time before the oldest backup is not a gap, but uncovered. A gap that ends at a time in `unrecorded` may
     have contained backups that left no record.
     """
-    times = sorted(time for time in good if time <= now)
+    times = sorted(time for time in good_times if time <= now)
     if not times:
         return None
     first_index = max((index for index, time in enumerate(times) if time < since), default=0)
@@ -266,7 +266,7 @@ def _unknown_periods(
             )
 
 
-def recovery_time(backups: Iterable[ReportedBackup]) -> RecoveryTime | None:
+def measure_recovery_time(backups: Iterable[ReportedBackup]) -> RecoveryTime | None:
     """Measure the RTO: the longest passed drill, preferring those beyond `Loaded`. None if none passed."""
     drills = [
         RecoveryTime(seconds=drill.seconds, key=backup.key, time=drill.time, level=drill.level)

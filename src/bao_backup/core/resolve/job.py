@@ -13,20 +13,26 @@ from bao_backup.core.catalog.names import run_nonce
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.backup import BackupSpec, JobTemplate
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.job_template import UsedTarget, account_problems, template_problems
+from bao_backup.core.documents.job_template import UsedTarget, service_account_problems, template_problems
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import DocumentError, Problem
-from bao_backup.core.resolve.run import IN_POD, missing_fields, run_settings, with_copies, with_drills
+from bao_backup.core.resolve.run import (
+    POD_SECRET_FILES,
+    missing_fields,
+    run_settings,
+    with_copies,
+    with_drills,
+)
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.server.auth_methods import Proof
+from bao_backup.core.server.auth_methods import CredentialKind
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.storage.settings import CredentialFiles
 
 #: The token for AWS, if the target has a `roleArn`.
 AWS_TOKEN_FILE = "/var/run/secrets/aws/token"  # noqa: S105 - a path
 #: The path of the server binary in a drill's pod.
-SERVER_PROGRAM = "/etc/bao/server/program"
+SERVER_BINARY_PATH = "/etc/bao/server/program"
 
 
 def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> RunSettings:
@@ -43,7 +49,7 @@ def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> R
     if problems:
         name = f"{document.metadata.namespace}/{document.metadata.name}"
         raise DocumentError(f"create a Job from the document {name}", problems)
-    settings = run_settings(document, IN_POD, audience=audience)
+    settings = run_settings(document, POD_SECRET_FILES, audience=audience)
     return replace(
         settings,
         key=run.key,
@@ -57,7 +63,7 @@ def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> R
     )
 
 
-def check_settings(document: OpenBaoCluster, *, audience: str, earlier: str = "") -> RunSettings:
+def settings_for_check_job(document: OpenBaoCluster, *, audience: str, earlier: str = "") -> RunSettings:
     """Return the settings of a configuration check in a pod: those of a backup run, without a slot.
 
     `earlier` is as in `StartRun`. Raises DocumentError, like `job_settings`.
@@ -67,18 +73,18 @@ def check_settings(document: OpenBaoCluster, *, audience: str, earlier: str = ""
     return replace(job_settings(document, run, audience=audience), slot=None)
 
 
-def drill_settings(document: OpenBaoCluster, settings: RunSettings) -> RunSettings:
+def settings_for_drill_job(document: OpenBaoCluster, settings: RunSettings) -> RunSettings:
     """Return the settings of a drill in a pod whose first container has copied the server binary."""
-    return with_drills(settings, document, IN_POD, binary=SERVER_PROGRAM)
+    return with_drills(settings, document, POD_SECRET_FILES, binary=SERVER_BINARY_PATH)
 
 
-def copy_settings(document: OpenBaoCluster, settings: RunSettings, source: str = "") -> RunSettings:
+def settings_for_copy_job(document: OpenBaoCluster, settings: RunSettings, source: str = "") -> RunSettings:
     """Return the settings of a copy run, including its destination. `source` is as in `StartTask`."""
-    settings = with_copies(settings, document, IN_POD)
+    settings = with_copies(settings, document, POD_SECRET_FILES)
     if settings.copies is None:
         problem = Problem("spec.backup.copy", "expected this field, which says where copies go")
         raise DocumentError(f"create a Job from the document {settings.namespace}/{settings.name}", [problem])
-    credentials = credentials_in_pod(settings.copies.target, IN_POD.copies)
+    credentials = credentials_in_pod(settings.copies.target, POD_SECRET_FILES.copies)
     return replace(settings, copies=replace(settings.copies, credentials=credentials), fallback=source)
 
 
@@ -90,7 +96,7 @@ def job_problems(document: OpenBaoCluster) -> tuple[Problem, ...]:
     backup = document.spec.backup
     if backup is None:
         return ()
-    problems = [Problem(f"spec.backup.{path}", expected) for path, expected in _wrong_in_backup(backup)]
+    problems = [Problem(f"spec.backup.{path}", expected) for path, expected in _backup_spec_problems(backup)]
     return (*problems, *connection_problems(document))
 
 
@@ -121,13 +127,13 @@ def login_problems(auth: Auth | None) -> Iterator[tuple[str, str]]:
     if auth is not None and auth.file:
         alternative = (
             "no file, since the pod gets a token"
-            if auth.method.facts.proof is Proof.POD_TOKEN
+            if auth.method.facts.credential_kind is CredentialKind.POD_TOKEN
             else "secretRef instead"
         )
         yield "auth.file", f"expected {alternative}: a Kubernetes Job cannot read this file"
 
 
-def credentials_in_pod(target: Target, folder: str = IN_POD.storage) -> CredentialFiles:
+def credentials_in_pod(target: Target, folder: str = POD_SECRET_FILES.storage) -> CredentialFiles:
     """Return the paths of the target's credentials in a pod."""
     return CredentialFiles(
         folder=folder if target.credentials_secret else "",
@@ -135,7 +141,7 @@ def credentials_in_pod(target: Target, folder: str = IN_POD.storage) -> Credenti
     )
 
 
-def _wrong_in_backup(backup: BackupSpec) -> Iterator[tuple[str, str]]:
+def _backup_spec_problems(backup: BackupSpec) -> Iterator[tuple[str, str]]:
     """Yield (path, expected value) for each field of `spec.backup` that does not work in a pod."""
     template = backup.job_template or JobTemplate()
     if backup.drills is not None and backup.drills.server is not None and not backup.drills.server.image:
@@ -147,8 +153,8 @@ def _wrong_in_backup(backup: BackupSpec) -> Iterator[tuple[str, str]]:
     if backup.copy is not None:
         targets["copy.target"] = backup.copy.target
     for (earlier_field, earlier), (field, later) in combinations(targets.items(), 2):
-        if _changes_identity(earlier, later) or (
-            earlier_field != "target" and _changes_identity(later, earlier)
+        if _overrides_identity(earlier, later) or (
+            earlier_field != "target" and _overrides_identity(later, earlier)
         ):
             yield (
                 f"{field}.workloadIdentity",
@@ -157,20 +163,20 @@ def _wrong_in_backup(backup: BackupSpec) -> Iterator[tuple[str, str]]:
     used_targets = [UsedTarget(f"{field}.path", target) for field, target in targets.items()]
     yield from template_problems(template, used_targets)
     for field, target in targets.items():
-        for path, expected in account_problems(template, target):
+        for path, expected in service_account_problems(template, target):
             yield f"{field}.{path}", expected
 
 
-def _changes_identity(target: Target, second: Target) -> bool:
+def _overrides_identity(target: Target, second: Target) -> bool:
     """Whether the workload identity of `second` would override the one that `target` uses."""
-    identity = identity_of(target)
-    second_identity = identity_of(second)
+    identity = workload_identity_metadata(target)
+    second_identity = workload_identity_metadata(second)
     inherits_pod_identity = target.provider is second.provider and not target.credentials_secret
     adds_keys = not second_identity.keys() <= identity.keys()
-    return differ(identity, second_identity) or (inherits_pod_identity and adds_keys)
+    return identities_conflict(identity, second_identity) or (inherits_pod_identity and adds_keys)
 
 
-def identity_of(target: Target) -> dict[str, str]:
+def workload_identity_metadata(target: Target) -> dict[str, str]:
     """Return the annotations and labels of the target's workload identity as one mapping."""
     identity = target.workload_identity
     if identity is None:
@@ -179,6 +185,6 @@ def identity_of(target: Target) -> dict[str, str]:
     return annotations | {f"label {key}": value for key, value in identity.pod_labels.items()}
 
 
-def differ(one: Mapping[str, str], other: Mapping[str, str]) -> bool:
+def identities_conflict(first: Mapping[str, str], second: Mapping[str, str]) -> bool:
     """Whether two workload identities set the same key differently, so that no pod can have both."""
-    return any(one[key] != other[key] for key in one.keys() & other.keys())
+    return any(first[key] != second[key] for key in first.keys() & second.keys())

@@ -13,17 +13,17 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.resolve.run import (
-    files_on_this_machine,
+    local_secret_files,
     missing_fields,
     run_settings,
     with_copies,
-    with_copies_to,
+    with_copy_destination,
     with_drills,
-    with_reading_goal,
+    with_verify_objective,
 )
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.run.tasks import document_for
+from bao_backup.core.run.tasks import document_for_run
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.storage.settings import CredentialFiles
 
@@ -42,8 +42,8 @@ def settings_from_document(document: OpenBaoCluster, secrets: str) -> RunSetting
         problems = [Problem("spec.connection", expected), *missing_fields(document)]
         name = f"{document.metadata.namespace}/{document.metadata.name}"
         raise DocumentError(f"read the document {name}", problems)
-    files = files_on_this_machine(document, secrets)
-    settings = with_reading_goal(run_settings(document, files), document)
+    files = local_secret_files(document, secrets)
+    settings = with_verify_objective(run_settings(document, files), document)
     return with_copies(with_drills(settings, document, files), document, files)
 
 
@@ -72,13 +72,13 @@ class SlotRuns(NamedTuple):
         return self.backups[PRIMARY].deadline_seconds
 
 
-def runs_of_slot(
+def plan_slot_runs(
     document: OpenBaoCluster, secrets: str, adjust: Callable[[RunSettings], RunSettings]
 ) -> SlotRuns:
     """Build the runs for each target, and apply `adjust` to their settings. Raises DocumentError."""
 
     def settings_for(task: Task | None, target: str) -> RunSettings:
-        return adjust(settings_from_document(document_for(task, document, target), secrets))
+        return adjust(settings_from_document(document_for_run(task, document, target), secrets))
 
     primary = settings_for(None, "")
     backup = document.spec.backup
@@ -101,7 +101,7 @@ def fallback_locations(backup: BackupSpec, prefix: str, secrets: str) -> dict[st
     """Return the location of the cluster's folder, `prefix`, in each fallback target, by target name."""
     locations = {}
     for name in backup.fallback_names:
-        target = backup.at(name).target
+        target = backup.for_target(name).target
         folder = f"{secrets}/{target.credentials_secret}" if target.credentials_secret else ""
         locations[name] = BackupLocation(
             target=target, credentials=CredentialFiles(folder=folder), prefix=prefix
@@ -109,6 +109,8 @@ def fallback_locations(backup: BackupSpec, prefix: str, secrets: str) -> dict[st
     return locations
 
 
-def settings_of_copy(settings: RunSettings, backup: BackupSpec, name: str, secrets: str) -> RunSettings:
+def settings_for_copy(settings: RunSettings, backup: BackupSpec, name: str, secrets: str) -> RunSettings:
     """Return the settings with the named target as the copy destination. Raises ConfigurationError."""
-    return with_copies_to(settings, backup, name, f"{secrets}/{backup.at(name).target.credentials_secret}")
+    return with_copy_destination(
+        settings, backup, name, f"{secrets}/{backup.for_target(name).target.credentials_secret}"
+    )

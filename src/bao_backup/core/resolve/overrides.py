@@ -31,59 +31,59 @@ _NO_RULES: Mapping[str, Any] = {
 }
 
 
-def retention_with(
-    own: RetentionPolicy | None, spec: BackupSpec | None, given: Mapping[str, Any]
+def override_retention(
+    policy: RetentionPolicy | None, spec: BackupSpec | None, overrides: Mapping[str, Any]
 ) -> RetentionPolicy | None:
     """Return the policy with the overrides applied, or None if neither defines a policy.
 
     The time zone, `min_keep`, `count_adopted` and the lock are kept unless explicitly overridden.
     """
-    if own is None:
-        if given.keys() <= {"time_zone"}:
+    if policy is None:
+        if overrides.keys() <= {"time_zone"}:
             return None
-        own = RetentionPolicy()
+        policy = RetentionPolicy()
         if spec is not None:
             locked_for = timedelta(days=spec.target.lock_days) or None
-            own = RetentionPolicy(time_zone=spec.time_zone, locked_for=locked_for)
-    if not given.keys().isdisjoint(_NO_RULES):
-        own = replace(own, **_NO_RULES)
-    if own.pre_upgrade is not None and "time_zone" in given:
-        own = replace(own, pre_upgrade=replace(own.pre_upgrade, time_zone=given["time_zone"]))
-    return replace(own, **given)
+            policy = RetentionPolicy(time_zone=spec.time_zone, locked_for=locked_for)
+    if not overrides.keys().isdisjoint(_NO_RULES):
+        policy = replace(policy, **_NO_RULES)
+    if policy.pre_upgrade is not None and "time_zone" in overrides:
+        policy = replace(policy, pre_upgrade=replace(policy.pre_upgrade, time_zone=overrides["time_zone"]))
+    return replace(policy, **overrides)
 
 
-def scrub_with(spec: BackupSpec | None, given: Mapping[str, int]) -> ScrubPolicy:
+def override_scrub_policy(spec: BackupSpec | None, overrides: Mapping[str, int]) -> ScrubPolicy:
     """Return the policy of `spec.backup.scrub`, or the default policy, with the overrides applied."""
     policy = ScrubPolicy()
     if spec is not None and spec.scrub is not None:
         policy = ScrubPolicy(every_days=spec.scrub.every_days, max_bytes=spec.scrub.max_bytes_per_run)
-    return replace(policy, **given)
+    return replace(policy, **overrides)
 
 
-def copies_with(spec: BackupSpec | None, given: Selection, now: datetime) -> Selection:
+def apply_copy_max_age(spec: BackupSpec | None, selection: Selection, now: datetime) -> Selection:
     """Limit the selection to `spec.backup.copy.maxAge`, unless it already has a time range."""
-    if spec is None or spec.copy is None or not spec.copy.max_age or given.since or given.until:
-        return given
-    return replace(given, since=now - parse_duration(spec.copy.max_age))
+    if spec is None or spec.copy is None or not spec.copy.max_age or selection.since or selection.until:
+        return selection
+    return replace(selection, since=now - parse_duration(spec.copy.max_age))
 
 
-def server_with(document: OpenBaoCluster, given: ConnectionSpec, token_file: str) -> OpenBaoCluster:
+def override_server(document: OpenBaoCluster, overrides: ConnectionSpec, token_file: str) -> OpenBaoCluster:
     """Return the document with its addresses, CA, server name and token overridden where specified."""
     spec = document.spec
     connection = spec.connection
-    if given.addresses:
+    if overrides.addresses:
         # The document's `allowInsecure` applies only to its own addresses.
         connection = replace(
-            connection or ConnectionSpec(), addresses=given.addresses, service=None, allow_insecure=False
+            connection or ConnectionSpec(), addresses=overrides.addresses, service=None, allow_insecure=False
         )
     if connection is not None:
         connection = replace(
             connection,
-            server_name=given.server_name or connection.server_name,
-            allow_insecure=given.allow_insecure or connection.allow_insecure,
+            server_name=overrides.server_name or connection.server_name,
+            allow_insecure=overrides.allow_insecure or connection.allow_insecure,
         )
-        if given.ca_file:
-            connection = replace(connection, ca_file=given.ca_file, ca_secret_ref=None)
+        if overrides.ca_file:
+            connection = replace(connection, ca_file=overrides.ca_file, ca_secret_ref=None)
     backup = spec.backup
     if backup is not None and token_file:
         backup = replace(backup, auth=Auth(method=AuthMethod.TOKEN, file=token_file))

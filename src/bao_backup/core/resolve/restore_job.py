@@ -16,7 +16,7 @@ from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.backup import JobTemplate
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
-from bao_backup.core.documents.job_template import UsedTarget, account_problems, template_problems
+from bao_backup.core.documents.job_template import UsedTarget, service_account_problems, template_problems
 from bao_backup.core.documents.restore import OpenBaoRestore, RestoreSourceSpec, safety_target, source_target
 from bao_backup.core.documents.secondary_targets import COPY
 from bao_backup.core.documents.signing import SIGNING_KEY
@@ -25,14 +25,14 @@ from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.resolve.job import (
     connection_problems,
     credentials_in_pod,
-    differ,
-    identity_of,
+    identities_conflict,
     login_problems,
+    workload_identity_metadata,
 )
-from bao_backup.core.resolve.run import IN_POD, own_deadline, server_access
-from bao_backup.core.restore.backup_choice import with_latest_spelled_out
+from bao_backup.core.resolve.run import POD_SECRET_FILES, internal_deadline, server_access
+from bao_backup.core.restore.backup_choice import normalize_latest_key
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, OtherSource, RestoreSettings
-from bao_backup.core.server.auth_methods import AuthMethod, Proof
+from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind
 
 #: The credentials for the safety backup, if they differ from the source's.
 SAFETY_CREDENTIALS_FOLDER = "/etc/bao/backup/safety-credentials"
@@ -43,9 +43,9 @@ OIDC_RESTORE_ROLE = "openbao-operator-restore"
 
 #: The `spec.backup` fields a restore uses: where the backup is or the safety backup goes, where its Job
 #: can run, whose signatures count, and who signs the safety backup.
-_TAKEN = ("target", "jobTemplate", "signing", "trustedKeys")
+_INHERITED_FIELDS = ("target", "jobTemplate", "signing", "trustedKeys")
 #: Replaces the schedule, which `spec.backup` requires, but no restore needs.
-_ANY_SCHEDULE = "@daily"
+_PLACEHOLDER_SCHEDULE = "@daily"
 
 
 def restore_settings_from_documents(
@@ -71,7 +71,7 @@ def restore_settings_from_documents(
     backup = cluster.spec.backup
     signs_safety_backup = safety is not None and backup is not None and backup.signing is not None
     other_sources = _other_sources(restore, cluster)
-    location = _place(source, cluster, IN_POD.storage)
+    location = _backup_location(source, cluster, POD_SECRET_FILES.storage)
     return RestoreSettings(
         namespace=cluster.metadata.namespace,
         name=cluster.metadata.name,
@@ -79,19 +79,21 @@ def restore_settings_from_documents(
         restore=restore.metadata.name,
         # The same for every start, even if the Job must be created again.
         accepted=restore.metadata.creation_timestamp,
-        bao=server_access(cluster, login, IN_POD, audience=audience),
-        choice=with_latest_spelled_out(_backup_choice(restore.spec.source), location.prefix),
+        bao=server_access(cluster, login, POD_SECRET_FILES, audience=audience),
+        choice=normalize_latest_key(_backup_choice(restore.spec.source), location.prefix),
         source=location,
         other_sources=other_sources,
         unattended=bool(other_sources),
         initialize=restore.spec.initialize,
         force=restore.spec.force,
         accept_other_keys=restore.spec.accept_other_keys,
-        safety=_place(safety, cluster, _safety_folder(safety, source)) if safety else None,
-        signing_key=f"{IN_POD.signing}/{SIGNING_KEY}" if signs_safety_backup else "",
-        identities=(IN_POD.identity,) if restore.spec.identity_secret else (),
+        safety=_backup_location(safety, cluster, _safety_credentials_folder(safety, source))
+        if safety
+        else None,
+        signing_key=f"{POD_SECRET_FILES.signing}/{SIGNING_KEY}" if signs_safety_backup else "",
+        identities=(POD_SECRET_FILES.identity,) if restore.spec.identity_secret else (),
         trusted_keys=backup.trusted_keys if backup else (),
-        deadline_seconds=own_deadline(restore.spec.active_deadline_seconds),
+        deadline_seconds=internal_deadline(restore.spec.active_deadline_seconds),
     )
 
 
@@ -104,7 +106,7 @@ def _other_sources(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[Ot
     return tuple(
         OtherSource(
             name=name,
-            location=_place(backup.at(name).target, cluster, f"{FALLBACKS_FOLDER}/{name}"),
+            location=_backup_location(backup.for_target(name).target, cluster, f"{FALLBACKS_FOLDER}/{name}"),
             fallback=name in backup.fallback_names,
         )
         for name in backup.target_names[1:]
@@ -131,7 +133,11 @@ def restore_login(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Auth | No
     )
     if auth is None and role:
         auth = Auth(method=AuthMethod.JWT, role=role)
-    if auth is not None and auth.method.facts.proof is Proof.POD_TOKEN and not auth.audience:
+    if (
+        auth is not None
+        and auth.method.facts.credential_kind is CredentialKind.POD_TOKEN
+        and not auth.audience
+    ):
         return replace(auth, audience=oidc.audience)
     return auth
 
@@ -152,11 +158,13 @@ def restore_problems(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[
 
     Fields of the cluster's document are marked as such.
     """
-    problems = [Problem(f"spec.{path}", expected) for path, expected in _wrong(restore, cluster)]
-    return (*problems, *(_of_cluster(problem) for problem in connection_problems(cluster)))
+    problems = [
+        Problem(f"spec.{path}", expected) for path, expected in _restore_spec_problems(restore, cluster)
+    ]
+    return (*problems, *(_attribute_to_cluster(problem) for problem in connection_problems(cluster)))
 
 
-def _wrong(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Iterator[tuple[str, str]]:
+def _restore_spec_problems(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Iterator[tuple[str, str]]:
     """Yield (path below `spec`, expected value) for each problem in the restore document."""
     source = source_target(restore, cluster)
     safety = safety_target(restore, cluster)
@@ -182,14 +190,16 @@ def _wrong(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Iterator[tuple[s
     for path, expected in template_problems(template, used_targets):
         yield path, expected + inherited_note
     if restore.spec.source.target is not None:
-        for path, expected in account_problems(template, source):
+        for path, expected in service_account_problems(template, source):
             yield f"source.target.{path}", expected
-    if safety is not None and differ(identity_of(source), identity_of(safety)):
+    if safety is not None and identities_conflict(
+        workload_identity_metadata(source), workload_identity_metadata(safety)
+    ):
         expected = "expected the identity of the cluster's backup target, where the safety backup goes"
         yield "source.target.workloadIdentity", f"{expected} (a pod has only one), or safetyBackup: false"
 
 
-def _of_cluster(problem: Problem) -> Problem:
+def _attribute_to_cluster(problem: Problem) -> Problem:
     return Problem(problem.path, f"{problem.expected} (in the cluster's document)")
 
 
@@ -205,7 +215,7 @@ def _backup_choice(source: RestoreSourceSpec) -> BackupChoice:
     )
 
 
-def _place(target: Target, cluster: OpenBaoCluster, folder: str) -> BackupLocation:
+def _backup_location(target: Target, cluster: OpenBaoCluster, folder: str) -> BackupLocation:
     metadata = cluster.metadata
     return BackupLocation(
         target=target,
@@ -214,12 +224,12 @@ def _place(target: Target, cluster: OpenBaoCluster, folder: str) -> BackupLocati
     )
 
 
-def _safety_folder(safety: Target, source: Target) -> str:
+def _safety_credentials_folder(safety: Target, source: Target) -> str:
     shares_secret = safety.credentials_secret == source.credentials_secret
-    return IN_POD.storage if shares_secret else SAFETY_CREDENTIALS_FOLDER
+    return POD_SECRET_FILES.storage if shares_secret else SAFETY_CREDENTIALS_FOLDER
 
 
-def read_for_restore(document: Mapping[str, object], restore: OpenBaoRestore) -> OpenBaoCluster:
+def parse_cluster_for_restore(document: Mapping[str, object], restore: OpenBaoRestore) -> OpenBaoCluster:
     """Parse the cluster document, keeping only the parts of `spec.backup` that this restore needs.
 
     Args:
@@ -233,12 +243,14 @@ def read_for_restore(document: Mapping[str, object], restore: OpenBaoRestore) ->
     if source.target is None and not source.target_name:
         # `spec.backup.copy` may have the backup, but errors in it must not block the restore.
         with suppress(DocumentError):
-            return _read(document, restore, with_copy=True)
-    return _read(document, restore, with_copy=source.target_name == COPY)
+            return _parse_and_validate(document, restore, with_copy=True)
+    return _parse_and_validate(document, restore, with_copy=source.target_name == COPY)
 
 
-def _read(document: Mapping[str, object], restore: OpenBaoRestore, *, with_copy: bool) -> OpenBaoCluster:
-    cluster = parse_cluster(_reduced(document, restore, with_copy=with_copy), strict=False)
+def _parse_and_validate(
+    document: Mapping[str, object], restore: OpenBaoRestore, *, with_copy: bool
+) -> OpenBaoCluster:
+    cluster = parse_cluster(_strip_unused_backup_fields(document, restore, with_copy=with_copy), strict=False)
     problems = restore_problems(restore, cluster)
     if problems:
         raise DocumentError(f"restore into {cluster.metadata.namespace}/{cluster.metadata.name}", problems)
@@ -251,7 +263,7 @@ def needs_backup_settings(restore: OpenBaoRestore) -> bool:
     return spec.source.target is None or spec.takes_safety_backup or spec.job_template is None
 
 
-def _reduced(
+def _strip_unused_backup_fields(
     document: Mapping[str, object], restore: OpenBaoRestore, *, with_copy: bool
 ) -> Mapping[str, object]:
     """Return the cluster document without the fields of `spec.backup` that the restore does not need."""
@@ -265,12 +277,12 @@ def _reduced(
     if has_trusted_keys or needs_backup_settings(restore):
         inherited = {}
         if isinstance(backup, Mapping):
-            field_names: list[str] = list(_TAKEN)
+            field_names: list[str] = list(_INHERITED_FIELDS)
             if restore.spec.source.target is None:
                 # The restore may name a secondary target, and a fallback may have the newest backup.
                 field_names.append("secondaryTargets")
             if with_copy:
                 field_names.append(COPY)
             inherited = {name: backup[name] for name in field_names if name in backup}
-        reduced["backup"] = {"schedule": _ANY_SCHEDULE, **inherited}
+        reduced["backup"] = {"schedule": _PLACEHOLDER_SCHEDULE, **inherited}
     return {**document, "spec": reduced}

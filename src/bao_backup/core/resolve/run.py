@@ -27,16 +27,16 @@ from bao_backup.core.run.settings import (
     SecondaryRules,
 )
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.server.auth_methods import AuthMethod, Proof
+from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind
 from bao_backup.core.server.connection import CERTIFICATE_KEY, PRIVATE_KEY
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.core.values import Value
-from bao_backup.core.verify.scrub import ReadingGoal
+from bao_backup.core.verify.scrub import VerifyObjective
 
 #: The port of servers in a cluster that an operator manages.
 OPENBAO_PORT = 8200
 #: The run's own deadline ends this many seconds before the external one.
-DEADLINE_MARGIN = 60
+DEADLINE_MARGIN_SECONDS = 60
 
 
 class SecretFiles(Value, frozen=True, kw_only=True):
@@ -57,7 +57,7 @@ class SecretFiles(Value, frozen=True, kw_only=True):
 
 
 #: The paths in a pod. They match those in the OpenBao operator's Jobs, where these have the same Secret.
-IN_POD = SecretFiles(
+POD_SECRET_FILES = SecretFiles(
     ca=DEFAULT_CA_FILE,
     token=f"{DEFAULT_TOKEN_FOLDER}/token",
     client_certificate="/etc/bao/client-tls",
@@ -70,7 +70,7 @@ IN_POD = SecretFiles(
 )
 
 
-def files_on_this_machine(document: OpenBaoCluster, secrets: str) -> SecretFiles:
+def local_secret_files(document: OpenBaoCluster, secrets: str) -> SecretFiles:
     """Return the Secrets' paths under `secrets`, which has one folder per Secret and one file per key."""
     connection = document.spec.connection
     backup = document.spec.backup
@@ -121,7 +121,7 @@ def run_settings(document: OpenBaoCluster, files: SecretFiles, *, audience: str 
         signing_key=f"{files.signing}/{SIGNING_KEY}" if backup.signing else "",
         trusted_keys=backup.trusted_keys,
         inventory_drop_percent=backup.inventory_drop_percent,
-        deadline_seconds=own_deadline(backup.active_deadline_seconds),
+        deadline_seconds=internal_deadline(backup.active_deadline_seconds),
         has_fallback=bool(backup.fallback_names),
     )
 
@@ -143,12 +143,12 @@ def with_drills(
     )
 
 
-def with_reading_goal(settings: RunSettings, document: OpenBaoCluster) -> RunSettings:
+def with_verify_objective(settings: RunSettings, document: OpenBaoCluster) -> RunSettings:
     """Add `objectives.maxVerifyAge` to the settings, if the document sets it."""
     backup = document.spec.backup
     if backup is None or backup.objectives is None or not backup.objectives.max_verify_age:
         return settings
-    goal = ReadingGoal(
+    goal = VerifyObjective(
         max_age=parse_duration(backup.objectives.max_verify_age),
         schedule=backup.scrub.schedule if backup.scrub else "",
         time_zone=backup.time_zone,
@@ -161,12 +161,14 @@ def with_copies(settings: RunSettings, document: OpenBaoCluster, files: SecretFi
     backup = document.spec.backup
     if backup is None or not backup.secondaries:
         return settings
-    return with_copies_to(settings, backup, backup.secondaries[-1].name, files.copies)
+    return with_copy_destination(settings, backup, backup.secondaries[-1].name, files.copies)
 
 
-def with_copies_to(settings: RunSettings, backup: BackupSpec, name: str, secret_folder: str) -> RunSettings:
+def with_copy_destination(
+    settings: RunSettings, backup: BackupSpec, name: str, secret_folder: str
+) -> RunSettings:
     """Set the named target as the copy destination. Raises ConfigurationError."""
-    destination = backup.at(name)
+    destination = backup.for_target(name)
     credentials = CredentialFiles(folder=secret_folder if destination.target.credentials_secret else "")
     rules = SecondaryRules(
         name=name,
@@ -213,7 +215,7 @@ def server_access(
             client_cert_file=cert_file,
             client_key_file=key_file,
         ),
-        auth=_with_file(login, files, audience),
+        auth=_with_credential_path(login, files, audience),
     )
 
 
@@ -225,7 +227,7 @@ def server_addresses(document: OpenBaoCluster) -> tuple[str, ...]:
     name = document.metadata.name
     namespace = document.metadata.namespace
     if document.spec.connection is not None:
-        return addresses_of(document.spec.connection, namespace)
+        return connection_addresses(document.spec.connection, namespace)
     revision = document.status.blue_green_text("blueRevision")
     stateful_set = f"{name}-{revision}" if re.fullmatch("[a-z0-9-]{1,63}", revision) else name
     return tuple(
@@ -234,7 +236,7 @@ def server_addresses(document: OpenBaoCluster) -> tuple[str, ...]:
     )
 
 
-def addresses_of(connection: ConnectionSpec, namespace: str) -> tuple[str, ...]:
+def connection_addresses(connection: ConnectionSpec, namespace: str) -> tuple[str, ...]:
     """Return the connection's server URLs. `namespace` is the default for a Service that names none."""
     service = connection.service
     if service is None:
@@ -252,14 +254,14 @@ def ca_secret(document: OpenBaoCluster) -> CaSecret | None:
     return CaSecret(name=f"{document.metadata.name}-tls-ca")
 
 
-def own_deadline(given: int) -> float:
+def internal_deadline(external_seconds: int) -> float:
     """Return the run's deadline in seconds: a minute before the external one, but at most 25% earlier."""
-    return given - min(DEADLINE_MARGIN, given / 4)
+    return external_seconds - min(DEADLINE_MARGIN_SECONDS, external_seconds / 4)
 
 
-def _with_file(login: Auth, files: SecretFiles, audience: str) -> Auth:
+def _with_credential_path(login: Auth, files: SecretFiles, audience: str) -> Auth:
     """Return the login with the path of its credentials in place of a Secret reference."""
-    if login.method.facts.proof is Proof.POD_TOKEN:
+    if login.method.facts.credential_kind is CredentialKind.POD_TOKEN:
         return replace(login, file=login.file or DEFAULT_JWT_FILE, audience=login.audience or audience)
     if not login.secret:
         return login

@@ -12,13 +12,13 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import KINDS_BY_NAME, parse_key
+from bao_backup.core.catalog.listing import age_sort_key
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, parse_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.restore.settings import BackupChoice, RestoreSettings
-from bao_backup.core.text import count_in_words, time_in_words
+from bao_backup.core.text import format_count, format_time
 
 
 def check_backup_choice(settings: RestoreSettings) -> None:
@@ -40,35 +40,35 @@ def check_backup_choice(settings: RestoreSettings) -> None:
         raise ConfigurationError("choose a backup", "no target was given")
 
 
-def with_latest_spelled_out(choice: BackupChoice, prefix: str) -> BackupChoice:
+def normalize_latest_key(choice: BackupChoice, prefix: str) -> BackupChoice:
     """Convert the key "latest", which other commands accept, to `latest=True`, for the same checks."""
     if choice.key.removeprefix(f"{prefix}/") != "latest":
         return choice
     return replace(choice, key="", latest=True)
 
 
-def candidates(
+def require_eligible_backups(
     choice: BackupChoice, prefix: str, backups: Iterable[StoredBackup]
 ) -> tuple[StoredBackup, ...]:
     """Return the backups that `latest` or `before` may select, newest first.
 
     Raises ObjectNotFoundError, which describes the existing backups.
     """
-    newest_first = sorted(backups, key=age_order, reverse=True)
-    if eligible := fitting(choice, newest_first):
+    newest_first = sorted(backups, key=age_sort_key, reverse=True)
+    if eligible := eligible_backups(choice, newest_first):
         return eligible
     raise ObjectNotFoundError(
-        f"find {_describe(choice)} below {prefix}/", _describe_existing(newest_first, choice)
+        f"find {_describe_choice(choice)} below {prefix}/", _describe_existing(newest_first, choice)
     )
 
 
-def fitting(choice: BackupChoice, backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
+def eligible_backups(choice: BackupChoice, backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
     """Return the backups that `latest` or `before` may select, in their original order. May be empty."""
     return tuple(
         backup
         for backup in backups
         if backup.good
-        and backup.kind not in KINDS_BY_NAME
+        and backup.kind not in EXPLICIT_ONLY_KINDS
         and (choice.before is None or backup.taken <= choice.before)
     )
 
@@ -78,10 +78,10 @@ def taken_too_late(choice: BackupChoice, receipt: Receipt) -> bool:
     return choice.before is not None and receipt.taken is not None and receipt.taken > choice.before
 
 
-def taken_later_error(choice: BackupChoice, prefix: str) -> ObjectNotFoundError:
+def taken_too_late_error(choice: BackupChoice, prefix: str) -> ObjectNotFoundError:
     """Build the error for when every backup scheduled before the selected time was taken after it."""
     return ObjectNotFoundError(
-        f"find {_describe(choice)} below {prefix}/",
+        f"find {_describe_choice(choice)} below {prefix}/",
         "the backups scheduled before this time were all taken after it",
     )
 
@@ -91,10 +91,10 @@ def is_in_folder(key: str, prefix: str) -> bool:
     return parse_key(key, prefix) is not None
 
 
-def _describe(choice: BackupChoice) -> str:
+def _describe_choice(choice: BackupChoice) -> str:
     if choice.before is None:
         return "the newest good backup"
-    return f"the newest good backup until {time_in_words(choice.before)}"
+    return f"the newest good backup until {format_time(choice.before)}"
 
 
 def _describe_existing(backups: list[StoredBackup], choice: BackupChoice) -> str:
@@ -103,27 +103,25 @@ def _describe_existing(backups: list[StoredBackup], choice: BackupChoice) -> str
         return "there is no backup"
     good = [backup for backup in backups if backup.good]
     damaged_or_misdated = sum(backup.damaged or backup.misdated for backup in backups)
-    ordinary = [backup for backup in good if backup.kind not in KINDS_BY_NAME]
+    ordinary = [backup for backup in good if backup.kind not in EXPLICIT_ONLY_KINDS]
     without_receipt = len(backups) - len(good) - damaged_or_misdated
     parts = [
-        _counted(without_receipt, "backup", " without a receipt (bao-backup verify can write it)"),
-        _counted(damaged_or_misdated, "damaged or misdated one", " (select it by its ID or key)"),
+        _count_with_remark(without_receipt, "backup", " without a receipt (bao-backup verify can write it)"),
+        _count_with_remark(damaged_or_misdated, "damaged or misdated one", " (select it by its ID or key)"),
     ]
-    for kind in sorted(KINDS_BY_NAME):
+    for kind in sorted(EXPLICIT_ONLY_KINDS):
         count = sum(backup.kind == kind for backup in good)
-        parts.append(_counted(count, f"{kind} one", " (select it by its ID or key)"))
-    parts.append(_later(ordinary, choice.before))
+        parts.append(_count_with_remark(count, f"{kind} one", " (select it by its ID or key)"))
+    parts.append(_describe_later_backups(ordinary, choice.before))
     summary = " and ".join(part for part in parts if part)
     return f"there {'is' if summary.startswith('1 ') else 'are'} only {summary}"
 
 
-def _counted(count: int, one: str, remark: str) -> str:
-    return f"{count_in_words(count, one)}{remark}" if count else ""
+def _count_with_remark(count: int, noun: str, remark: str) -> str:
+    return f"{format_count(count, noun)}{remark}" if count else ""
 
 
-def _later(ordinary: list[StoredBackup], before: datetime | None) -> str:
+def _describe_later_backups(ordinary: list[StoredBackup], before: datetime | None) -> str:
     if not ordinary or before is None:
         return ""
-    return (
-        f"{count_in_words(len(ordinary), 'later one')}, the oldest from {time_in_words(ordinary[-1].taken)}"
-    )
+    return f"{format_count(len(ordinary), 'later one')}, the oldest from {format_time(ordinary[-1].taken)}"

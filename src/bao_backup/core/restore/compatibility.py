@@ -12,19 +12,19 @@ from bao_backup.core.errors.restore import (
     OtherSealError,
     SnapshotNewerError,
 )
-from bao_backup.core.products import product_of_version
+from bao_backup.core.products import product_from_version
 from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal, Server
-from bao_backup.core.snapshot.inventory import version_order
+from bao_backup.core.snapshot.inventory import version_sort_key
 
 #: A slower read of the backup causes a warning: by default, a server stops reading a request after 30 s
 #: (docs/decisions/0011-how-a-restore-ends.md).
-LONG_TO_READ = 20.0
-CONFIGURE_SEAL = "configure the backup's seal before the next start (no seal stanza for shamir)"
-_REFUSED = "the server will refuse it"
-_ENTERPRISE = "+ent"
-_SERIES = (
+SLOW_READ_SECONDS = 20.0
+CONFIGURE_SEAL_HINT = "configure the backup's seal before the next start (no seal stanza for shamir)"
+_REJECTION_WARNING = "the server will refuse it"
+_ENTERPRISE_SUFFIX = "+ent"
+_NEWER_SERIES_HINT = (
     "restore into a server of that version or a newer one: an older server accepts it with force, but never"
     " becomes active again"
 )
@@ -33,42 +33,44 @@ _SERIES = (
 # --- the expected backup --------------------------------------------------------------------
 
 
-def check_expected(what: str, wanted: BackupChoice, contents: Contents, receipt: Receipt | None) -> None:
+def check_expected_backup(
+    backup_name: str, choice: BackupChoice, contents: Contents, receipt: Receipt | None
+) -> None:
     """Raise BackupUnexpectedError if the SHA-256, size, cluster id or version differs from `choice`."""
     cluster_id = receipt.cluster.id if receipt else ""
     properties = (
-        ("SHA-256", wanted.sha256, contents.sha256),
-        ("size", _text(wanted.size), _text(contents.size)),
-        ("cluster id", wanted.cluster_id, cluster_id),
-        ("version", _plain(wanted.version), _plain(snapshot_version(contents, receipt))),
+        ("SHA-256", choice.sha256, contents.sha256),
+        ("size", _size_to_str(choice.size), _size_to_str(contents.size)),
+        ("cluster id", choice.cluster_id, cluster_id),
+        ("version", _strip_v_prefix(choice.version), _strip_v_prefix(snapshot_version(contents, receipt))),
     )
     for name, expected, actual in properties:
         if expected and expected != actual:
             why = f"its {name} is {actual}" if actual else f"its {name} is unknown"
-            raise BackupUnexpectedError(f"restore {what}", f"{why}, expected {expected}")
+            raise BackupUnexpectedError(f"restore {backup_name}", f"{why}, expected {expected}")
 
 
 def snapshot_version(contents: Contents, receipt: Receipt | None) -> str:
     """Return the newer of the server versions in the snapshot and its receipt, or "" if neither has one."""
     receipt_version = receipt.cluster.server_version if receipt else ""
-    return max((contents.inventory.server_version, receipt_version), key=version_order)
+    return max((contents.inventory.server_version, receipt_version), key=version_sort_key)
 
 
-def product_of_backup(inventory: Inventory, version: str = "") -> str:
+def backup_product(inventory: Inventory, version: str = "") -> str:
     """Return the product that created a backup: "OpenBao", "Vault", or "" if it is unknown.
 
     Args:
         inventory: the snapshot's inventory. In older receipts it may not name the product.
         version: the server version from the receipt.
     """
-    return inventory.product or product_of_version(version or inventory.server_version)
+    return inventory.product or product_from_version(version or inventory.server_version)
 
 
-def _text(size: int | None) -> str:
+def _size_to_str(size: int | None) -> str:
     return "" if size is None else str(size)
 
 
-def _plain(version: str) -> str:
+def _strip_v_prefix(version: str) -> str:
     return version.removeprefix("v")
 
 
@@ -88,7 +90,7 @@ def compare_products(backup: str, server: str) -> tuple[str, ...]:
 
 
 def compare_versions(
-    what: str, snapshot: str, server: str, *, force: bool, products: tuple[str, str] = ("", "")
+    backup_name: str, snapshot: str, server: str, *, force: bool, products: tuple[str, str] = ("", "")
 ) -> tuple[str, ...]:
     """Compare the snapshot's version with the server's, and return warnings.
 
@@ -98,38 +100,38 @@ def compare_versions(
     Versions are compared as numbers, without build metadata such as "+ent". `products` is the pair
     (snapshot's product, server's product).
     """
-    snapshot = _plain(snapshot)
-    server = _plain(server)
-    snapshot_numbers = version_order(snapshot)
-    server_numbers = version_order(server)
+    snapshot = _strip_v_prefix(snapshot)
+    server = _strip_v_prefix(server)
+    snapshot_numbers = version_sort_key(snapshot)
+    server_numbers = version_sort_key(server)
     if not snapshot_numbers or not server_numbers:
         versions = f"the snapshot's is {snapshot or 'unknown'}, the server's {server or 'unknown'}"
         return (*compare_products(*products), f"the versions were not compared: {versions}")
     warnings = [*compare_products(*products)]
     if snapshot_numbers > server_numbers:
         why = f"the backup is from version {snapshot}, and the server runs the older version {server}"
-        hint = _SERIES
+        hint = _NEWER_SERIES_HINT
         if warnings:
             why = f"the backup is from {products[0]} {snapshot}, and the server is {products[1]} {server}"
             hint = f"restore into {products[0]} {snapshot} or a later version"
         if snapshot_numbers[:2] > server_numbers[:2]:
-            raise SnapshotNewerError(f"restore {what}", why, hint=hint)
+            raise SnapshotNewerError(f"restore {backup_name}", why, hint=hint)
         if not force:
-            raise SnapshotNewerError(f"restore {what}", why)
+            raise SnapshotNewerError(f"restore {backup_name}", why)
         warnings.append(f"the snapshot is from version {snapshot}, newer than the server's {server}")
     if snapshot_numbers[0] != server_numbers[0] and not all(products):
         warnings.append(
             f"the snapshot is from version {snapshot}, the server's is {server}: another major version or"
             " product"
         )
-    if _ENTERPRISE in snapshot and _ENTERPRISE not in server:
+    if _ENTERPRISE_SUFFIX in snapshot and _ENTERPRISE_SUFFIX not in server:
         warnings.append(
             f"the snapshot is from an Enterprise server ({snapshot}), and this server is not one ({server})"
         )
     return tuple(warnings)
 
 
-def needs_other_seal(inventory: Inventory, server: Seal, server_keys: tuple[str, ...]) -> bool:
+def needs_other_seal(inventory: Inventory, server_seal: Seal, server_keys: tuple[str, ...]) -> bool:
     """Whether the server's configured seal could not open the backup's data at the next start.
 
     A transit seal only records its key's version, so different transit keys cannot be distinguished.
@@ -138,7 +140,7 @@ def needs_other_seal(inventory: Inventory, server: Seal, server_keys: tuple[str,
     backup_keys = set(inventory.seal_keys)
     if backup_seal is None:
         return False
-    if backup_seal.type != server.type:
+    if backup_seal.type != server_seal.type:
         return True
     return (
         backup_seal.type != "transit"
@@ -149,7 +151,7 @@ def needs_other_seal(inventory: Inventory, server: Seal, server_keys: tuple[str,
 
 def compare_seals(
     inventory: Inventory,
-    server: Seal,
+    server_seal: Seal,
     server_keys: tuple[str, ...],
     leader: Leader,
     *,
@@ -169,22 +171,26 @@ def compare_seals(
     Raises OtherSealError if the server would accept the backup, but could not start with it.
     """
     if inventory.seal is None:
-        return (f"the snapshot does not name its seal; the server's is {server.describe()}",)
-    seals = f"the backup's seal is {inventory.seal_in_words}, the server's is {server.describe(server_keys)}"
-    if not needs_other_seal(inventory, server, server_keys):
-        if server.automatic or inventory.seal == server:
+        return (f"the snapshot does not name its seal; the server's is {server_seal.describe()}",)
+    seals = (
+        f"the backup's seal is {inventory.seal_in_words}, the server's is {server_seal.describe(server_keys)}"
+    )
+    if not needs_other_seal(inventory, server_seal, server_keys):
+        if server_seal.automatic or inventory.seal == server_seal:
             return ()
-        consequence = "after the restore it is unsealed with the backup's keys" if force else _REFUSED
+        consequence = (
+            "after the restore it is unsealed with the backup's keys" if force else _REJECTION_WARNING
+        )
         return (f"{seals}: {consequence}",)
     if not force:
-        return (f"{seals}: {_REFUSED}",)
+        return (f"{seals}: {_REJECTION_WARNING}",)
     if not accepted:
-        raise OtherSealError(f"restore into {leader.address}", f"{seals}: {CONFIGURE_SEAL}")
-    return (f"{seals}: {CONFIGURE_SEAL}",)
+        raise OtherSealError(f"restore into {leader.address}", f"{seals}: {CONFIGURE_SEAL_HINT}")
+    return (f"{seals}: {CONFIGURE_SEAL_HINT}",)
 
 
 def compare_clusters(
-    receipt: Receipt | None, leader: Leader, *, own: bool, force: bool, automatic: bool = False
+    receipt: Receipt | None, leader: Leader, *, in_own_folder: bool, force: bool, automatic_seal: bool = False
 ) -> tuple[str, ...]:
     """Return a warning if the backup is from another cluster or folder, or its cluster is unknown.
 
@@ -200,16 +206,16 @@ def compare_clusters(
             "the backup has no receipt: only its own checksums were verified, and its cluster is unknown",
         )
     origin = receipt.cluster
-    if is_foreign(receipt, leader):
+    if is_from_other_cluster(receipt, leader):
         warning = f"the backup is from another cluster ({origin.namespace}/{origin.name}, id {origin.id})"
         force_hint = "a server with other keys is likely to refuse it without force: true (--force)"
-        return (warning if force or automatic else f"{warning}: {force_hint}",)
-    if not own:
+        return (warning if force or automatic_seal else f"{warning}: {force_hint}",)
+    if not in_own_folder:
         return (f"the backup is from another cluster's folder ({origin.namespace}/{origin.name})",)
     return ()
 
 
-def may_be_of_other_nodes(
+def may_be_from_other_nodes(
     contents: Contents,
     receipt: Receipt | None,
     leader: Leader,
@@ -226,7 +232,7 @@ def may_be_of_other_nodes(
         server_keys: the key generation of the server's data. Empty if it is unknown.
     """
     # A restored copy has the id and the keys of its source, but nodes of its own.
-    if is_foreign(receipt, leader) or is_from_other_servers(contents.meta.servers, members):
+    if is_from_other_cluster(receipt, leader) or is_from_other_servers(contents.meta.servers, members):
         return True
     if receipt is not None and receipt.cluster.id and leader.cluster_id:
         return False
@@ -256,7 +262,7 @@ def is_from_other_servers(servers: Sequence[Server], members: Sequence[str] | No
     return bool(members and addresses and addresses.isdisjoint(members))
 
 
-def compare_safety_backup(
+def safety_backup_warnings(
     contents: Contents, receipt: Receipt | None, members: Sequence[str] | None
 ) -> tuple[str, ...]:
     """Return a warning if the backup is a safety backup that was taken from other servers.
@@ -273,18 +279,20 @@ def compare_safety_backup(
     )
 
 
-def is_foreign(receipt: Receipt | None, leader: Leader) -> bool:
+def is_from_other_cluster(receipt: Receipt | None, leader: Leader) -> bool:
     """Whether the cluster ids of the backup and the server are both known, and differ."""
     ids = {receipt.cluster.id if receipt else "", leader.cluster_id}
     return len(ids - {""}) == 2
 
 
-def unseal_keys_differ(inventory: Inventory, server: Seal, receipt: Receipt | None, leader: Leader) -> bool:
+def unseal_keys_differ(
+    inventory: Inventory, server_seal: Seal, receipt: Receipt | None, leader: Leader
+) -> bool:
     """Whether a different key generation definitely implies different unseal keys.
 
     It does not always: OpenBao's `sys/rotate/root` starts a new generation, but keeps the unseal keys.
     """
-    return is_foreign(receipt, leader) or inventory.seal not in (None, server)
+    return is_from_other_cluster(receipt, leader) or inventory.seal not in (None, server_seal)
 
 
 def compare_keys(
@@ -330,9 +338,9 @@ def compare_keys(
     return (warning,)
 
 
-def slow_source(seconds: float) -> tuple[str, ...]:
+def slow_read_warnings(seconds: float) -> tuple[str, ...]:
     """Return a warning if reading the backup took so long that the upload may time out."""
-    if seconds < LONG_TO_READ:
+    if seconds < SLOW_READ_SECONDS:
         return ()
     caveat = "unless the http_read_timeout of its listener is longer"
     return (

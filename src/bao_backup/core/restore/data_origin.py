@@ -17,13 +17,13 @@ from enum import StrEnum
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.restore.settling import HealthSample, Submitted, leadership_changed
+from bao_backup.core.restore.settling import HealthSample, SubmittedSnapshot, leadership_changed
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 from bao_backup.core.values import Value
 
 #: The maximum number of backups to compare in each direction, newer and older.
-MOST_NEIGHBOURS = 5
+MAX_NEIGHBOURS = 5
 
 
 class Basis(StrEnum):
@@ -37,7 +37,7 @@ class Basis(StrEnum):
     NONE = "none"
 
 
-_NOT_COMPARED = (
+_NOT_COMPARED_WARNING = (
     "the server has other data than before, but its records were not compared with the backup's: no login"
     " with permission to read them works"
 )
@@ -56,25 +56,25 @@ class Evidence(Value, frozen=True, kw_only=True):
     final: bool = False
 
 
-def evidence_of_records(comparison: RecordComparison) -> Evidence:
+def evidence_from_records(comparison: RecordComparison) -> Evidence:
     """Convert a comparison of records to evidence."""
     text = f"holds {comparison.describe()}"
-    return Evidence(origin=comparison.origin, basis=Basis.RECORDS, text=text, doubt=comparison.doubt)
+    return Evidence(origin=comparison.origin, basis=Basis.RECORDS, text=text, doubt=comparison.caveat)
 
 
-def evidence_of_identity(submitted: Submitted, now: Leader) -> Evidence | None:
+def evidence_from_cluster_id(submitted: SubmittedSnapshot, leader: Leader) -> Evidence | None:
     """Return evidence of a restore if the cluster id has changed, or None if it is unchanged or unknown.
 
     The id is part of the server's data.
     """
     previous_id = submitted.leader.cluster_id
-    if not previous_id or not now.cluster_id or now.cluster_id == previous_id:
+    if not previous_id or not leader.cluster_id or leader.cluster_id == previous_id:
         return None
-    text = f"has the cluster id {now.cluster_id}, and had {previous_id} before"
-    return Evidence(origin=DataOrigin.BACKUP, basis=Basis.IDENTITY, text=text, doubt=_NOT_COMPARED)
+    text = f"has the cluster id {leader.cluster_id}, and had {previous_id} before"
+    return Evidence(origin=DataOrigin.BACKUP, basis=Basis.IDENTITY, text=text, doubt=_NOT_COMPARED_WARNING)
 
 
-def evidence_of_marker(sample: HealthSample, *, found: bool | None) -> Evidence:
+def evidence_from_marker(sample: HealthSample, *, found: bool | None) -> Evidence:
     """Derive evidence from the marker's presence or absence.
 
     Args:
@@ -88,11 +88,11 @@ def evidence_of_marker(sample: HealthSample, *, found: bool | None) -> Evidence:
         return Evidence(origin=DataOrigin.BEFORE, basis=Basis.MARKER, text=text)
     if found is False and sample.leader is not None:
         text = "no longer has the marker that was written just before the snapshot was sent"
-        return Evidence(origin=DataOrigin.BACKUP, basis=Basis.MARKER, text=text, doubt=_NOT_COMPARED)
+        return Evidence(origin=DataOrigin.BACKUP, basis=Basis.MARKER, text=text, doubt=_NOT_COMPARED_WARNING)
     return Evidence(origin=DataOrigin.UNKNOWN, text="does not show which data it has")
 
 
-def combine(comparison: RecordComparison, other: Evidence, *, settled: bool) -> Evidence:
+def combine_evidence(comparison: RecordComparison, other: Evidence, *, settled: bool) -> Evidence:
     """Combine a comparison of records with the evidence from the cluster id or the marker.
 
     If `other` shows that the data was replaced, the records need only be related to the backup's: clients
@@ -103,18 +103,18 @@ def combine(comparison: RecordComparison, other: Evidence, *, settled: bool) -> 
         other: the evidence from the cluster id or the marker.
         settled: whether it is too late for any snapshot to be applied, regardless of `other`.
     """
-    records = evidence_of_records(comparison)
+    records = evidence_from_records(comparison)
     if records.origin is DataOrigin.BACKUP:
         return records
     if other.origin is DataOrigin.BACKUP:
-        if comparison.related and not comparison.before_witnesses_held:
+        if comparison.is_related and not comparison.before_witnesses_held:
             return replace(records, origin=DataOrigin.BACKUP, basis=other.basis)
         text = f"{other.text}, but {records.text}: another backup was restored"
         return replace(records, origin=DataOrigin.UNKNOWN, text=text, final=True)
     if records.origin is DataOrigin.BEFORE:
         return records
     final = settled or comparison.backup_witnesses_held > 0
-    return replace(records, text=f"{records.text}: {comparison.why_unknown}", final=final)
+    return replace(records, text=f"{records.text}: {comparison.unknown_origin_reason}", final=final)
 
 
 class Verdict(StrEnum):
@@ -127,7 +127,7 @@ class Verdict(StrEnum):
     UNKNOWN = "unknown"
 
 
-def conclude(submitted: Submitted, sample: HealthSample, evidence: Evidence) -> Verdict:
+def decide_verdict(submitted: SubmittedSnapshot, sample: HealthSample, evidence: Evidence) -> Verdict:
     """Decide from a settled leader's evidence whether the backup was restored.
 
     Old data means "not restored" only under a new leader: the one that received the snapshot may still apply
@@ -144,7 +144,7 @@ def conclude(submitted: Submitted, sample: HealthSample, evidence: Evidence) -> 
     return Verdict.UNKNOWN if evidence.final else Verdict.NOT_YET
 
 
-class Likeness(StrEnum):
+class Similarity(StrEnum):
     """Whether the server's data matches a neighbouring backup better than the selected backup."""
 
     #: The server has a write that only the neighbour contains: its data is not the backup's.
@@ -157,7 +157,7 @@ class Likeness(StrEnum):
     RULED_OUT = "ruled out"
 
 
-def neighbours_of(key: str, backups: Iterable[StoredBackup]) -> tuple[list[StoredBackup], ...]:
+def split_neighbours(key: str, backups: Iterable[StoredBackup]) -> tuple[list[StoredBackup], ...]:
     """Return two lists: the backups newer than `key` and those older, each nearest first.
 
     `backups` must be sorted newest first. Returns () if `key` is not among them.
@@ -169,17 +169,17 @@ def neighbours_of(key: str, backups: Iterable[StoredBackup]) -> tuple[list[Store
     return ()
 
 
-def likeness(comparison: RecordComparison) -> Likeness:
+def classify_similarity(comparison: RecordComparison) -> Similarity:
     """Classify a neighbour from a `comparison` whose `before_*` fields refer to that neighbour."""
     if comparison.before_witnesses_held:
-        return Likeness.CERTAIN
+        return Similarity.CERTAIN
     if comparison.backup_witnesses_held:
-        return Likeness.RULED_OUT
+        return Similarity.RULED_OUT
     closer = comparison.before_differences < comparison.backup_differences
-    return Likeness.CLOSER if closer else Likeness.NO_CLOSER
+    return Similarity.CLOSER if closer else Similarity.NO_CLOSER
 
 
-def needs_neighbours(comparison: RecordComparison) -> bool:
+def needs_neighbour_check(comparison: RecordComparison) -> bool:
     """Whether the server is missing over 1% of the backup's records, so neighbours must be ruled out.
 
     This applies to a restore that was observed to be applied.
@@ -187,9 +187,9 @@ def needs_neighbours(comparison: RecordComparison) -> bool:
     return 100 * comparison.backup_missing > comparison.backup
 
 
-def describe_likeness(key: str, comparison: RecordComparison) -> str:
+def describe_similarity(key: str, comparison: RecordComparison) -> str:
     """Explain why the server's data may come from the neighbouring backup `key`."""
-    if likeness(comparison) is Likeness.CERTAIN:
+    if classify_similarity(comparison) is Similarity.CERTAIN:
         count = comparison.before_witnesses_held
         return f"it holds another backup's data: {count:,} of its records are in {key}, and not in this one"
     return (

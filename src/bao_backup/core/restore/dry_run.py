@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bao_backup.core.errors.restore import RestoreRefusedError
 from bao_backup.core.restore.initialization import InitProposal
-from bao_backup.core.restore.outcome import explain_refusal
+from bao_backup.core.restore.outcome import explain_rejection
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.values import Moment, Value
 
@@ -29,7 +29,7 @@ class RestorePlan(Value, frozen=True, kw_only=True, omit_defaults=False):
     unseal_keys: str
 
 
-def plan_of(proposal: Proposal) -> RestorePlan:
+def build_restore_plan(proposal: Proposal) -> RestorePlan:
     """Build the plan that a dry run reports for `proposal`."""
     new_nodes = proposal.new_nodes if isinstance(proposal, InitProposal) else ()
     return RestorePlan(
@@ -45,9 +45,9 @@ def plan_of(proposal: Proposal) -> RestorePlan:
     )
 
 
-def check_accepted(proposal: Proposal) -> None:
+def check_server_would_accept(proposal: Proposal) -> None:
     """Raise the real restore's error if the server is certain to reject the snapshot."""
     if proposal.will_be_refused:
         doing = f"restore {proposal.location} to {proposal.leader.address}"
         why = "the server would refuse the snapshot, which was sealed with other keys"
-        raise explain_refusal(RestoreRefusedError(doing, why), proposal.contents.inventory)
+        raise explain_rejection(RestoreRefusedError(doing, why), proposal.contents.inventory)

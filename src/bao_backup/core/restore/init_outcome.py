@@ -16,13 +16,13 @@ from bao_backup.core.errors.restore import (
 )
 from bao_backup.core.errors.server import LeaderLostError
 from bao_backup.core.products import VAULT
-from bao_backup.core.restore.initialization import UNCHANGED, InitProposal, describe_needed_keys
+from bao_backup.core.restore.initialization import UNCHANGED_HINT, InitProposal, describe_needed_keys
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
 
-_NOT_AGAIN = "do not restore again"
+_NO_RETRY_HINT = "do not restore again"
 #: The phrase in general restore errors that says the server is untouched.
-_NOT_RESTORED = "nothing was restored"
+_NOT_RESTORED_HINT = "nothing was restored"
 
 
 class InitStage(Enum):
@@ -41,40 +41,44 @@ class InitStage(Enum):
     SERVING = auto()
 
 
-def explain_failure(error: BaoBackupError, stage: InitStage, proposal: InitProposal | None) -> BaoBackupError:
+def explain_init_failure(
+    error: BaoBackupError, stage: InitStage, proposal: InitProposal | None
+) -> BaoBackupError:
     """Return the error to report for a failure at `stage`, with the server's state and the next steps."""
     if proposal is None or stage is InitStage.UNTOUCHED:
-        error.hint = error.hint.replace(_NOT_RESTORED, UNCHANGED)
-        if UNCHANGED in error.hint:
+        error.hint = error.hint.replace(_NOT_RESTORED_HINT, UNCHANGED_HINT)
+        if UNCHANGED_HINT in error.hint:
             return error
-        return _with_hint(error, _then(UNCHANGED, error, ""))
+        return _with_hint(error, _compose_hint(UNCHANGED_HINT, error, ""))
     first = proposal.new_nodes[0]
     if stage in (InitStage.INITIALIZING, InitStage.INITIALIZED):
         verb = "may be" if stage is InitStage.INITIALIZING else "is"
         state = f"{first.name} {verb} initialised with throwaway keys that nobody has, and lacks the backup"
-        hint = _then(state, error, _start_over(proposal))
+        hint = _compose_hint(state, error, _start_over_hint(proposal))
         if isinstance(error, RestoreError | LeaderLostError):
-            return _instead(error, InitIncompleteError, hint)
+            return _convert_error(error, InitIncompleteError, hint)
         return _with_hint(error, hint)
     if stage is InitStage.SENT:
-        return _instead(error, RestoreUnknownError, _find_out(proposal))
-    return _after_restore(error, proposal, is_serving=stage is InitStage.SERVING)
+        return _convert_error(error, RestoreUnknownError, _unknown_outcome_hint(proposal))
+    return _explain_failure_after_restore(error, proposal, is_serving=stage is InitStage.SERVING)
 
 
-def _after_restore(error: BaoBackupError, proposal: InitProposal, *, is_serving: bool) -> BaoBackupError:
+def _explain_failure_after_restore(
+    error: BaoBackupError, proposal: InitProposal, *, is_serving: bool
+) -> BaoBackupError:
     """Return the error to report for a failure after the first node has the backup."""
     if isinstance(error, RestoreSealedError | NodesNotJoinedError):
         return error
     first = proposal.new_nodes[0]
-    steps = steps_after(proposal, sealed=not is_serving, waiting=proposal.new_nodes[1:])
-    state = f"{first.name} {'serves' if is_serving else 'has'} the backup: {_NOT_AGAIN}"
+    steps = remaining_init_steps(proposal, sealed=not is_serving, waiting=proposal.new_nodes[1:])
+    state = f"{first.name} {'serves' if is_serving else 'has'} the backup: {_NO_RETRY_HINT}"
     hint = "; ".join((state, *steps))
     if isinstance(error, InterruptedRunError):
         return _with_hint(error, hint)
-    return _instead(error, NodesNotJoinedError if is_serving else RestoreSealedError, hint)
+    return _convert_error(error, NodesNotJoinedError if is_serving else RestoreSealedError, hint)
 
 
-def _then(state: str, error: BaoBackupError, step: str) -> str:
+def _compose_hint(state: str, error: BaoBackupError, step: str) -> str:
     """Join the server's state, the error's hint and the next step into one hint.
 
     A default hint is written for other kinds of run, so it is dropped after an interrupt, or if `step`
@@ -96,19 +100,19 @@ def _with_hint(error: BaoBackupError, hint: str) -> BaoBackupError:
     return error
 
 
-def _instead(error: BaoBackupError, kind: type[BaoBackupError], hint: str) -> BaoBackupError:
-    replacement = kind(error.doing, error.why, hint=hint, details=error.details)
+def _convert_error(error: BaoBackupError, error_class: type[BaoBackupError], hint: str) -> BaoBackupError:
+    replacement = error_class(error.doing, error.why, hint=hint, details=error.details)
     replacement.__cause__ = error
     return replacement
 
 
-def _start_over(proposal: InitProposal) -> str:
+def _start_over_hint(proposal: InitProposal) -> str:
     if len(proposal.new_nodes) == 1:
         return "stop it, empty its data folder, start it, and restore again"
     return "stop all the new servers, empty their data folders, start them, and restore again"
 
 
-def _find_out(proposal: InitProposal) -> str:
+def _unknown_outcome_hint(proposal: InitProposal) -> str:
     """Return a hint on how to check whether the first node has the backup, and what to do in either case.
 
     New servers hold no other data, so starting over is always safe.
@@ -116,16 +120,16 @@ def _find_out(proposal: InitProposal) -> str:
     first = proposal.new_nodes[0]
     if not proposal.seal.automatic:
         keys = describe_needed_keys(proposal.seal)
-        criterion = f"it seals itself and then opens with {keys} ({_unseal(proposal, first)})"
-    elif expected := _expected_id(proposal):
-        criterion = f"{_command(proposal, 'status', first)} shows the cluster id {expected}"
+        criterion = f"it seals itself and then opens with {keys} ({_unseal_hint(proposal, first)})"
+    elif expected := _expected_cluster_id(proposal):
+        criterion = f"{_format_command(proposal, 'status', first)} shows the cluster id {expected}"
     else:
         criterion = "a login from the time of the backup works"
-    steps = steps_after(proposal, sealed=False, waiting=proposal.new_nodes[1:])
+    steps = remaining_init_steps(proposal, sealed=False, waiting=proposal.new_nodes[1:])
     if_restored = f"; if it has the backup, {'; '.join(steps)}" if steps else ""
     return (
         f"{first.name} is initialised with throwaway keys, and may have the backup: it does if {criterion};"
-        f" otherwise {_start_over(proposal)}{if_restored}"
+        f" otherwise {_start_over_hint(proposal)}{if_restored}"
     )
 
 
@@ -137,7 +141,7 @@ def wrong_seal_key_error(proposal: InitProposal) -> RestoreSealedError:
     hint = (
         "give every server the seal of the backup with the same key as at the time of the backup, and"
         " restart it; recovery keys do not replace that key; if it stays sealed, its log says why: then"
-        f" {_start_over(proposal)}"
+        f" {_start_over_hint(proposal)}"
     )
     return RestoreSealedError(f"restore into {first.name}", why, hint=hint)
 
@@ -146,15 +150,21 @@ def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> N
     """Build the error for the `waiting` nodes, which have not joined the cluster."""
     first = proposal.new_nodes[0]
     why = "; ".join(f"{node.name}: {node.description}" for node in waiting)
-    state = f"{first.name} serves the backup: {_NOT_AGAIN}; the logs of the others say why they do not join"
+    state = (
+        f"{first.name} serves the backup: {_NO_RETRY_HINT}; the logs of the others say why they do not join"
+    )
     causes = "check that the servers reach each other's cluster_addr, and that each has its own node_id"
     # A node that joins under the leader's id replaces the leader's address in the Raft configuration.
-    shared_id = f"only if one had the node_id of {first.name}: correct it, {_start_over(proposal)}"
-    hint = "; ".join((state, causes, *steps_after(proposal, sealed=False, waiting=waiting), shared_id))
+    shared_id = f"only if one had the node_id of {first.name}: correct it, {_start_over_hint(proposal)}"
+    hint = "; ".join(
+        (state, causes, *remaining_init_steps(proposal, sealed=False, waiting=waiting), shared_id)
+    )
     return NodesNotJoinedError(f"join the other nodes to {first.name}", why, hint=hint)
 
 
-def steps_after(proposal: InitProposal, *, sealed: bool, waiting: Sequence[NodeStatus]) -> tuple[str, ...]:
+def remaining_init_steps(
+    proposal: InitProposal, *, sealed: bool, waiting: Sequence[NodeStatus]
+) -> tuple[str, ...]:
     """Return the manual steps, in order, that remain until all nodes serve the backup.
 
     Args:
@@ -166,26 +176,28 @@ def steps_after(proposal: InitProposal, *, sealed: bool, waiting: Sequence[NodeS
     seal = proposal.seal
     steps: list[str] = []
     if seal.automatic:
-        steps.append(_restart(proposal))
+        steps.append(_restart_hint(proposal))
     elif sealed:
-        steps.append(f"unseal {first.name} with {describe_needed_keys(seal)}: {_unseal(proposal, first)}")
+        steps.append(
+            f"unseal {first.name} with {describe_needed_keys(seal)}: {_unseal_hint(proposal, first)}"
+        )
     for node in (*waiting, *proposal.absent):
         if seal.automatic and node.state is NodeState.SEALED:
             steps.append(f"leave {node.name} running: it unseals itself within a minute of that restart")
             continue
-        step = f"let {node.name} join, by its retry_join or with {_join(proposal, node)}"
+        step = f"let {node.name} join, by its retry_join or with {_join_command(proposal, node)}"
         if node in proposal.absent:
             step = f"start the server with an empty data folder, and {step}"
         if not seal.automatic:
             keys = "the same keys" if sealed else describe_needed_keys(seal)
-            step += f", and unseal it with {keys}: {_unseal(proposal, node)}"
+            step += f", and unseal it with {keys}: {_unseal_hint(proposal, node)}"
         steps.append(step)
     if namespaces := proposal.contents.inventory.sealed_namespaces_in_words:
         steps.append(f"the backup has {namespaces}")
     return tuple(steps)
 
 
-def _restart(proposal: InitProposal) -> str:
+def _restart_hint(proposal: InitProposal) -> str:
     """Return the instruction to restart the servers, which an automatic seal requires.
 
     See docs/decisions/0035-restore-into-new-servers.md.
@@ -198,16 +210,16 @@ def _restart(proposal: InitProposal) -> str:
     )
 
 
-def _unseal(proposal: InitProposal, node: NodeStatus) -> str:
-    return f"run {_command(proposal, 'operator unseal', node)} for each key"
+def _unseal_hint(proposal: InitProposal, node: NodeStatus) -> str:
+    return f"run {_format_command(proposal, 'operator unseal', node)} for each key"
 
 
-def _join(proposal: InitProposal, node: NodeStatus) -> str:
+def _join_command(proposal: InitProposal, node: NodeStatus) -> str:
     ca_flags = [f"-leader-ca-cert=@{proposal.ca_file}"] if proposal.ca_file else []
-    return _command(proposal, "operator raft join", node, *ca_flags, proposal.new_nodes[0].address)
+    return _format_command(proposal, "operator raft join", node, *ca_flags, proposal.new_nodes[0].address)
 
 
-def _command(proposal: InitProposal, command: str, node: NodeStatus, *arguments: str) -> str:
+def _format_command(proposal: InitProposal, command: str, node: NodeStatus, *arguments: str) -> str:
     """Format a `bao` or `vault` command line for `node`, in backticks."""
     program = "vault" if proposal.leader.product == VAULT else "bao"
     options = {"address": node.address, "ca-cert": proposal.ca_file, "tls-server-name": proposal.server_name}
@@ -220,18 +232,18 @@ def describe_unchecked(proposal: InitProposal, first: NodeStatus) -> tuple[str, 
     if not first.is_unsealed:
         return ("whether anybody has the unseal keys, and whether the server starts with this data",)
     logins = "secrets, logins and the Raft members, because that needs a login"
-    if _expected_id(proposal) and first.cluster_id:
+    if _expected_cluster_id(proposal) and first.cluster_id:
         return (logins,)
     return (logins, "the cluster id, since the backup has no receipt that names it, or the server hides it")
 
 
 def compare_cluster_ids(proposal: InitProposal, first: NodeStatus) -> tuple[str, ...]:
     """Return a warning if the restored server's cluster id differs from the one in the receipt."""
-    expected = _expected_id(proposal)
+    expected = _expected_cluster_id(proposal)
     if not expected or first.cluster_id in ("", expected):
         return ()
     return (f"the server has the cluster id {first.cluster_id}, and the backup's receipt names {expected}",)
 
 
-def _expected_id(proposal: InitProposal) -> str:
+def _expected_cluster_id(proposal: InitProposal) -> str:
     return proposal.receipt.cluster.id if proposal.receipt else ""

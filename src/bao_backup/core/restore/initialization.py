@@ -19,10 +19,10 @@ from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState, Standby
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
-from bao_backup.core.text import count_in_words, size_in_words, time_in_words
+from bao_backup.core.text import format_count, format_size, format_time
 
-UNCHANGED = "nothing was changed"
-_DOING = "initialise a new cluster"
+UNCHANGED_HINT = "nothing was changed"
+_INIT_ACTION = "initialise a new cluster"
 
 
 class InitProposal(Proposal, frozen=True, kw_only=True):
@@ -57,8 +57,8 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
         """Describe the restore for a log, one fact per line, warnings last."""
         first, *others = self.new_nodes
         taken = self.receipt.taken if self.receipt else None
-        taken_note = f", taken {time_in_words(taken)}" if taken else ""
-        details = f"{size_in_words(self.contents.size)}, Raft index {self.contents.meta.index}"
+        taken_note = f", taken {format_time(taken)}" if taken else ""
+        details = f"{format_size(self.contents.size)}, Raft index {self.contents.meta.index}"
         version = self.version or "unknown"
         return (
             f"initialises: {first.name}, version {first.version or 'unknown'}",
@@ -95,22 +95,22 @@ def describe_needed_keys(seal: Seal) -> str:
     return f"{keys} from the time of the backup"
 
 
-def seal_of_backup(inventory: Inventory, *, keys_given: bool) -> Seal:
+def require_backup_seal(inventory: Inventory, *, keys_given: bool) -> Seal:
     """Return the backup's seal, with which the server is to be initialised.
 
     Raises OtherSealError if it is unknown, and ConfigurationError if keys were given for an automatic seal.
     """
     seal = inventory.seal
     if seal is None:
-        hint = f"{UNCHANGED}; initialise and unseal a server yourself, then restore with --force"
-        raise OtherSealError(_DOING, "the backup does not name its seal", hint=hint)
+        hint = f"{UNCHANGED_HINT}; initialise and unseal a server yourself, then restore with --force"
+        raise OtherSealError(_INIT_ACTION, "the backup does not name its seal", hint=hint)
     if seal.automatic and keys_given:
         why = f"unseal keys are given, and the backup has an automatic seal ({inventory.seal_in_words})"
-        raise ConfigurationError(_DOING, why, hint="remove the keys: the servers unseal themselves")
+        raise ConfigurationError(_INIT_ACTION, why, hint="remove the keys: the servers unseal themselves")
     return seal
 
 
-def refuse_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: str) -> None:
+def check_none_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: str) -> None:
     """Raise AlreadyInitializedError if a server is initialised: its cluster may still be alive.
 
     `seal` and `cluster_id` are the backup's. The id is empty if it is unknown.
@@ -121,17 +121,18 @@ def refuse_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: str)
     hint = AlreadyInitializedError.default_hint
     leaders = [node for node in nodes if node.state is NodeState.ACTIVE and node.cluster_id == cluster_id]
     if cluster_id and leaders:
-        hint = _complete_cluster(leaders[0], nodes, seal)
+        hint = _running_cluster_hint(leaders[0], nodes, seal)
     elif all(node.state is NodeState.SEALED for node in nodes if node.initialized):
         hint = (
-            f"{UNCHANGED}; if a sealed server has the data that you want, as after an earlier restore, unseal"
+            f"{UNCHANGED_HINT}; if a sealed server has the data "
+            "that you want, as after an earlier restore, unseal"
             " it, and let new nodes join it; if it has joined a running cluster by its retry_join, only"
             " unseal it; if you do not need its data, stop the new servers and empty their data folders"
         )
-    raise AlreadyInitializedError(_DOING, "; ".join(problems), hint=hint)
+    raise AlreadyInitializedError(_INIT_ACTION, "; ".join(problems), hint=hint)
 
 
-def _complete_cluster(leader: NodeStatus, nodes: Sequence[NodeStatus], seal: Seal) -> str:
+def _running_cluster_hint(leader: NodeStatus, nodes: Sequence[NodeStatus], seal: Seal) -> str:
     """Return the next steps for when the backup's cluster is already running.
 
     This happens if one node was replaced, or a restore was interrupted.
@@ -141,7 +142,7 @@ def _complete_cluster(leader: NodeStatus, nodes: Sequence[NodeStatus], seal: Sea
         return ", ".join(node.name for node in nodes if node.state is state)
 
     steps = [
-        UNCHANGED,
+        UNCHANGED_HINT,
         f"{leader.name} already leads the backup's cluster, which has survived or was restored earlier",
     ]
     if seal.automatic:
@@ -157,7 +158,7 @@ def _complete_cluster(leader: NodeStatus, nodes: Sequence[NodeStatus], seal: Sea
     return "; ".join(steps)
 
 
-def refuse_unverified(nodes: Sequence[NodeStatus]) -> None:
+def check_no_tls_mismatch(nodes: Sequence[NodeStatus]) -> None:
     """Raise a LeaderError if TLS prevents querying a listening server, which may be initialised."""
     problems = [f"{node.name}: {node.description}" for node in nodes if node.tls_mismatch]
     if problems:
@@ -172,7 +173,9 @@ def no_server_error(nodes: Sequence[NodeStatus]) -> LeaderError:
     return LeaderError("find a server that is not initialised", why, hint=hint)
 
 
-def sort_nodes(nodes: Sequence[NodeStatus]) -> tuple[tuple[NodeStatus, ...], tuple[NodeStatus, ...]]:
+def split_new_and_absent(
+    nodes: Sequence[NodeStatus],
+) -> tuple[tuple[NodeStatus, ...], tuple[NodeStatus, ...]]:
     """Deduplicate `nodes`, and split them into the uninitialised ones and all others.
 
     A host with IPv4 and IPv6 addresses is one node, so only one address family is kept. Of several spellings
@@ -185,31 +188,31 @@ def sort_nodes(nodes: Sequence[NodeStatus]) -> tuple[tuple[NodeStatus, ...], tup
     for node in nodes:
         on_other_family = on_ipv4 if ":" in node.ip else on_ipv6
         if node.address not in on_other_family:
-            unique.setdefault((_place_of(node), node in uninitialized), node)
+            unique.setdefault((_address_key(node), node in uninitialized), node)
     new_nodes = tuple(node for node in unique.values() if node in uninitialized)
     absent = tuple(node for node in unique.values() if node not in uninitialized)
     return new_nodes, absent
 
 
-def _place_of(node: NodeStatus) -> tuple[object, ...]:
+def _address_key(node: NodeStatus) -> tuple[object, ...]:
     """Return a key that is equal for all spellings of a node's address.
 
     Two host names of one IP address get different keys, since a proxy may serve several nodes by name.
     """
-    host, port, path = parse_address(node.address).place
+    host, port, path = parse_address(node.address).canonical
     if node.ip and host == "localhost":
         host = node.ip
     return host, node.ip, port, path
 
 
-def without_aliases(proposal: InitProposal, answers: Sequence[NodeStatus]) -> InitProposal:
+def without_aliases(proposal: InitProposal, statuses: Sequence[NodeStatus]) -> InitProposal:
     """Return the proposal without the nodes that are only other addresses of the first node.
 
     `statuses` are the current statuses of `proposal.new_nodes`. Uninitialised servers are indistinguishable,
     but once the first one leads, only its aliases respond as the leader of that cluster.
     """
     first, *others = proposal.new_nodes
-    leader, *responses = answers
+    leader, *responses = statuses
     aliases = [
         node
         for node, response in zip(others, responses, strict=True)
@@ -225,11 +228,11 @@ def without_aliases(proposal: InitProposal, answers: Sequence[NodeStatus]) -> In
     )
 
 
-def check_node(node: NodeStatus, inventory: Inventory, seal: Seal) -> None:
+def check_new_node(node: NodeStatus, inventory: Inventory, seal: Seal) -> None:
     """Raise if the node's storage or seal type is incompatible with the backup."""
     doing = f"restore into {node.name}"
     if node.storage_type not in ("", "raft"):
-        hint = f'{UNCHANGED}; give the server a storage "raft" stanza, and start it again'
+        hint = f'{UNCHANGED_HINT}; give the server a storage "raft" stanza, and start it again'
         raise NoSnapshotsError(doing, f"its storage is {node.storage_type}, and not Raft", hint=hint)
     if node.seal_type != seal.type:
         why = f"the backup's seal is {inventory.seal_in_words}, the server's is {node.seal_type or 'unknown'}"
@@ -238,7 +241,7 @@ def check_node(node: NodeStatus, inventory: Inventory, seal: Seal) -> None:
             if seal.automatic
             else "remove the seal stanza from the configuration of every server"
         )
-        raise OtherSealError(doing, why, hint=f"{UNCHANGED}; {remedy}, and start them again")
+        raise OtherSealError(doing, why, hint=f"{UNCHANGED_HINT}; {remedy}, and start them again")
 
 
 def describe_risks(contents: Contents, seal: Seal, absent: Sequence[NodeStatus]) -> tuple[str, ...]:
@@ -252,7 +255,7 @@ def describe_risks(contents: Contents, seal: Seal, absent: Sequence[NodeStatus])
     ]
     if members:
         warnings.append(
-            f"the backup's cluster had {count_in_words(len(members), 'node')} ({names}): an old server that"
+            f"the backup's cluster had {format_count(len(members), 'node')} ({names}): an old server that"
             " still runs must be out of reach of the new ones and of their clients"
         )
     if seal.automatic:

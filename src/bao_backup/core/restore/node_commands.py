@@ -15,11 +15,13 @@ from bao_backup.core.errors.base import one_line
 from bao_backup.core.products import VAULT
 
 #: A pod of a StatefulSet, as the Helm chart and the OpenBao operator name it in the Raft configuration.
-_POD_NAME = re.compile(r"[a-z0-9][a-z0-9-]*-\d+")
-_POD = re.compile(rf"({_POD_NAME.pattern})\.(?:[a-z0-9-]+-internal|[a-z0-9-]+\.[a-z0-9-]+\.svc(?:\..*)?)")
-_SERVICE = re.compile(r"\.([a-z0-9-]+)\.svc\b")
+_POD_NAME_PATTERN = re.compile(r"[a-z0-9][a-z0-9-]*-\d+")
+_POD_HOST_PATTERN = re.compile(
+    rf"({_POD_NAME_PATTERN.pattern})\.(?:[a-z0-9-]+-internal|[a-z0-9-]+\.[a-z0-9-]+\.svc(?:\..*)?)"
+)
+_SERVICE_HOST_PATTERN = re.compile(r"\.([a-z0-9-]+)\.svc\b")
 #: The Raft leader backs off from a node that was down, so it takes a while to count for the quorum.
-_REJOIN = "sleep 15"
+_WAIT_FOR_REJOIN = "sleep 15"
 
 
 class Pod(NamedTuple):
@@ -35,9 +37,9 @@ class Pod(NamedTuple):
         return shlex.join(["kubectl", *flags])
 
 
-def namespace_in(text: str) -> str:
+def find_service_namespace(text: str) -> str:
     """Return the Kubernetes namespace of the first Service name in `text`, or "" if there is none."""
-    service = _SERVICE.search(text)
+    service = _SERVICE_HOST_PATTERN.search(text)
     return service[1] if service else ""
 
 
@@ -49,78 +51,83 @@ def find_pod(address: str, *, node_id: str = "", namespace: str = "") -> Pod | N
         node_id: the server's Raft node id, which may be the pod's name if `address` is an IP address.
         namespace: the servers' namespace, unless `address` names one. Empty if they may not run in pods.
     """
-    host = host_of(address)
-    if match := _POD.fullmatch(host):
-        return Pod(match[1], namespace_in(host) or namespace)
-    return Pod(node_id, namespace) if namespace and _POD_NAME.fullmatch(node_id) else None
+    host = parse_host(address)
+    if match := _POD_HOST_PATTERN.fullmatch(host):
+        return Pod(match[1], find_service_namespace(host) or namespace)
+    return Pod(node_id, namespace) if namespace and _POD_NAME_PATTERN.fullmatch(node_id) else None
 
 
-def unseal_pod(pod: Pod, product: str) -> tuple[str, ...]:
+def unseal_pod_commands(pod: Pod, product: str) -> tuple[str, ...]:
     """Return commands that wait for the server, prompt for unseal keys, and wait until the pod is Ready."""
-    program = _program(product)
+    program = _cli_name(product)
     status = f"{pod.kubectl} exec {pod.name} -- {program} status"
     # Poll the server itself: a sealed server is never Ready, and a running container may not listen yet.
     wait_for_server = f"for i in $(seq 150); do {status} 2>/dev/null | grep Sealed && break; sleep 2; done"
     unseal = f"{pod.kubectl} exec -ti {pod.name} -- {program} operator unseal"
-    return wait_for_server, _until_unsealed(status, unseal), _wait_for(pod, "condition=Ready")
+    return wait_for_server, _unseal_loop(status, unseal), _kubectl_wait(pod, "condition=Ready")
 
 
-def restart_pod(pod: Pod, product: str, *, needs_keys: bool) -> tuple[str, ...]:
+def restart_pod_commands(pod: Pod, product: str, *, needs_keys: bool) -> tuple[str, ...]:
     """Return commands that replace the pod, and wait until its server counts for the quorum again."""
-    wait_for_auto_unseal = (_wait_for(pod, "create"), _wait_for(pod, "condition=Ready"))
-    start = unseal_pod(pod, product) if needs_keys else wait_for_auto_unseal
-    return f"{pod.kubectl} delete pod {pod.name}", *start, _REJOIN
+    wait_for_auto_unseal = (_kubectl_wait(pod, "create"), _kubectl_wait(pod, "condition=Ready"))
+    start = unseal_pod_commands(pod, product) if needs_keys else wait_for_auto_unseal
+    return f"{pod.kubectl} delete pod {pod.name}", *start, _WAIT_FOR_REJOIN
 
 
-def restart_unsealed_pods(pod: Pod, product: str) -> str:
+def restart_unsealed_pods_command(pod: Pod, product: str) -> str:
     """Return a command that replaces every unsealed pod in the StatefulSet of `pod`.
 
     It does not wait for a quorum between pods. A pod that has joined but is still sealed has its Raft TLS key
     only in memory, so it must keep running.
     """
     siblings = shlex.quote(f"pod/{pod.name.rpartition('-')[0]}-[0-9]*")
-    is_unsealed = f"{pod.kubectl} exec $pod -- {_program(product)} status >/dev/null 2>&1"
+    is_unsealed = f"{pod.kubectl} exec $pod -- {_cli_name(product)} status >/dev/null 2>&1"
     pods = f"$({pod.kubectl} get pods -o name | grep -x {siblings})"
     return f"for pod in {pods}; do if {is_unsealed}; then {pod.kubectl} delete $pod; fi; done"
 
 
-def restart_service(address: str, product: str, *, needs_keys: bool) -> tuple[str, ...]:
+def restart_service_commands(address: str, product: str, *, needs_keys: bool) -> tuple[str, ...]:
     """Return commands that restart the server's systemd service, and unseal it if `needs_keys`.
 
     If the API `address` is empty, the commands use the address from the shell's environment.
     """
-    program = _program(product)
+    program = _cli_name(product)
     address_flag = f" -address={shlex.quote(address)}" if address else ""
     status = f"{program} status{address_flag}"
-    unseal = [_until_unsealed(status, f"{program} operator unseal{address_flag}")] if needs_keys else []
-    return f"systemctl restart {'vault' if product == VAULT else 'openbao'}", *unseal, _REJOIN, status
+    unseal = [_unseal_loop(status, f"{program} operator unseal{address_flag}")] if needs_keys else []
+    return (
+        f"systemctl restart {'vault' if product == VAULT else 'openbao'}",
+        *unseal,
+        _WAIT_FOR_REJOIN,
+        status,
+    )
 
 
-def with_commands(step: str, commands: Iterable[str]) -> str:
+def format_step_with_commands(step: str, commands: Iterable[str]) -> str:
     """Format an instruction, followed by each of its commands on an indented line."""
     return "\n    ".join(map(one_line, (f"{step}:", *commands)))
 
 
-def authority_of(address: str) -> str:
+def host_and_port(address: str) -> str:
     """Return the "host:port" part of an address, which may have a scheme."""
     return address.rpartition("://")[2].partition("/")[0]
 
 
-def host_of(address: str) -> str:
+def parse_host(address: str) -> str:
     """Return the host of an address, or the whole address if it cannot be parsed."""
     try:
-        return urlsplit(f"//{authority_of(address)}").hostname or address
+        return urlsplit(f"//{host_and_port(address)}").hostname or address
     except ValueError:
         return address
 
 
-def _program(product: str) -> str:
+def _cli_name(product: str) -> str:
     return "vault" if product == VAULT else "bao"
 
 
-def _until_unsealed(status: str, unseal: str) -> str:
+def _unseal_loop(status: str, unseal: str) -> str:
     return f"until {status} >/dev/null 2>&1; do {unseal} || break; done"
 
 
-def _wait_for(pod: Pod, event: str) -> str:
+def _kubectl_wait(pod: Pod, event: str) -> str:
     return f"{pod.kubectl} wait --for={event} --timeout=5m pod/{pod.name}"

@@ -10,28 +10,28 @@ from bao_backup.core.errors.restore import (
     RestoreSealedError,
     RestoreUnknownError,
 )
-from bao_backup.core.restore.compatibility import CONFIGURE_SEAL
+from bao_backup.core.restore.compatibility import CONFIGURE_SEAL_HINT
 from bao_backup.core.restore.data_origin import Evidence
 from bao_backup.core.restore.preconditions import MARKER_PATH
-from bao_backup.core.restore.settling import HealthSample, Submitted
-from bao_backup.core.restore.standbys import BEFORE_OTHERS_JOIN, headline, restart_steps
+from bao_backup.core.restore.settling import HealthSample, SubmittedSnapshot
+from bao_backup.core.restore.standbys import RESTART_BEFORE_JOIN_HINT, restart_headline, restart_steps
 from bao_backup.core.server.nodes import NodeState, StaleStandbys
 from bao_backup.core.snapshot.contents import Inventory
 
 #: The command that checks the outcome later. It takes the same options as the restore.
-FIND_OUT = "bao-backup restore --find-out"
-_FIND_OUT = f"check which data the server has with {FIND_OUT}; do not restore again before that"
-LOGINS_GONE = (
+FIND_OUT_COMMAND = "bao-backup restore --find-out"
+_FIND_OUT_HINT = f"check which data the server has with {FIND_OUT_COMMAND}; do not restore again before that"
+LOGINS_GONE_HINT = (
     "tokens and leases issued since the backup are gone: log in again, and revoke newer dynamic credentials"
     " in their own systems"
 )
 
 
-def next_steps(
+def steps_after_restore(
     sample: HealthSample,
     *,
     other_keys: bool,
-    automatic: bool = False,
+    automatic_seal: bool = False,
     other_seal: bool = False,
     stale: StaleStandbys | None = None,
     old_tls_key: bool = False,
@@ -50,29 +50,29 @@ def next_steps(
     keys = "the unseal keys from the time of the backup"
     steps: list[str] = []
     if stale:
-        steps.append(headline(stale))
+        steps.append(restart_headline(stale))
     if other_seal:
-        steps.append(f"on each server, {CONFIGURE_SEAL}")
+        steps.append(f"on each server, {CONFIGURE_SEAL_HINT}")
     if stale:
         steps.extend(restart_steps(stale))
     elif old_tls_key:
-        steps.append(BEFORE_OTHERS_JOIN)
-    if sealed and automatic:
+        steps.append(RESTART_BEFORE_JOIN_HINT)
+    if sealed and automatic_seal:
         steps.append(f"restart {', '.join(sealed)}: it is sealed, and unseals itself with the backup's seal")
     elif sealed:
         steps.append(f"unseal {', '.join(sealed)} with {keys}")
     if other_keys:
         steps.append(f"after the next restart, only {keys} unseal the server: keep them, or rekey now")
-    steps.append(LOGINS_GONE)
+    steps.append(LOGINS_GONE_HINT)
     return tuple(steps)
 
 
-def doubts(evidence: Evidence) -> tuple[str, ...]:
+def evidence_warnings(evidence: Evidence) -> tuple[str, ...]:
     """Return a warning if the evidence of a restore does not cover all data."""
-    return (f"{evidence.doubt}; {FIND_OUT} compares again",) if evidence.doubt else ()
+    return (f"{evidence.doubt}; {FIND_OUT_COMMAND} compares again",) if evidence.doubt else ()
 
 
-def explain_refusal(error: RestoreRefusedError, inventory: Inventory) -> RestoreRefusedError:
+def explain_rejection(error: RestoreRefusedError, inventory: Inventory) -> RestoreRefusedError:
     """Return the error with a hint against using force, if the backup has an automatic seal.
 
     The default hint suggests force. An error with any other hint is returned unchanged.
@@ -88,18 +88,20 @@ def explain_refusal(error: RestoreRefusedError, inventory: Inventory) -> Restore
 
 
 def sealed_error(
-    doing: str, submitted: Submitted, sample: HealthSample
+    doing: str, submitted: SubmittedSnapshot, sample: HealthSample
 ) -> RestoreSealedError | RestoreUnknownError:
     """Build the error for a restore that left the server sealed, or failing because of its seal."""
     states = sample.describe()
     if (
         submitted.other_seal
-        and sample.state_of(submitted.leader.address, submitted.leader.ip) is NodeState.OTHER
+        and sample.node_state(submitted.leader.address, submitted.leader.ip) is NodeState.OTHER
     ):
         why = f"the server fails ({states}), as it does with the data of another kind of seal"
-        hint = f"on each server, {CONFIGURE_SEAL}; restart it, unseal it if it asks, then {_FIND_OUT}"
+        hint = (
+            f"on each server, {CONFIGURE_SEAL_HINT}; restart it, unseal it if it asks, then {_FIND_OUT_HINT}"
+        )
         return RestoreUnknownError(doing, why, hint=hint)
-    if submitted.seals and submitted.automatic_seal:
+    if submitted.may_seal and submitted.automatic_seal:
         remedy = (
             f"give every server the seal of the backup ({submitted.automatic_seal}) with the same key as at"
             " the time of the backup, and restart it; recovery keys do not replace that key"
@@ -108,29 +110,29 @@ def sealed_error(
             outcome = f"the server has the backup, but lacks the key of its seal ({submitted.automatic_seal})"
             hint = f"{remedy}; do not restore again; if it stays sealed, its log says why"
             return RestoreSealedError(doing, states, hint=hint, outcome=outcome)
-        hint = f"restart every server; if it stays sealed, {remedy}; then {_FIND_OUT}"
+        hint = f"restart every server; if it stays sealed, {remedy}; then {_FIND_OUT_HINT}"
         return RestoreUnknownError(doing, f"the server's response was lost; {states}", hint=hint)
-    if submitted.seals and submitted.accepted:
+    if submitted.may_seal and submitted.accepted:
         # Lead with the good news: users often read this during an outage.
         outcome = "the server has the backup, and is waiting for the backup's unseal keys"
         return RestoreSealedError(doing, states, outcome=outcome)
-    if submitted.seals:
+    if submitted.may_seal:
         why = f"the server's response was lost; {states}"
         hint = (
             "restart every server, then unseal it with the unseal keys from the time of the backup, or with"
-            f" those from before the restore if it refuses them; then {_FIND_OUT}"
+            f" those from before the restore if it refuses them; then {_FIND_OUT_HINT}"
         )
         return RestoreUnknownError(doing, why, hint=hint)
     why = (
         f"the server is sealed ({states}): it failed while it applied the snapshot, or it was restarted;"
         " it is unknown which data it has"
     )
-    hint = f"its log says why; remove the cause, start it again, unseal it, then {_FIND_OUT}"
+    hint = f"its log says why; remove the cause, start it again, unseal it, then {_FIND_OUT_HINT}"
     return RestoreUnknownError(doing, why, hint=hint)
 
 
 def not_applied_error(
-    doing: str, submitted: Submitted, sample: HealthSample, evidence: Evidence
+    doing: str, submitted: SubmittedSnapshot, sample: HealthSample, evidence: Evidence
 ) -> RestoreNotAppliedError:
     """Build the error for when a new leader's data shows that the snapshot was not applied.
 
@@ -141,7 +143,7 @@ def not_applied_error(
     sent_to = submitted.leader.address
     leader_name = leader.address if leader is not None else "the leader"
     why = f"the new leader, {leader_name}, {evidence.text}: nothing was restored"
-    if len(submitted.before.nodes) < 2 or sample.led_by(submitted.leader):
+    if len(submitted.before.nodes) < 2 or sample.is_led_by(submitted.leader):
         return RestoreNotAppliedError(doing, why)
     hint = (
         f"{sent_to} received the snapshot and may be the only node with the backup's data: before it becomes"
@@ -151,8 +153,13 @@ def not_applied_error(
     return RestoreNotAppliedError(doing, why, hint=hint)
 
 
-def unknown_error(
-    doing: str, submitted: Submitted, seen: str, ended: str, *, missing: Sequence[str] = ()
+def unknown_outcome_error(
+    doing: str,
+    submitted: SubmittedSnapshot,
+    last_seen: str,
+    stopped_when: str,
+    *,
+    missing: Sequence[str] = (),
 ) -> RestoreUnknownError:
     """Build the error for a restore whose outcome is unknown.
 
@@ -164,12 +171,12 @@ def unknown_error(
         missing: messages that explain why evidence is missing.
     """
     upload = "the server accepted the snapshot" if submitted.accepted else "the server's response was lost"
-    reasons = "".join(f"; {reason}" for reason in missing if reason not in seen)
-    why = f"{upload}, and {ended} the outcome is still unknown; last seen: {seen}{reasons}"
+    reasons = "".join(f"; {reason}" for reason in missing if reason not in last_seen)
+    why = f"{upload}, and {stopped_when} the outcome is still unknown; last seen: {last_seen}{reasons}"
     return RestoreUnknownError(doing, why)
 
 
-def foreseen_doubts(*, may_read: bool | None, may_mark: bool | None) -> tuple[str, ...]:
+def unverifiable_outcome_warnings(*, may_read: bool | None, may_mark: bool | None) -> tuple[str, ...]:
     """Return a warning if the token's capabilities may not suffice to confirm the restore.
 
     Args:

@@ -23,7 +23,7 @@ SNAPSHOT_PATH = "sys/storage/raft/snapshot"
 FORCE_PATH = "sys/storage/raft/snapshot-force"
 #: Wraps a value in a response-wrapping token, which the server keeps in its data.
 MARKER_PATH = "sys/wrapping/wrap"
-NO_SAFETY_BACKUP = "there is no safety backup, so this restore cannot be undone"
+NO_SAFETY_BACKUP_WARNING = "there is no safety backup, so this restore cannot be undone"
 #: Path -> the token's capabilities. None if the token cannot look them up.
 Capabilities = Mapping[str, frozenset[str]] | None
 
@@ -36,7 +36,7 @@ def restore_path(*, force: bool) -> str:
     return FORCE_PATH if force else SNAPSHOT_PATH
 
 
-def may(capabilities: Capabilities, path: str, capability: str) -> bool | None:
+def has_capability(capabilities: Capabilities, path: str, capability: str) -> bool | None:
     """Whether the token has `capability` on `path`, or None if its capabilities are unknown."""
     if capabilities is None:
         return None
@@ -73,7 +73,7 @@ class SafetyDecision(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-def decide_safety(
+def decide_safety_backup(
     capabilities: Capabilities, nodes: Sequence[Node], leader: Leader, *, wanted: bool
 ) -> SafetyDecision:
     """Decide whether to take a safety backup.
@@ -81,7 +81,7 @@ def decide_safety(
     Raises SafetyBackupError if one is needed, but the token may not read snapshots.
     """
     if not wanted:
-        return SafetyDecision(Safety.NONE, (NO_SAFETY_BACKUP,))
+        return SafetyDecision(Safety.NONE, (NO_SAFETY_BACKUP_WARNING,))
     if not any(node.state is NodeState.ACTIVE for node in nodes):
         states = ", ".join(f"{node.address} is {node.state.value}" for node in nodes) or "no node responds"
         return SafetyDecision(Safety.NONE, (f"the old data cannot be backed up first: {states}",))
@@ -98,7 +98,7 @@ def decide_safety(
 # --- nodes and routing --------------------------------------------------------------------------
 
 
-def absent_nodes(nodes: Sequence[Node]) -> tuple[str, ...]:
+def unavailable_node_warnings(nodes: Sequence[Node]) -> tuple[str, ...]:
     """Return a warning for each node that is neither active nor a standby."""
     return tuple(
         f"{node.address} is unavailable ({node.description or node.state.value}): it gets the restored data"
@@ -108,7 +108,7 @@ def absent_nodes(nodes: Sequence[Node]) -> tuple[str, ...]:
     )
 
 
-def no_leader_error(nodes: Sequence[Node], error: LeaderError) -> LeaderError:
+def explain_no_leader(nodes: Sequence[Node], error: LeaderError) -> LeaderError:
     """Return `error`, with a hint to use --init if the nodes are uninitialised."""
     states = {node.state for node in nodes} - {NodeState.UNREACHABLE}
     if not are_uninitialized(states):
@@ -119,7 +119,7 @@ def no_leader_error(nodes: Sequence[Node], error: LeaderError) -> LeaderError:
     return type(error)(error.doing, error.why, hint=hint, details=error.details)
 
 
-def reaches_leader(route: Route, nodes: Sequence[Node], members: Sequence[str] | None) -> bool:
+def always_reaches_leader(route: Route, nodes: Sequence[Node], members: Sequence[str] | None) -> bool:
     """Whether every request to an address at which the leader responded can be pinned to the leader.
 
     Args:
@@ -137,16 +137,16 @@ def reaches_leader(route: Route, nodes: Sequence[Node], members: Sequence[str] |
     return members is not None and other_node_count >= len(members) - 1
 
 
-def uncertain_node_error(leader: Leader, route: Route, *, followed: str = "") -> UncertainNodeError:
+def uncertain_node_error(leader: Leader, route: Route, *, follow_failure: str = "") -> UncertainNodeError:
     """Build the error for an address through which the snapshot could reach a standby.
 
     `follow_failure` says why the leader's advertised address did not work, if it was tried.
     """
     why = f"it is {route.describe()}, so the snapshot could reach a standby, which would seal itself"
     doing = f"restore through {leader.address}"
-    if followed:
+    if follow_failure:
         return UncertainNodeError(
-            doing, f"{why}; the leader's advertised address does not work either ({followed})"
+            doing, f"{why}; the leader's advertised address does not work either ({follow_failure})"
         )
     if not route.leader_address:
         return UncertainNodeError(doing, why)

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.restore.compatibility import is_foreign, snapshot_version, unseal_keys_differ
+from bao_backup.core.restore.compatibility import is_from_other_cluster, snapshot_version, unseal_keys_differ
 from bao_backup.core.restore.preconditions import restore_path
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
 from bao_backup.core.snapshot.contents import Contents, Seal
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import count_in_words, size_in_words, time_in_words
+from bao_backup.core.text import format_count, format_size, format_time
 from bao_backup.core.values import Moment, Value
 
-_RECOVERY = "the recovery keys are those from the time of the backup"
-_UNKNOWN_SEAL_KEY = (
+_RECOVERY_KEYS_NOTE = "the recovery keys are those from the time of the backup"
+_UNKNOWN_SEAL_KEY_NOTE = (
     "; if the current seal lacks that key, the server stays sealed, whereas without force it would refuse"
     " the backup"
 )
@@ -62,16 +62,16 @@ class Proposal(Value, frozen=True, kw_only=True):
     @property
     def seals(self) -> bool:
         """Whether the restore may seal the server: it is forced, and the keys may differ."""
-        return self.force and not self._same_keys
+        return self.force and not self._has_same_keys
 
     @property
-    def _same_keys(self) -> bool:
+    def _has_same_keys(self) -> bool:
         return bool(self.server_keys) and self.server_keys == self.contents.inventory.key_generation
 
     @property
     def will_be_refused(self) -> bool:
         """Whether the server is certain to reject the backup because it was sealed with other keys."""
-        if self.force or self._same_keys:
+        if self.force or self._has_same_keys:
             return False
         inventory = self.contents.inventory
         if inventory.seal is not None and inventory.seal.type != self.seal.type:
@@ -83,8 +83,8 @@ class Proposal(Value, frozen=True, kw_only=True):
         """The number of overwritten nodes as text. Counts all Raft members, even without a given address."""
         configured = len(self.nodes)
         if self.members is None:
-            return f"{count_in_words(configured, 'node')} given, cluster size unknown"
-        text = count_in_words(len(self.members), "node")
+            return f"{format_count(configured, 'node')} given, cluster size unknown"
+        text = format_count(len(self.members), "node")
         if configured < len(self.members):
             text += f", of which {configured} given"
         return text
@@ -105,32 +105,38 @@ class Proposal(Value, frozen=True, kw_only=True):
 
         Without force, the server rejects a backup that was sealed with other keys.
         """
-        if self._same_keys and not self.seal.automatic:
+        if self._has_same_keys and not self.seal.automatic:
             return "unchanged: the current keys will still unseal the server"
-        if self._same_keys:
-            return f"unchanged: the current seal will still unseal the server; {_RECOVERY}"
-        return self._keys_by_force() if self.force else self._keys_without_force()
+        if self._has_same_keys:
+            return f"unchanged: the current seal will still unseal the server; {_RECOVERY_KEYS_NOTE}"
+        return self._describe_keys_with_force() if self.force else self._describe_keys_without_force()
 
-    def _keys_by_force(self) -> str:
+    def _describe_keys_with_force(self) -> str:
         inventory = self.contents.inventory
         if inventory.seal is None:
             return "the server will need the backup's keys; the backup does not say which seal it uses"
         if inventory.seal.automatic:
             same_type = inventory.seal.type == self.seal.type
-            caveat = _UNKNOWN_SEAL_KEY if same_type else ", NOT the current one"
-            return f"the server will need the backup's seal ({inventory.seal_in_words}){caveat}; {_RECOVERY}"
+            caveat = _UNKNOWN_SEAL_KEY_NOTE if same_type else ", NOT the current one"
+            return (
+                f"the server will need the backup's seal ({inventory.seal_in_words}){caveat}; "
+                f"{_RECOVERY_KEYS_NOTE}"
+            )
         message = "the server will need the unseal keys from the time of the backup"
         if unseal_keys_differ(inventory, self.seal, self.receipt, self.leader):
             return f"{message}, NOT the current {'seal' if self.seal.automatic else 'ones'}"
         return f"{message}; they may differ from the current ones"
 
-    def _keys_without_force(self) -> str:
+    def _describe_keys_without_force(self) -> str:
         """Say whether the server will reject a backup whose keys may differ from the current ones."""
         inventory = self.contents.inventory
         if inventory.seal is not None and inventory.seal.type != self.seal.type:
             return f"the backup needs its own seal ({inventory.seal_in_words}): the server will refuse it"
         if self.seal.automatic:
-            return f"the server refuses the backup unless the current seal has the backup's key; {_RECOVERY}"
+            return (
+                "the server refuses the backup unless the current seal has the backup's key; "
+                f"{_RECOVERY_KEYS_NOTE}"
+            )
         if unseal_keys_differ(inventory, self.seal, self.receipt, self.leader):
             return "the backup needs other unseal keys than the current ones: the server will refuse it"
         if self.server_keys and inventory.key_generation:
@@ -145,8 +151,8 @@ class Proposal(Value, frozen=True, kw_only=True):
         leader = self.leader
         cluster_name = f" ({leader.cluster_name})" if leader.cluster_name else ""
         taken = self.receipt.taken if self.receipt else None
-        taken_note = f", taken {time_in_words(taken)}" if taken else ""
-        size = size_in_words(self.contents.size)
+        taken_note = f", taken {format_time(taken)}" if taken else ""
+        size = format_size(self.contents.size)
         index = self.contents.meta.index
         safety = f"it is backed up first, to {self.safety}" if self.safety else "it is NOT backed up first"
         server = f"{leader.address} leads {self.nodes_in_words}, version {leader.version or 'unknown'}"
@@ -161,16 +167,16 @@ class Proposal(Value, frozen=True, kw_only=True):
         )
 
 
-def seal_afterwards(proposal: Proposal) -> Seal:
+def seal_after_restore(proposal: Proposal) -> Seal:
     """Return the seal that opens the server after the restore."""
     if proposal.force:
         return proposal.contents.inventory.seal or proposal.seal
     return proposal.seal
 
 
-def unseal_with(proposal: Proposal) -> str:
+def describe_unseal_keys(proposal: Proposal) -> str:
     """Name the keys that unseal a node after the restore. Returns "" for an automatic seal."""
-    if seal_afterwards(proposal).automatic:
+    if seal_after_restore(proposal).automatic:
         return ""
     return "the unseal keys from the time of the backup" if proposal.seals else "the current unseal keys"
 
@@ -180,8 +186,10 @@ def ends_sealed(proposal: Proposal) -> bool:
 
     This is the case if the backup has another seal type, or another cluster's unseal keys.
     """
-    seal = seal_afterwards(proposal)
-    foreign_keys = proposal.seals and not seal.automatic and is_foreign(proposal.receipt, proposal.leader)
+    seal = seal_after_restore(proposal)
+    foreign_keys = (
+        proposal.seals and not seal.automatic and is_from_other_cluster(proposal.receipt, proposal.leader)
+    )
     return foreign_keys or seal.type != proposal.seal.type
 
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import re
 
-from bao_backup.core.errors.rewording import substitute, without_options
+from bao_backup.core.errors.rewording import replace_patterns, strip_option_hints
 
 #: The options of `restore` that take a value, and their fields.
-_VALUES = {
+_VALUE_OPTION_FIELDS = {
     "--key": "spec.source.key",
     "--before": "spec.source.before",
     "--target-name": "spec.source.targetName",
@@ -23,18 +23,18 @@ _VALUES = {
     "--deadline": "spec.activeDeadlineSeconds",
 }
 #: The flags of `restore`, and the field values that they set.
-_FLAGS = {
+_FLAG_FIELDS = {
     "--latest": "spec.source.latest: true",
     "--init": "spec.initialize: true",
     "--force": "spec.force: true",
     "--accept-other-keys": "spec.acceptOtherKeys: true",
     "--no-safety-backup": "spec.safetyBackup: false",
 }
-FIELDS = _VALUES | _FLAGS
-_OPTIONS = {field: option for option, field in FIELDS.items()}
+FIELD_BY_OPTION = _VALUE_OPTION_FIELDS | _FLAG_FIELDS
+_OPTION_BY_FIELD = {field: option for option, field in FIELD_BY_OPTION.items()}
 
 #: Regular expression -> replacement. Trims hints that cover both interfaces to the part about documents.
-_FOR_DOCUMENTS = {
+_DOCUMENT_SUBSTITUTIONS = {
     r"\w+: (?:true|false) \((--[a-z-]+)\)": r"\1",
     r" \(spec\.activeDeadlineSeconds of an OpenBaoRestore\)": "",
     r"--identity FILE, or with identitySecretRef for a manager's drill or restore": "--identity-secret",
@@ -44,25 +44,28 @@ _FOR_DOCUMENTS = {
     r"no --identity is given": "no --identity-secret is given",
     r"run the command again with --verbose, and report the output": "report the log of the Job",
 }
-_OPTION = re.compile(r"(?<![\w-])--[a-z0-9-]+")
-_FIELD = re.compile("|".join(rf"{re.escape(field)}\b" for field in _OPTIONS))
+_OPTION_PATTERN = re.compile(r"(?<![\w-])--[a-z0-9-]+")
+_FIELD_PATTERN = re.compile("|".join(rf"{re.escape(field)}\b" for field in _OPTION_BY_FIELD))
 #: The options after the name of a program belong to that command.
-_COMMAND = re.compile(r"\b(?:bao-backup|kubectl|helm|bao|vault) [a-z-]")
+_COMMAND_PATTERN = re.compile(r"\b(?:bao-backup|kubectl|helm|bao|vault) [a-z-]")
 
 
-def as_fields(message: str) -> str:
+def options_to_fields(message: str) -> str:
     """Replace the options in `message` with OpenBaoRestore fields, except inside suggested commands."""
-    message = substitute(without_options(message), _FOR_DOCUMENTS)
-    return "; ".join(map(_clause_as_fields, message.split("; ")))
+    message = replace_patterns(strip_option_hints(message), _DOCUMENT_SUBSTITUTIONS)
+    return "; ".join(map(_replace_options_in_clause, message.split("; ")))
 
 
-def _clause_as_fields(clause: str) -> str:
+def _replace_options_in_clause(clause: str) -> str:
     """Replace options with fields, up to the first suggested command in `clause`."""
-    command = _COMMAND.search(clause)
+    command = _COMMAND_PATTERN.search(clause)
     end = command.start() if command else len(clause)
-    return _OPTION.sub(lambda option: FIELDS.get(option[0], option[0]), clause[:end]) + clause[end:]
+    return (
+        _OPTION_PATTERN.sub(lambda option: FIELD_BY_OPTION.get(option[0], option[0]), clause[:end])
+        + clause[end:]
+    )
 
 
-def as_options(message: str) -> str:
+def fields_to_options(message: str) -> str:
     """Replace the OpenBaoRestore fields in `message` with options. Fields without an option are kept."""
-    return _FIELD.sub(lambda field: _OPTIONS[field[0]], message)
+    return _FIELD_PATTERN.sub(lambda field: _OPTION_BY_FIELD[field[0]], message)

@@ -19,7 +19,7 @@ from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.core.values import Moment, Value
 from bao_backup.core.wire_format import decode_settings, encode_settings
 
-VARIABLE = "RESTORE_CONFIG"
+RESTORE_CONFIG_VARIABLE = "RESTORE_CONFIG"
 #: In seconds: one minute less than the four hours of `spec.activeDeadlineSeconds`.
 DEFAULT_DEADLINE = 4 * 3600 - 60
 
@@ -50,7 +50,7 @@ class OtherSource(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return self.fallback or self.location.target.provider.facts.remote
 
 
-def fallbacks_among(sources: Iterable[OtherSource]) -> tuple[BackupLocation, ...]:
+def fallback_locations(sources: Iterable[OtherSource]) -> tuple[BackupLocation, ...]:
     """Return the locations of the fallback targets in `sources`."""
     return tuple(source.location for source in sources if source.fallback)
 
@@ -137,7 +137,7 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
         # `other_sources` belong to the backup's cluster, which need not be the overwritten one.
         fallbacks: tuple[BackupLocation, ...] = ()
         if self.source and (self.source.target, self.source.prefix) == (location.target, location.prefix):
-            fallbacks = fallbacks_among(self.other_sources)
+            fallbacks = fallback_locations(self.other_sources)
         return OwnBackups(location=location, signing_key=self.signing_key, fallbacks=fallbacks)
 
 
@@ -147,7 +147,7 @@ def to_environment(settings: RestoreSettings) -> dict[str, str]:
         "CLUSTER_NAMESPACE": settings.namespace,
         "CLUSTER_NAME": settings.name,
         "RESTORE_KEY": settings.choice.key,
-        VARIABLE: encode_settings(settings),
+        RESTORE_CONFIG_VARIABLE: encode_settings(settings),
     }
 
 
@@ -156,8 +156,8 @@ def from_environment(environment: Mapping[str, str]) -> RestoreSettings:
 
     Raises ConfigurationError if they are missing or invalid.
     """
-    text = environment.get(VARIABLE, "").strip()
+    text = environment.get(RESTORE_CONFIG_VARIABLE, "").strip()
     if not text:
         hint = "set it, or use --config FILE"
-        raise ConfigurationError("read the environment", f"{VARIABLE} is not set", hint=hint)
-    return decode_settings(VARIABLE, text, RestoreSettings)
+        raise ConfigurationError("read the environment", f"{RESTORE_CONFIG_VARIABLE} is not set", hint=hint)
+    return decode_settings(RESTORE_CONFIG_VARIABLE, text, RestoreSettings)

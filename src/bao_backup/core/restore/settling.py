@@ -17,9 +17,9 @@ from bao_backup.core.values import Value
 #: A leader, or the sealed state, counts as stable after this many consecutive samples.
 SETTLED_SAMPLES = 3
 #: How many samples to wait for the former followers, which lose the leader for a few seconds.
-LONGEST_SAMPLES = 15
+MAX_WAIT_SAMPLES = 15
 #: A restore increases the index by two: the snapshot's own index, and a no-op.
-LEAST_MOVE = 2
+MIN_INDEX_INCREASE = 2
 
 
 class HealthSample(Value, frozen=True, kw_only=True):
@@ -33,22 +33,22 @@ class HealthSample(Value, frozen=True, kw_only=True):
 
         A node with two addresses, such as IPv4 and IPv6, counts once.
         """
-        active = self._active
+        active = self._active_nodes
         share_leadership = len({node.leadership for node in active}) == 1 and bool(active[0].leadership)
         return active[0].leader if len(active) == 1 or share_leadership else None
 
     @property
-    def _active(self) -> tuple[Node, ...]:
+    def _active_nodes(self) -> tuple[Node, ...]:
         """All nodes that claim to be active."""
         return tuple(node for node in self.nodes if node.state is NodeState.ACTIVE and node.leader)
 
     @property
     def leadership(self) -> str:
         """An opaque identifier of the leader and its term. Empty if unknown."""
-        return self._active[0].leadership if self.leader is not None else ""
+        return self._active_nodes[0].leadership if self.leader is not None else ""
 
     @property
-    def elsewhere(self) -> Leader | None:
+    def forwarding_standby(self) -> Leader | None:
         """A standby that forwards requests, if the leader's own address is not configured. Otherwise None.
 
         Its own data may be older than the leader's.
@@ -72,18 +72,18 @@ class HealthSample(Value, frozen=True, kw_only=True):
     @property
     def index(self) -> int:
         """The Raft index that the leader has applied. 0 if it is unknown."""
-        return self._active[0].applied_index if self.leader is not None else 0
+        return self._active_nodes[0].applied_index if self.leader is not None else 0
 
-    def led_by(self, leader: Leader) -> bool:
+    def is_led_by(self, leader: Leader) -> bool:
         """Whether `leader` is the active node in this sample.
 
         IP addresses are compared too, since a Service's name may resolve to several nodes.
         """
         if self.leader is None:
             return False
-        return any((node.address, node.ip) == (leader.address, leader.ip) for node in self._active)
+        return any((node.address, node.ip) == (leader.address, leader.ip) for node in self._active_nodes)
 
-    def state_of(self, address: str, ip: str) -> NodeState:
+    def node_state(self, address: str, ip: str) -> NodeState:
         """Return a node's state, or UNREACHABLE if it is not in the sample."""
         states = [node.state for node in self.nodes if (node.address, node.ip) == (address, ip)]
         return states[0] if states else NodeState.UNREACHABLE
@@ -93,7 +93,7 @@ class HealthSample(Value, frozen=True, kw_only=True):
         return ", ".join(f"{node.address}: {node.description or node.state.value}" for node in self.nodes)
 
 
-class Submitted(Value, frozen=True, kw_only=True):
+class SubmittedSnapshot(Value, frozen=True, kw_only=True):
     """The record of sending a snapshot, with the cluster's state just before."""
 
     before: HealthSample
@@ -103,14 +103,14 @@ class Submitted(Value, frozen=True, kw_only=True):
     accepted: bool
     #: Whether the restore was forced, and the backup's unseal keys differ or are unknown. Only such a restore
     #: seals the server.
-    seals: bool = False
+    may_seal: bool = False
     #: A description of the backup's automatic seal and its key. Empty if unseal keys open the backup.
     automatic_seal: str = ""
     #: Whether the server's seal type differs from the backup's, which the user accepted.
     other_seal: bool = False
     #: When the marker expires, on the run's monotonic clock. Until then, a missing marker means that the data
     #: was replaced. 0 without a marker.
-    marker_until: float = 0.0
+    marker_expiry: float = 0.0
 
 
 class Stability(StrEnum):
@@ -130,7 +130,7 @@ class Assessment(NamedTuple):
     complete: bool = False
 
 
-def assess(submitted: Submitted, samples: Sequence[HealthSample]) -> Assessment:
+def assess_stability(submitted: SubmittedSnapshot, samples: Sequence[HealthSample]) -> Assessment:
     """Decide whether the cluster has a stable leader, stays sealed, or needs more time.
 
     `samples` are those since the submission, newest last, and must not be empty.
@@ -138,27 +138,29 @@ def assess(submitted: Submitted, samples: Sequence[HealthSample]) -> Assessment:
     newest = samples[-1]
     leader = newest.leader
     # Standbys need a few seconds to elect a leader, which can then show which data the cluster has.
-    may_elect = not submitted.seals and any(node.state is NodeState.STANDBY for node in newest.nodes)
-    required_samples = LONGEST_SAMPLES if may_elect else SETTLED_SAMPLES
-    if _held(samples, required_samples, lambda sample: _sealed(submitted, sample)):
+    may_elect = not submitted.may_seal and any(node.state is NodeState.STANDBY for node in newest.nodes)
+    required_samples = MAX_WAIT_SAMPLES if may_elect else SETTLED_SAMPLES
+    if _last_samples_match(samples, required_samples, lambda sample: _is_sealed(submitted, sample)):
         return Assessment(Stability.SEALED, newest.describe())
-    if leader is None and _held(samples, LONGEST_SAMPLES, lambda sample: _led_elsewhere(submitted, sample)):
+    if leader is None and _last_samples_match(
+        samples, MAX_WAIT_SAMPLES, lambda sample: _has_new_unlisted_leader(submitted, sample)
+    ):
         message = f"{newest.leader_address} leads, which is not among the given addresses"
         return Assessment(Stability.SETTLED, message, complete=True)
     if leader is None:
         return Assessment(Stability.NOT_YET, f"no leader responds ({newest.describe()})")
 
-    if not _led_by(samples, SETTLED_SAMPLES, leader):
+    if not _is_stable_leader(samples, SETTLED_SAMPLES, leader):
         return Assessment(Stability.NOT_YET, f"{leader.address} leads, and is still loading the snapshot")
-    complete = _followed_as_before(submitted, newest) or _led_by(samples, LONGEST_SAMPLES, leader)
+    complete = _nodes_recovered(submitted, newest) or _is_stable_leader(samples, MAX_WAIT_SAMPLES, leader)
     caveat = "" if complete else f", and not all nodes follow it yet ({newest.describe()})"
     return Assessment(Stability.SETTLED, f"{leader.address} leads{caveat}", complete)
 
 
-def _led_elsewhere(submitted: Submitted, sample: HealthSample) -> bool:
+def _has_new_unlisted_leader(submitted: SubmittedSnapshot, sample: HealthSample) -> bool:
     """Whether leadership has moved to a node whose address is not configured."""
     previous_leader = submitted.before.leader_address
-    is_unlisted = sample.leader is None and sample.elsewhere is not None
+    is_unlisted = sample.leader is None and sample.forwarding_standby is not None
     return is_unlisted and bool(previous_leader) and sample.leader_address != previous_leader
 
 
@@ -167,7 +169,7 @@ def leadership_changed(before: HealthSample, now: HealthSample) -> bool:
     return bool(before.leadership and now.leadership) and before.leadership != now.leadership
 
 
-def cannot_be_applied_yet(submitted: Submitted, sample: HealthSample) -> bool:
+def index_rules_out_restore(submitted: SubmittedSnapshot, sample: HealthSample) -> bool:
     """Whether the Raft index shows that the unchanged leader has not applied the snapshot yet.
 
     A restore increases the index by at least two. A larger index proves nothing, since other writes increase
@@ -176,40 +178,46 @@ def cannot_be_applied_yet(submitted: Submitted, sample: HealthSample) -> bool:
     before = submitted.before
     if not (before.index and sample.index and before.leadership and sample.leadership):
         return False
-    return not leadership_changed(before, sample) and sample.index < before.index + LEAST_MOVE
+    return not leadership_changed(before, sample) and sample.index < before.index + MIN_INDEX_INCREASE
 
 
-def _sealed(submitted: Submitted, sample: HealthSample) -> bool:
+def _is_sealed(submitted: SubmittedSnapshot, sample: HealthSample) -> bool:
     """Whether there is no leader, and the snapshot's receiver or every reachable node is sealed now."""
     if sample.leader is not None:
         return False
-    receiver_state = sample.state_of(submitted.leader.address, submitted.leader.ip)
+    receiver_state = sample.node_state(submitted.leader.address, submitted.leader.ip)
     # After a seal migration, a server can still read its older data, but then responds with 500.
     if receiver_state is NodeState.SEALED or (submitted.other_seal and receiver_state is NodeState.OTHER):
         return True
     reachable = [node for node in sample.nodes if node.state is not NodeState.UNREACHABLE]
     sealed = [node for node in reachable if node.state is NodeState.SEALED]
     before = submitted.before
-    newly_sealed = [node for node in sealed if before.state_of(node.address, node.ip) is not NodeState.SEALED]
+    newly_sealed = [
+        node for node in sealed if before.node_state(node.address, node.ip) is not NodeState.SEALED
+    ]
     return bool(newly_sealed) and sealed == reachable
 
 
-def _followed_as_before(submitted: Submitted, sample: HealthSample) -> bool:
+def _nodes_recovered(submitted: SubmittedSnapshot, sample: HealthSample) -> bool:
     """Whether each node that was healthy before is healthy again, or waits for its unseal keys."""
     healthy = {NodeState.ACTIVE, NodeState.STANDBY}
     return all(
-        sample.state_of(node.address, node.ip) in healthy | {NodeState.SEALED}
+        sample.node_state(node.address, node.ip) in healthy | {NodeState.SEALED}
         for node in submitted.before.nodes
         if node.state in healthy
     )
 
 
-def _led_by(samples: Sequence[HealthSample], count: int, leader: Leader) -> bool:
+def _is_stable_leader(samples: Sequence[HealthSample], count: int, leader: Leader) -> bool:
     """Whether `leader` is active in the last `count` samples, without a change of leadership."""
     leaderships = {sample.leadership for sample in samples[-count:] if sample.leadership}
-    return len(leaderships) < 2 and _held(samples, count, lambda sample: sample.led_by(leader))
+    return len(leaderships) < 2 and _last_samples_match(
+        samples, count, lambda sample: sample.is_led_by(leader)
+    )
 
 
-def _held(samples: Sequence[HealthSample], count: int, shows: Callable[[HealthSample], bool]) -> bool:
+def _last_samples_match(
+    samples: Sequence[HealthSample], count: int, predicate: Callable[[HealthSample], bool]
+) -> bool:
     """Whether there are at least `count` samples, and the last `count` all satisfy `predicate`."""
-    return len(samples) >= count and all(shows(sample) for sample in samples[-count:])
+    return len(samples) >= count and all(predicate(sample) for sample in samples[-count:])

@@ -15,30 +15,30 @@ from typing import NamedTuple
 from urllib.parse import quote
 
 from bao_backup.core.errors.base import one_line
-from bao_backup.core.server.nodes import OwnAnswer, Standby
+from bao_backup.core.server.nodes import NodeResponse, Standby
 from bao_backup.core.snapshot.records import Record
 from bao_backup.core.values import Value
 
-_POLICIES = "sys/policies/acl"
+_POLICIES_PATH = "sys/policies/acl"
 _MOUNT_TABLES = {"sys/mounts": "", "sys/auth": "auth/"}
 #: List endpoints whose items are compared in every namespace. `_ROOT_*` apply to the root namespace only.
-_LISTS = (
-    _POLICIES,
+_LIST_PATHS = (
+    _POLICIES_PATH,
     "identity/entity/id",
     "identity/group/id",
     "identity/mfa/method",
     "identity/mfa/login-enforcement",
     "identity/oidc/key",
 )
-_ROOT_LISTS = ("sys/quotas/rate-limit",)
+_ROOT_LIST_PATHS = ("sys/quotas/rate-limit",)
 _ROOT_PATHS = ("sys/audit", "sys/config/cors")
 #: Mount types that cache nothing in memory, or only what `paths_to_compare` covers.
 _COMPARED_TYPES = frozenset(
     {"approle", "cubbyhole", "generic", "identity", "kv", "system", "token", "transit", "userpass"}
 )
 _CLUSTER_KEY = b"core/cluster/local/info"
-_POLICY_KEY = re.compile(rb"(?:namespaces/[^/]+/)?sys/policy/(.+)")
-_MOUNT_KEY = re.compile(rb"(?:namespaces/[^/]+/)?(?:logical|auth)/([0-9a-f-]{36})/")
+_POLICY_KEY_PATTERN = re.compile(rb"(?:namespaces/[^/]+/)?sys/policy/(.+)")
+_MOUNT_KEY_PATTERN = re.compile(rb"(?:namespaces/[^/]+/)?(?:logical|auth)/([0-9a-f-]{36})/")
 
 
 class Freshness(StrEnum):
@@ -63,7 +63,7 @@ class NodeCheck(Value, frozen=True, kw_only=True):
         return one_line(f"{self.node.describe()}: {self.state}: {self.why}")
 
 
-class Undone(NamedTuple):
+class RestoreChanges(NamedTuple):
     """What a restore changed, derived from the keys of the records that differ."""
 
     #: The names of changed policies. A standby may still cache a policy that is no longer listed.
@@ -71,10 +71,10 @@ class Undone(NamedTuple):
     #: The uuids of mounts with changed records.
     mounts: frozenset[str]
     #: Whether it replaced the cluster's identity: the backup is from another cluster.
-    identity: bool = False
+    identity_changed: bool = False
 
 
-def find_undone(before: Iterable[Record], backup: Iterable[Record]) -> Undone:
+def find_restore_changes(before: Iterable[Record], backup: Iterable[Record]) -> RestoreChanges:
     """Find what a restore changed, by comparing the records from before it with the backup's.
 
     Both inputs must be sorted by key.
@@ -86,29 +86,32 @@ def find_undone(before: Iterable[Record], backup: Iterable[Record]) -> Undone:
         first, *rest = group
         if rest == [first]:  # identical on both sides
             continue
-        if policy := _POLICY_KEY.fullmatch(key):
+        if policy := _POLICY_KEY_PATTERN.fullmatch(key):
             policies.add(policy[1].decode(errors="replace"))
-        elif mount := _MOUNT_KEY.match(key):
+        elif mount := _MOUNT_KEY_PATTERN.match(key):
             mounts.add(mount[1].decode())
         elif key == _CLUSTER_KEY:
             identity_changed = True
-    return Undone(frozenset(policies), frozenset(mounts), identity_changed)
+    return RestoreChanges(frozenset(policies), frozenset(mounts), identity_changed)
 
 
 def paths_to_compare(
-    ask_leader: Callable[[str], OwnAnswer], undone: Undone, uncompared: list[str], namespace: str = ""
+    read_leader: Callable[[str], NodeResponse],
+    changes: RestoreChanges,
+    uncompared: list[str],
+    namespace: str = "",
 ) -> Iterator[str]:
     """Yield the API paths that expose a standby's caches, in `namespace` and its descendants.
 
     Appends to `uncompared` the mounts that the restore changed, but whose caches no path exposes.
     """
-    yield from (f"{namespace}{_POLICIES}/{quote(name)}" for name in sorted(undone.policies))
-    list_paths = [namespace + path for path in _LISTS]
+    yield from (f"{namespace}{_POLICIES_PATH}/{quote(name)}" for name in sorted(changes.policies))
+    list_paths = [namespace + path for path in _LIST_PATHS]
     if not namespace:
-        list_paths.extend(_ROOT_LISTS)
+        list_paths.extend(_ROOT_LIST_PATHS)
     for table, prefix in _MOUNT_TABLES.items():
         yield namespace + table
-        for name, mount in ask_leader(namespace + table).data.items():
+        for name, mount in read_leader(namespace + table).data.items():
             if not isinstance(mount, Mapping):
                 continue
             mount_path = f"{namespace}{prefix}{quote(name)}"
@@ -117,33 +120,33 @@ def paths_to_compare(
                 list_paths.append(f"{mount_path}keys")
             elif mount_type == "kv" and (mount.get("options") or {}).get("version") == "2":
                 yield f"{mount_path}config"
-            elif mount_type not in _COMPARED_TYPES and mount.get("uuid") in undone.mounts:
+            elif mount_type not in _COMPARED_TYPES and mount.get("uuid") in changes.mounts:
                 uncompared.append(mount_path)
     if not namespace:
         yield from _ROOT_PATHS
     for path in list_paths:
         yield f"{path}?list=true"
-        yield from (f"{path}/{key}" for key in _list_keys(ask_leader, path))
+        yield from (f"{path}/{key}" for key in _list_keys(read_leader, path))
     yield f"{namespace}sys/namespaces?list=true"
-    for child in _list_keys(ask_leader, f"{namespace}sys/namespaces"):
-        yield from paths_to_compare(ask_leader, undone, uncompared, f"{namespace}{child.rstrip('/')}/")
+    for child in _list_keys(read_leader, f"{namespace}sys/namespaces"):
+        yield from paths_to_compare(read_leader, changes, uncompared, f"{namespace}{child.rstrip('/')}/")
 
 
-def _list_keys(read_leader: Callable[[str], OwnAnswer], path: str) -> list[str]:
+def _list_keys(read_leader: Callable[[str], NodeResponse], path: str) -> list[str]:
     """List `path` on the leader, and return its keys, URL-quoted."""
     keys = read_leader(f"{path}?list=true").data.get("keys")
     return [quote(str(key)) for key in keys] if isinstance(keys, list) else []
 
 
-def same_answer(one: OwnAnswer, other: OwnAnswer) -> bool:
+def responses_match(left: NodeResponse, right: NodeResponse) -> bool:
     """Whether two nodes' responses have the same status and data, ignoring the order of lists."""
-    return one.status == other.status and _canonical(one.data) == _canonical(other.data)
+    return left.status == right.status and _canonicalize(left.data) == _canonicalize(right.data)
 
 
-def _canonical(value: object) -> object:
+def _canonicalize(value: object) -> object:
     """Normalise a JSON value for comparison: sort keys and lists, drop empty and node-specific fields."""
     if isinstance(value, Mapping):
         # `running_*` describes a node's own plugin process.
         keys = sorted(key for key in value if value[key] and not key.startswith("running_"))
-        return [(key, _canonical(value[key])) for key in keys]
-    return sorted(map(_canonical, value), key=repr) if isinstance(value, list) else value
+        return [(key, _canonicalize(value[key])) for key in keys]
+    return sorted(map(_canonicalize, value), key=repr) if isinstance(value, list) else value

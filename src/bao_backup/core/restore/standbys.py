@@ -12,69 +12,78 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.restore.node_commands import (
-    authority_of,
     find_pod,
-    host_of,
-    namespace_in,
-    restart_pod,
-    restart_service,
-    with_commands,
+    find_service_namespace,
+    format_step_with_commands,
+    host_and_port,
+    parse_host,
+    restart_pod_commands,
+    restart_service_commands,
 )
 from bao_backup.core.server.nodes import Leader, Node, NodeState, StaleStandbys, Standby
 from bao_backup.core.snapshot.contents import Server
-from bao_backup.core.snapshot.inventory import version_order
+from bao_backup.core.snapshot.inventory import version_sort_key
 
-_FIRST_VERSION = (2, 5)
-_STALE = "use the policies, mounts and identities from before the restore"
-_OLD_KEY = (
+_MIN_STANDBY_READS_VERSION = (2, 5)
+_USE_STALE_DATA = "use the policies, mounts and identities from before the restore"
+_OLD_TLS_KEY = (
     "after another cluster's backup the running nodes may keep their former Raft TLS key, which cuts them off"
     " from every node that starts later"
 )
 #: Hints for when the number of nodes is unknown.
-IF_ANY = (
-    f"if this is OpenBao 2.5 or later and has standbys, restart them afterwards: until then they {_STALE}"
+RESTART_ANY_STANDBYS_HINT = (
+    "if this is OpenBao 2.5 or later and has standbys, "
+    f"restart them afterwards: until then they {_USE_STALE_DATA}"
 )
-IF_SEVERAL = (
+RESTART_ALL_NODES_HINT = (
     "if the cluster has several nodes, restart every node afterwards, one at a time and the leader last:"
-    f" {_OLD_KEY}"
+    f" {_OLD_TLS_KEY}"
 )
 #: The hint for a single-node cluster.
-BEFORE_OTHERS_JOIN = f"restart the server once before another node joins it: {_OLD_KEY}"
+RESTART_BEFORE_JOIN_HINT = f"restart the server once before another node joins it: {_OLD_TLS_KEY}"
 
 
 def standbys_serve_reads(leader: Leader) -> bool:
     """Whether standbys of the leader's product and version serve reads themselves by default."""
-    return leader.product == OPENBAO and version_order(leader.version.removeprefix("v"))[:2] >= _FIRST_VERSION
+    return (
+        leader.product == OPENBAO
+        and version_sort_key(leader.version.removeprefix("v"))[:2] >= _MIN_STANDBY_READS_VERSION
+    )
 
 
-def namespace_of_servers(addresses: Sequence[str], of_job: str) -> str:
+def infer_server_namespace(addresses: Sequence[str], job_namespace: str) -> str:
     """Return the Kubernetes namespace named in `addresses`, falling back to that of the restore's Job."""
-    return namespace_in(" ".join(addresses)) or of_job
+    return find_service_namespace(" ".join(addresses)) or job_namespace
 
 
-def headline(stale: StaleStandbys) -> str:
+def restart_headline(stale: StaleStandbys) -> str:
     """Summarise, after the restore, which nodes to restart and why."""
     if stale.leader:
-        nodes = _every_node(stale, stale.leader)
-        return f"restart {nodes}: the data is restored, but {_why_all(stale)}"
-    return f"restart the standbys {stale.names}: the data is restored, but until then they {_STALE}"
+        nodes = _describe_order(stale, stale.leader)
+        return f"restart {nodes}: the data is restored, but {_full_restart_reason(stale)}"
+    return f"restart the standbys {stale.names}: the data is restored, but until then they {_USE_STALE_DATA}"
 
 
-def forecast(stale: StaleStandbys) -> str:
+def restart_warning(stale: StaleStandbys) -> str:
     """Return the warning, shown before the restore, that nodes will need a restart."""
     unseal = f"must then be unsealed with {stale.unseal_with}" if stale.unseal_with else "unseal themselves"
     if stale.leader:
-        nodes = _every_node(stale, stale.leader)
-        return f"afterwards restart {nodes}; they {unseal}; {_why_all(stale)}"
-    return f"afterwards the standbys {stale.names} need a restart, and {unseal}; until then they {_STALE}"
+        nodes = _describe_order(stale, stale.leader)
+        return f"afterwards restart {nodes}; they {unseal}; {_full_restart_reason(stale)}"
+    return (
+        f"afterwards the standbys {stale.names} need a restart, and {unseal}; "
+        f"until then they {_USE_STALE_DATA}"
+    )
 
 
-def _every_node(stale: StaleStandbys, leader: Standby) -> str:
+def _describe_order(stale: StaleStandbys, leader: Standby) -> str:
     return f"every node, first the standbys {stale.names} and then the leader {leader.describe()}"
 
 
-def _why_all(stale: StaleStandbys) -> str:
-    return _OLD_KEY if stale.product == VAULT else f"{_OLD_KEY}, and the standbys may {_STALE}"
+def _full_restart_reason(stale: StaleStandbys) -> str:
+    return (
+        _OLD_TLS_KEY if stale.product == VAULT else f"{_OLD_TLS_KEY}, and the standbys may {_USE_STALE_DATA}"
+    )
 
 
 def restart_steps(stale: StaleStandbys) -> tuple[str, ...]:
@@ -93,36 +102,36 @@ def restart_steps(stale: StaleStandbys) -> tuple[str, ...]:
         introduction += f"; unseal each with {stale.unseal_with}"
     if sum(node.voter for node in stale.nodes) == 1 and stale.more == 0:
         introduction += "; a cluster of only two voters pauses meanwhile"
-    steps = [_restart_of(node, stale) for node in stale.nodes]
+    steps = [_restart_step(node, stale) for node in stale.nodes]
     if stale.leader:
         if stale.more != 0:
             steps.append("restart each further standby in the same way")
-        steps.append(_restart_of(stale.leader, stale))
+        steps.append(_restart_step(stale.leader, stale))
     return (introduction, *steps)
 
 
-def restart_advice(stale: StaleStandbys) -> str:
+def format_restart_instructions(stale: StaleStandbys) -> str:
     """Join the headline and all restart steps into one multi-line message, for a status condition."""
-    return "\n".join((one_line(headline(stale)), *restart_steps(stale)))
+    return "\n".join((one_line(restart_headline(stale)), *restart_steps(stale)))
 
 
-def _restart_of(node: Standby, stale: StaleStandbys) -> str:
+def _restart_step(node: Standby, stale: StaleStandbys) -> str:
     """Format the step that restarts one node, with commands for its pod or its machine."""
     # A node that was down loads its old data first, and receives the snapshot afterwards.
     preamble = "" if node.available else "bring it back, let it catch up with the leader, then "
     address = node.raft_address or node.address
     needs_keys = bool(stale.unseal_with)
     if pod := find_pod(address, node_id=node.name, namespace=stale.namespace):
-        pod = pod._replace(namespace=namespace_in(f"{address} {node.address}") or pod.namespace)
-        commands = restart_pod(pod, stale.product, needs_keys=needs_keys)
+        pod = pod._replace(namespace=find_service_namespace(f"{address} {node.address}") or pod.namespace)
+        commands = restart_pod_commands(pod, stale.product, needs_keys=needs_keys)
     else:
-        preamble += f"on {host_of(address) or 'its machine'} "
-        commands = restart_service(node.address, stale.product, needs_keys=needs_keys)
-    return with_commands(f"{node.name}: {preamble}run", commands)
+        preamble += f"on {parse_host(address) or 'its machine'} "
+        commands = restart_service_commands(node.address, stale.product, needs_keys=needs_keys)
+    return format_step_with_commands(f"{node.name}: {preamble}run", commands)
 
 
 def find_standbys(
-    members: Sequence[Server], nodes: Sequence[Node], leader: str, advertised: Mapping[str, str]
+    members: Sequence[Server], nodes: Sequence[Node], leader_address: str, advertised: Mapping[str, str]
 ) -> tuple[tuple[Standby, ...], tuple[Node, ...]]:
     """Match the Raft members that do not lead with the nodes at the given addresses.
 
@@ -137,15 +146,15 @@ def find_standbys(
     unmatched = [node for node in nodes if node.state is not NodeState.ACTIVE]
     standbys = []
     for member in members:
-        if member.address == authority_of(leader):
+        if member.address == host_and_port(leader_address):
             continue
-        host = host_of(member.address)
+        host = parse_host(member.address)
         api_address = advertised.get(member.address, "")
-        host_is_unique = sum(host_of(other.address) == host for other in members) == 1
+        host_is_unique = sum(parse_host(other.address) == host for other in members) == 1
         matches = [
             node
             for node in unmatched
-            if (api_address and authority_of(node.address) == authority_of(api_address))
+            if (api_address and host_and_port(node.address) == host_and_port(api_address))
             or (host_is_unique and _is_on_host(node, host))
         ]
         unmatched = [node for node in unmatched if node not in matches]
@@ -167,31 +176,31 @@ def find_standbys(
 
 def _is_on_host(node: Node, host: str) -> bool:
     """Whether `host` is the node's IP address, its host name, or the leading labels of that name."""
-    return host == node.ip or f"{host_of(node.address)}.".startswith(f"{host}.")
+    return host == node.ip or f"{parse_host(node.address)}.".startswith(f"{host}.")
 
 
-def leading_member(
+def leader_as_member(
     members: Sequence[Server], leader: Leader, raft_address: str, advertised: Mapping[str, str]
 ) -> Standby:
     """Describe the leader as a `Standby`, so that it can be restarted like the other members.
 
     `raft_address` is the leader's. `advertised` maps Raft addresses to API addresses.
     """
-    raft_address = authority_of(raft_address)
+    raft_address = host_and_port(raft_address)
     address = advertised.get(raft_address, "") if leader.standby else leader.address
     name = next((member.id for member in members if member.address == raft_address), "")
     return Standby(name=name or address or "the leader", address=address, raft_address=raft_address)
 
 
-def standby_at(node: Node) -> Standby:
+def standby_from_node(node: Node) -> Standby:
     """Build a `Standby` for a node that is known only by its configured address."""
     return Standby(
         name=node.address, address=node.address, ip=node.ip, available=node.state is NodeState.STANDBY
     )
 
 
-def needing_restart(
-    standbys: Sequence[Standby], spare: Sequence[Node], forwarding: Container[tuple[str, str]]
+def standbys_needing_restart(
+    standbys: Sequence[Standby], unmatched: Sequence[Node], forwarding: Container[tuple[str, str]]
 ) -> tuple[Standby, ...]:
     """Return the standbys that may serve reads themselves, in restart order.
 
@@ -201,13 +210,13 @@ def needing_restart(
         forwarding: the (address, IP address) of each node that was observed to forward all reads.
     """
     remaining = [standby for standby in standbys if (standby.address, standby.ip) not in forwarding]
-    if len(spare) >= len(remaining) and all((node.address, node.ip) in forwarding for node in spare):
+    if len(unmatched) >= len(remaining) and all((node.address, node.ip) in forwarding for node in unmatched):
         # The standbys without an IP address are the unmatched nodes in some order, and those all forward.
         remaining = [standby for standby in remaining if standby.ip]
-    return in_restart_order(remaining)
+    return sort_for_restart(remaining)
 
 
-def in_restart_order(standbys: Iterable[Standby]) -> tuple[Standby, ...]:
+def sort_for_restart(standbys: Iterable[Standby]) -> tuple[Standby, ...]:
     """Sort standbys into restart order: unavailable nodes, then non-voters, then voters.
 
     Unavailable nodes come first because the quorum needs them while another node restarts.

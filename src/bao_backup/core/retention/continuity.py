@@ -23,19 +23,19 @@ from bao_backup.core.attestations.predicates import (
     UndoneBackup,
 )
 from bao_backup.core.attestations.statement import AttestationKind
-from bao_backup.core.catalog.names import backups_named_in, parse_key, plain_key, short_name
+from bao_backup.core.catalog.names import display_id, extract_backup_names, parse_key, plain_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.snapshot.inventory_change import AreaChange, is_loss
-from bao_backup.core.text import time_in_words
+from bao_backup.core.text import format_time
 
 Mark: TypeAlias = ShrunkBackup | ForkedBackup
 
-FORK_ADVICE = (
+FORK_HINT = (
     "if a restored clone of the cluster writes to this target, give the clone its own target and back up "
     "the original cluster; after that, or if you recovered from a disaster, run bao-backup accept"
 )
 #: The phrase in every message about a loss that a restore accounts for.
-AFTER_RESTORE = "the likely cause is the restore"
+RESTORE_CAUSE_PHRASE = "the likely cause is the restore"
 
 #: The longest time between a server's choice of a snapshot's index and the start of its stream.
 _MAX_STREAM_DELAY = timedelta(minutes=1)
@@ -43,7 +43,7 @@ _MAX_STREAM_DELAY = timedelta(minutes=1)
 _MAX_SERVERS = 3
 
 
-class Break(NamedTuple):
+class ContinuityBreak(NamedTuple):
     """A loss or a fork that happened between two backups."""
 
     kind: AttestationKind
@@ -55,11 +55,11 @@ class Break(NamedTuple):
     areas: tuple[AreaChange, ...] = ()
 
 
-def break_of(key: str, mark: Mark) -> Break:
+def break_from_mark(key: str, mark: Mark) -> ContinuityBreak:
     """Return the break that a mark on the backup `key` records."""
     if isinstance(mark, ForkedBackup):
-        return Break(AttestationKind.FORKED, key, mark.previous)
-    return Break(AttestationKind.SHRUNK, key, mark.previous, mark.areas)
+        return ContinuityBreak(AttestationKind.FORKED, key, mark.previous)
+    return ContinuityBreak(AttestationKind.SHRUNK, key, mark.previous, mark.areas)
 
 
 def is_certainly_earlier(before: Receipt, after: Receipt) -> bool:
@@ -80,7 +80,7 @@ def has_forked(before: Receipt, after: Receipt) -> bool:
     return same_cluster and after.snapshot.index < before.snapshot.index
 
 
-def side_of(receipt: Receipt) -> ForkSide:
+def fork_side(receipt: Receipt) -> ForkSide:
     """Return the Raft position and servers that identify this backup's side of a fork."""
     snapshot = receipt.snapshot
     addresses = tuple(server.address for server in snapshot.servers[:_MAX_SERVERS])
@@ -97,48 +97,50 @@ def describe_break(mark: Mark) -> str:
         if after.servers == before.servers:
             return behind
         return f"{behind} (its servers: {', '.join(after.servers)}; before: {', '.join(before.servers)})"
-    loss = f"{', '.join(area.loss_in_words for area in mark.areas)} since {previous}"
-    return f"{loss}; {describe_restore(mark.restore)}" if mark.restore else loss
+    loss = f"{', '.join(area.loss_description for area in mark.areas)} since {previous}"
+    return f"{loss}; {describe_restore_cause(mark.restore)}" if mark.restore else loss
 
 
-def describe_restore(restore: PastRestore) -> str:
+def describe_restore_cause(restore: PastRestore) -> str:
     """Return the clause that names this restore as the likely cause of a loss."""
-    return f"{AFTER_RESTORE} of {restore.restored} at {time_in_words(restore.time)}"
+    return f"{RESTORE_CAUSE_PHRASE} of {restore.restored} at {format_time(restore.time)}"
 
 
-def advice_on_loss(loss: str) -> str:
+def loss_hint(loss: str) -> str:
     """Return the hint for a message of the form "NAME has shrunk since NAME".
 
     Messages from earlier releases name only the first backup.
     """
-    names = backups_named_in(loss.partition(";")[0]) or ["ID"]
-    shrunk_id, *other_ids = map(short_name, names)
+    names = extract_backup_names(loss.partition(";")[0]) or ["ID"]
+    shrunk_id, *other_ids = map(display_id, names)
     accept = f"bao-backup accept {shrunk_id}"
     review = f"bao-backup diff {other_ids[0]} {shrunk_id}" if other_ids else f"bao-backup show {shrunk_id}"
-    if AFTER_RESTORE in loss:
+    if RESTORE_CAUSE_PHRASE in loss:
         return f"do not undo the restore if it was intended: check with {review}, and run {accept}"
     return f"review the loss with {review}; restore any data deleted by mistake, and run {accept}"
 
 
-def is_caused_by(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, percent: int) -> bool:
+def is_caused_by_restore(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, percent: int) -> bool:
     """Whether the restore overwrote the servers of the backup `after`, and accounts for its whole loss."""
     servers = {server.address for server in after.snapshot.servers}
     if undone.servers and servers and servers.isdisjoint(undone.servers):
         return False  # a trial restore into other servers
-    restore_break = Break(AttestationKind.SHRUNK, after.key, mark.previous, undone.areas)
-    return bool(undone.areas) and is_explained(break_of(after.key, mark), [restore_break], percent)
+    restore_break = ContinuityBreak(AttestationKind.SHRUNK, after.key, mark.previous, undone.areas)
+    return bool(undone.areas) and is_explained(break_from_mark(after.key, mark), [restore_break], percent)
 
 
-def is_explained(found: Break, known: Iterable[Break], percent: int) -> bool:
+def is_explained(detected: ContinuityBreak, known_breaks: Iterable[ContinuityBreak], percent: int) -> bool:
     """Whether the known breaks account for the detected one, leaving at most a loss too small to mark."""
-    related = [other for other in known if is_same_event(found, other)]
-    if not found.areas or not all(other.areas for other in related):
+    related = [other for other in known_breaks if is_same_event(detected, other)]
+    if not detected.areas or not all(other.areas for other in related):
         return bool(related)
-    has_unexplained_loss = any(is_loss(_without(area, related), percent) for area in found.areas)
+    has_unexplained_loss = any(
+        is_loss(_subtract_explained_losses(area, related), percent) for area in detected.areas
+    )
     return bool(related) and not has_unexplained_loss
 
 
-def _without(area: AreaChange, related: Sequence[Break]) -> AreaChange:
+def _subtract_explained_losses(area: AreaChange, related: Sequence[ContinuityBreak]) -> AreaChange:
     """Return the area's change as if the losses of the related breaks had not happened."""
     explained = 0
     # Several targets' marks of one event start at the same backup, and count once.
@@ -152,16 +154,16 @@ def _without(area: AreaChange, related: Sequence[Break]) -> AreaChange:
     return replace(area, entries_after=area.entries_after + explained)
 
 
-def is_same_event(one: Break, other: Break) -> bool:
+def is_same_event(first: ContinuityBreak, second: ContinuityBreak) -> bool:
     """Whether two breaks may be the same event: they have the same kind, and their periods overlap."""
-    if one.kind != other.kind:
+    if first.kind != second.kind:
         return False
-    if plain_key(one.backup) == plain_key(other.backup):
+    if plain_key(first.backup) == plain_key(second.backup):
         return True
-    start = _slot_of(one.previous)
-    end = _slot_of(one.backup)
-    other_start = _slot_of(other.previous)
-    other_end = _slot_of(other.backup)
+    start = _parse_slot(first.previous)
+    end = _parse_slot(first.backup)
+    other_start = _parse_slot(second.previous)
+    other_end = _parse_slot(second.backup)
     if start is None or end is None or other_end is None:
         return False
     if other_start is None:
@@ -169,6 +171,6 @@ def is_same_event(one: Break, other: Break) -> bool:
     return max(start, other_start) < min(end, other_end)
 
 
-def _slot_of(key: str) -> datetime | None:
+def _parse_slot(key: str) -> datetime | None:
     name = parse_key(key, key.rpartition("/")[0])
     return name.taken if name else None

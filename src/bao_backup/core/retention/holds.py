@@ -15,28 +15,29 @@ from enum import StrEnum
 
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
-from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.catalog.listing import age_sort_key
+from bao_backup.core.catalog.names import parse_attestation_keys
 from bao_backup.core.snapshot.inventory_change import AreaChange
-from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG, ExpiryRule, SparedPins
-from bao_backup.core.text import time_in_words
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, ExpiryRule, SparedPins
+from bao_backup.core.text import format_time
 from bao_backup.core.values import Moment, Value
 
 #: The kind in a pin's key. A pin is plain JSON, not an attestation.
 PINNED = "pinned"
 #: The kinds of marks on a backup that does not continue those before it.
-MARKS = frozenset[str]({AttestationKind.SHRUNK, AttestationKind.FORKED})
+MARK_KINDS = frozenset[str]({AttestationKind.SHRUNK, AttestationKind.FORKED})
 #: Maps the kind of a release to the kinds of marks that it clears.
-RELEASES: dict[str, frozenset[str]] = {
-    AttestationKind.ACCEPTED: MARKS,
+MARKS_BY_RELEASE: dict[str, frozenset[str]] = {
+    AttestationKind.ACCEPTED: MARK_KINDS,
     AttestationKind.UNPINNED: frozenset({PINNED}),
 }
 #: How long a release outlives its backup: for the next copy, and for a yearly report.
-RELEASE_LASTS = timedelta(days=400)
+RELEASE_RETENTION = timedelta(days=400)
 
 #: How to exempt pinned backups from a lifecycle rule.
-SPARE_PINS = (
-    f'on S3 and Azure, set the tag {EXPIRY_TAG}: "{EXPIRES}" in the target\'s tags, and use the rule of '
+PIN_EXEMPTION_HINT = (
+    f"on S3 and Azure, set the tag {EXPIRY_TAG}: "
+    f'"{EXPIRY_TAG_EXPIRES}" in the target\'s tags, and use the rule of '
     "bao-backup policy lifecycle; on Google Cloud, pin without --until; or download the backup"
 )
 
@@ -51,7 +52,7 @@ class Pin(Value, frozen=True, kw_only=True, omit_defaults=False):
     reason: str = ""
 
 
-class EndedMark(Value, frozen=True, kw_only=True):
+class ClearedMark(Value, frozen=True, kw_only=True):
     """A deleted pin or mark. The digest distinguishes it from a later one with the same key."""
 
     key: str
@@ -69,7 +70,7 @@ class ReleasedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     time: Moment
     by: str
     reason: str
-    marks: tuple[EndedMark, ...]
+    marks: tuple[ClearedMark, ...]
     tool: str
 
 
@@ -101,15 +102,15 @@ class Hold(Value, frozen=True, kw_only=True, omit_defaults=False):
     reason: str = ""
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """The hold's expiry, author, time and reason, as text."""
         if self.until is None:
             expiry = ""
         elif self.until == FOREVER:
             expiry = "forever"
         else:
-            expiry = f"until {time_in_words(self.until)}"
-        return _sentence(expiry, self.by, self.time, self.reason)
+            expiry = f"until {format_time(self.until)}"
+        return _format_attribution(expiry, self.by, self.time, self.reason)
 
 
 class Release(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -126,10 +127,13 @@ class Release(Value, frozen=True, kw_only=True, omit_defaults=False):
     signed_by: str = ""
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """The release's author, time and reason, and the marks that it cleared, as text."""
         signed = f"; signed by {self.signed_by}" if self.signed_by else ""
-        return f"{_sentence('', self.by, self.time, self.reason)} (was {'; '.join(self.ended)}){signed}"
+        return (
+            f"{_format_attribution('', self.by, self.time, self.reason)} "
+            f"(was {'; '.join(self.ended)}){signed}"
+        )
 
 
 def marked_backups(backups: Iterable[StoredBackup], now: datetime) -> list[StoredBackup]:
@@ -144,9 +148,9 @@ def is_held_by(marked: StoredBackup, backup: StoredBackup) -> bool:
     earlier ones, which alone have the data. A retried backup may be newer than its slot, so the mark's time
     counts, too.
     """
-    if marked.forked or age_order(backup) <= age_order(marked):
+    if marked.forked or age_sort_key(backup) <= age_sort_key(marked):
         return True
-    return any(backup.taken < mark.moment for mark in named_statements(marked.attestations, MARKS))
+    return any(backup.taken < mark.moment for mark in parse_attestation_keys(marked.attestations, MARK_KINDS))
 
 
 def describe_mark(marked: StoredBackup) -> str:
@@ -154,20 +158,20 @@ def describe_mark(marked: StoredBackup) -> str:
     return f"{marked.key.rpartition('/')[2]} has {'forked' if marked.forked else 'shrunk'}"
 
 
-def _sentence(first: str, by: str, time: datetime | None, reason: str) -> str:
+def _format_attribution(prefix: str, by: str, time: datetime | None, reason: str) -> str:
     """Format "PREFIX, by USER, at TIME: REASON", omitting the empty parts."""
     author = f"by {by}" if by else ""
-    when = f"at {time_in_words(time)}" if time else ""
-    head = ", ".join(filter(None, (first, author, when)))
+    when = f"at {format_time(time)}" if time else ""
+    head = ", ".join(filter(None, (prefix, author, when)))
     return ": ".join(filter(None, (head, reason)))
 
 
-def expires(rule: ExpiryRule, backup: StoredBackup, until: datetime) -> bool:
+def rule_deletes_before(rule: ExpiryRule, backup: StoredBackup, until: datetime) -> bool:
     """Whether the lifecycle rule would delete the backup before `until`, if nothing exempts it."""
     expires_earlier = (until - backup.modified) / timedelta(days=1) > rule.days
     return not rule.archive and backup.key.startswith(rule.prefix) and expires_earlier
 
 
-def spares(rule: ExpiryRule, until: datetime) -> bool:
+def can_exempt_pin(rule: ExpiryRule, until: datetime) -> bool:
     """Whether `pin` can exempt a backup from the lifecycle rule until the given time."""
     return rule.spares is SparedPins.ALL or (rule.spares is SparedPins.ENDLESS and until == FOREVER)

@@ -41,8 +41,8 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.doubts import Doubt
-from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import KINDS_BY_NAME, PRE_UPGRADE_KIND, plain_key
+from bao_backup.core.catalog.listing import age_sort_key
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, PRE_UPGRADE_KIND, plain_key
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.retention.holds import describe_mark, is_held_by, marked_backups
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
@@ -50,14 +50,14 @@ from bao_backup.core.schedule.duration import format_duration
 from bao_backup.core.values import Value
 
 #: A new backup may wait this long for its receipt.
-YOUNGEST_UNPROVEN = timedelta(hours=24)
+UNPROVEN_GRACE_PERIOD = timedelta(hours=24)
 
 #: A run reads this many receipts even for a single deletion.
-ALWAYS_READ = 200
+RECEIPT_READ_ALLOWANCE = 200
 #: Beyond that, one deletion is worth this many receipts.
 READS_PER_DELETION = 50
 #: Fewer deletions are deferred than backups were taken in this period. With one run a day, none is.
-LONGEST_WAIT = timedelta(days=1)
+MAX_DEFERRAL = timedelta(days=1)
 
 
 class RetentionDecision(Value, frozen=True, kw_only=True):
@@ -119,22 +119,22 @@ def plan_retention(
     """
     if now.tzinfo is None:
         raise InternalError("plan retention", "the time has no time zone")
-    ordered = sorted(backups, key=age_order, reverse=True)
-    classes = classes_of(policy)
+    ordered = sorted(backups, key=age_sort_key, reverse=True)
+    classes = policies_by_class(policy)
     decisions: list[RetentionDecision] = []
     for kind in sorted({backup.kind for backup in ordered}):
         class_backups = [backup for backup in ordered if backup.kind == kind]
         decisions += _plan_class(class_backups, classes.get(kind), now, doubts)
-    decisions = [_unless_pinned(decision, now) for decision in decisions]
-    decisions = [_unless_locked(decision, policy.locked_for, now) for decision in decisions]
-    decisions = [_unless_unknown(decision) for decision in decisions]
+    decisions = [_keep_if_pinned(decision, now) for decision in decisions]
+    decisions = [_keep_if_locked(decision, policy.locked_for, now) for decision in decisions]
+    decisions = [_keep_if_unknown_companion(decision) for decision in decisions]
     if marked := marked_backups(ordered, now):
-        decisions = [_unless_held(marked, decision) for decision in decisions]
-    decisions.sort(key=lambda decision: age_order(decision.backup), reverse=True)
+        decisions = [_keep_if_held(marked, decision) for decision in decisions]
+    decisions.sort(key=lambda decision: age_sort_key(decision.backup), reverse=True)
     return Plan(decisions=tuple(decisions), made=now, time_zone=policy.time_zone)
 
 
-def sparing(plan: Plan, key: str) -> Plan:
+def spare_backup(plan: Plan, key: str) -> Plan:
     """Return the plan, changed to keep the backup `key` that this run has just created or copied.
 
     Within one second, backups are ordered by the store's times, and those may be wrong.
@@ -154,18 +154,20 @@ def depends_on_time(plan: Plan, policy: RetentionPolicy) -> bool:
     Object locks do not matter here: the store itself enforces them.
     """
     age_limited_kinds = {
-        kind for kind, rules in classes_of(policy).items() if rules is not None and rules.max_age is not None
+        kind
+        for kind, rules in policies_by_class(policy).items()
+        if rules is not None and rules.max_age is not None
     }
     dropped = [decision.backup for decision in plan.dropped]
     return any(backup.kind in age_limited_kinds or backup.pinned_until is not None for backup in dropped)
 
 
-def classes_of(policy: RetentionPolicy) -> dict[str, ClassPolicy | None]:
+def policies_by_class(policy: RetentionPolicy) -> dict[str, ClassPolicy | None]:
     """Map each backup class that a policy can name to its rules."""
     return {"": policy, PRE_UPGRADE_KIND: policy.pre_upgrade}
 
 
-def _unless_pinned(decision: RetentionDecision, now: datetime) -> RetentionDecision:
+def _keep_if_pinned(decision: RetentionDecision, now: datetime) -> RetentionDecision:
     until = decision.backup.pinned_until
     if decision.keep or until is None or until <= now:
         return decision
@@ -173,14 +175,14 @@ def _unless_pinned(decision: RetentionDecision, now: datetime) -> RetentionDecis
     return _keep(decision.backup, f"pinned{expiry}, then: {decision.why}")
 
 
-def _unless_unknown(decision: RetentionDecision) -> RetentionDecision:
+def _keep_if_unknown_companion(decision: RetentionDecision) -> RetentionDecision:
     if decision.keep or not decision.backup.unknown:
         return decision
     name = decision.backup.unknown[0].rpartition("/")[2]
     return _keep(decision.backup, f"this release does not recognise {name}, otherwise: {decision.why}")
 
 
-def _unless_held(marked: Sequence[StoredBackup], decision: RetentionDecision) -> RetentionDecision:
+def _keep_if_held(marked: Sequence[StoredBackup], decision: RetentionDecision) -> RetentionDecision:
     """Keep a marked backup, and the backups that may still have its missing data."""
     if decision.keep:
         return decision
@@ -190,7 +192,7 @@ def _unless_held(marked: Sequence[StoredBackup], decision: RetentionDecision) ->
     return _keep(decision.backup, f"{describe_mark(holder)} (bao-backup accept), then: {decision.why}")
 
 
-def _unless_locked(
+def _keep_if_locked(
     decision: RetentionDecision, locked_for: timedelta | None, now: datetime
 ) -> RetentionDecision:
     """Keep a backup until its lock expires: the store would refuse to delete it, or only hide it.
@@ -211,7 +213,7 @@ def _plan_class(
 ) -> list[RetentionDecision]:
     """Apply the limits and keep rules to the backups of one class, which are newest first."""
     if policy is None:
-        return [_keep(backup, _without_rule(backup)) for backup in backups]
+        return [_keep(backup, _no_rule_reason(backup)) for backup in backups]
     if not policy.has_limit and not policy.keep_rules:
         return [_keep(backup, "the policy has no rule") for backup in backups]
     countable = [
@@ -219,29 +221,29 @@ def _plan_class(
     ]
     good = [backup for backup in countable if not backup.relayed]
     countable_keys = {backup.key for backup in countable}
-    rule_reasons = _reasons_of_rules(good, policy)
+    rule_reasons = _keep_rule_reasons(good, policy)
     decisions = [
         _decide_good(backup, rank, rule_reasons[backup.key], policy, now) for rank, backup in enumerate(good)
     ]
     decisions += [_decide_relayed(backup, good, policy, now) for backup in countable if backup.relayed]
     uncounted = [
-        _decide_other(backup, doubts.get(backup.key), policy, now, len(good))
+        _decide_uncounted(backup, doubts.get(backup.key), policy, now, len(good))
         for backup in backups
         if backup.key not in countable_keys
     ]
     # The good backups go first, so that an uncounted one fills only a bucket that has no good one.
     too_old = [decision.backup for decision in uncounted if not decision.keep and not decision.backup.lost]
-    substitute_reasons = _reasons_of_rules([*good, *too_old], policy)
+    substitute_reasons = _keep_rule_reasons([*good, *too_old], policy)
     for decision in uncounted:
         reasons = ", ".join(substitute_reasons.get(decision.backup.key, ()))
         decisions.append(_keep(decision.backup, f"{reasons}, though {decision.why}") if reasons else decision)
     return decisions
 
 
-def _reasons_of_rules(backups: Sequence[StoredBackup], policy: ClassPolicy) -> dict[str, list[str]]:
+def _keep_rule_reasons(backups: Sequence[StoredBackup], policy: ClassPolicy) -> dict[str, list[str]]:
     """Map each key to the keep rules that select it. The first backup listed in each hour, day, ... wins."""
     rule_reasons: dict[str, list[str]] = {backup.key: [] for backup in backups}
-    zone = _zone(policy.time_zone)
+    zone = _load_time_zone(policy.time_zone)
     for name, count, bucket_name in policy.keep_rules:
         first_in_bucket: dict[str, str] = {}
         for backup in backups:
@@ -251,7 +253,7 @@ def _reasons_of_rules(backups: Sequence[StoredBackup], policy: ClassPolicy) -> d
     return rule_reasons
 
 
-def _zone(name: str) -> tzinfo:
+def _load_time_zone(name: str) -> tzinfo:
     if name == "UTC":
         return UTC
     from zoneinfo import ZoneInfo  # noqa: PLC0415 - most runs start without it
@@ -263,7 +265,7 @@ def _decide_good(
     backup: StoredBackup, rank: int, rule_reasons: Sequence[str], policy: ClassPolicy, now: datetime
 ) -> RetentionDecision:
     """Decide whether to keep a good backup. `rank` is the number of newer good backups."""
-    within, exceeded = _limits(backup, rank, policy, now)
+    within, exceeded = _check_limits(backup, rank, policy, now)
     reasons = ["newest good backup"] if rank == 0 else []
     if policy.has_limit and not exceeded:
         reasons += within
@@ -282,14 +284,14 @@ def _decide_relayed(
     backup: StoredBackup, good: Sequence[StoredBackup], policy: ClassPolicy, now: datetime
 ) -> RetentionDecision:
     """Decide on a relayed backup as if only it and the good backups (newest first) existed."""
-    newer = [other for other in good if age_order(other) > age_order(backup)]
+    newer = [other for other in good if age_sort_key(other) > age_sort_key(backup)]
     # Older backups cannot displace it in any rule.
-    reasons = _reasons_of_rules([*newer, backup], policy)[backup.key]
+    reasons = _keep_rule_reasons([*newer, backup], policy)[backup.key]
     decision = _decide_good(backup, len(newer), reasons, policy, now)
     return replace(decision, why=f"{decision.why} (from a fallback target, unsigned)", justifies=False)
 
 
-def _limits(
+def _check_limits(
     backup: StoredBackup, rank: int, policy: ClassPolicy, now: datetime
 ) -> tuple[list[str], list[str]]:
     """Return descriptions of the limits that the backup is within, and of those that it exceeds."""
@@ -308,38 +310,38 @@ def _limits(
     return within, exceeded
 
 
-def _decide_other(
-    backup: StoredBackup, doubt: Doubt | None, policy: ClassPolicy, now: datetime, good: int
+def _decide_uncounted(
+    backup: StoredBackup, doubt: Doubt | None, policy: ClassPolicy, now: datetime, good_count: int
 ) -> RetentionDecision:
     """Decide whether to keep a backup that does not count as good."""
     if backup.damaged:
         doubt = Doubt(why="damaged: verify it again, or delete it by hand", keep=True)
     if backup.taken > now or (doubt is not None and doubt.keep):
         return _keep(backup, doubt.why if doubt is not None else "dated in the future")
-    state = doubt.why if doubt is not None else _state(backup)
+    state = doubt.why if doubt is not None else _describe_uncounted(backup)
     age = now - max(backup.taken, backup.modified)
     if policy.max_age is None:
         return _keep(backup, f"{state}, and only maxAge drops these")
-    if age <= YOUNGEST_UNPROVEN:
+    if age <= UNPROVEN_GRACE_PERIOD:
         return _keep(backup, f"{state}, and younger than 24h")
     if age <= policy.max_age:
         return _keep(backup, f"{state}, and not older than {format_duration(policy.max_age)}")
     needed = max(policy.min_keep, 1)
-    if good < needed:
+    if good_count < needed:
         return _keep(backup, f"{state}, and fewer than {needed} good ones (minKeep)")
     return RetentionDecision(
         backup=backup, keep=False, why=f"{state}, and older than {format_duration(policy.max_age)}"
     )
 
 
-def _state(backup: StoredBackup) -> str:
+def _describe_uncounted(backup: StoredBackup) -> str:
     if backup.lost:
         return "lost"
     return "dated after it was stored" if backup.proven else "unproven"
 
 
-def _without_rule(backup: StoredBackup) -> str:
-    hint = "; only discard deletes it" if backup.kind in KINDS_BY_NAME else ""
+def _no_rule_reason(backup: StoredBackup) -> str:
+    hint = "; only discard deletes it" if backup.kind in EXPLICIT_ONLY_KINDS else ""
     return f"the policy has no rule for the {backup.kind} class{hint}"
 
 
@@ -347,24 +349,24 @@ def _keep(backup: StoredBackup, why: str) -> RetentionDecision:
     return RetentionDecision(backup=backup, keep=True, why=why)
 
 
-def count_waiting(backups: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime) -> int:
+def count_deferred_deletions(backups: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime) -> int:
     """Return how many deletions can be left to a later run. 0 means that the policy must be applied now.
 
     A backup older than `max_age` is never deferred: somebody may have promised that such data is gone.
     """
-    if len(backups) <= ALWAYS_READ:
+    if len(backups) <= RECEIPT_READ_ALLOWANCE:
         return 0
     plan = plan_retention(backups, policy, now)
-    classes = classes_of(policy)
+    classes = policies_by_class(policy)
     dropped = [decision.backup for decision in plan.dropped]
     max_ages = {kind: rules.max_age for kind, rules in classes.items() if rules and rules.max_age is not None}
     if any(backup.kind in max_ages and now - backup.taken > max_ages[backup.kind] for backup in dropped):
         return 0
     receipt_reads = sum(decision.justifies for decision in plan.kept)
     recent_count = sum(
-        decision.counted and now - decision.backup.taken < LONGEST_WAIT for decision in plan.kept
+        decision.counted and now - decision.backup.taken < MAX_DEFERRAL for decision in plan.kept
     )
-    can_defer = receipt_reads > ALWAYS_READ and len(dropped) < min(
+    can_defer = receipt_reads > RECEIPT_READ_ALLOWANCE and len(dropped) < min(
         receipt_reads // READS_PER_DELETION, recent_count
     )
     return len(dropped) if can_defer else 0

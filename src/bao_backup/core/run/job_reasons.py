@@ -5,7 +5,7 @@ from __future__ import annotations
 from bao_backup.core.values import Value
 
 
-class ReasonMeaning(Value, frozen=True, kw_only=True):
+class JobFailureInfo(Value, frozen=True, kw_only=True):
     """The exit code and the hint for one reason of a Job's failure."""
 
     exit_code: int
@@ -13,45 +13,45 @@ class ReasonMeaning(Value, frozen=True, kw_only=True):
 
 
 #: docs/reference/errors.md explains each.
-REASONS = {
-    "ImageNotFound": ReasonMeaning(
+JOB_FAILURE_REASONS = {
+    "ImageNotFound": JobFailureInfo(
         exit_code=1,
         hint="correct spec.backup.image, or check the registry, the network and imagePullSecrets",
     ),
-    "SecretNotFound": ReasonMeaning(
+    "SecretNotFound": JobFailureInfo(
         exit_code=1, hint="create the Secret in the cluster's namespace, or correct its name"
     ),
-    "SecretKeyNotFound": ReasonMeaning(exit_code=1, hint="add the key to the Secret, or correct its name"),
-    "ServiceAccountNotFound": ReasonMeaning(
+    "SecretKeyNotFound": JobFailureInfo(exit_code=1, hint="add the key to the Secret, or correct its name"),
+    "ServiceAccountNotFound": JobFailureInfo(
         exit_code=1, hint="create the ServiceAccount, or correct spec.backup.jobTemplate.serviceAccountName"
     ),
-    "PodRefused": ReasonMeaning(
+    "PodRefused": JobFailureInfo(
         exit_code=1,
         hint="change the rule that rejects the pod, or adjust spec.backup.jobTemplate to satisfy it",
     ),
-    "ContainerRefused": ReasonMeaning(
+    "ContainerRefused": JobFailureInfo(
         exit_code=1,
         hint="correct spec.backup.image and spec.backup.jobTemplate so that the container can start",
     ),
-    "VolumeNotMounted": ReasonMeaning(exit_code=8, hint="check the events of the Job's pod, and its node"),
-    "Unschedulable": ReasonMeaning(
+    "VolumeNotMounted": JobFailureInfo(exit_code=8, hint="check the events of the Job's pod, and its node"),
+    "Unschedulable": JobFailureInfo(
         exit_code=8,
         hint="add capacity, or fix resources, nodeSelector or tolerations in spec.backup.jobTemplate",
     ),
-    "PodNotStarted": ReasonMeaning(exit_code=8, hint="check the events of the Job's pod, and its node"),
-    "OutOfMemory": ReasonMeaning(exit_code=8, hint="raise spec.backup.jobTemplate.resources.limits.memory"),
-    "Evicted": ReasonMeaning(
+    "PodNotStarted": JobFailureInfo(exit_code=8, hint="check the events of the Job's pod, and its node"),
+    "OutOfMemory": JobFailureInfo(exit_code=8, hint="raise spec.backup.jobTemplate.resources.limits.memory"),
+    "Evicted": JobFailureInfo(
         exit_code=7,
         hint="the run is retried; if this happens often, set resource requests or a priorityClassName",
     ),
-    "NodeLost": ReasonMeaning(exit_code=7, hint="check the node; the run is retried on another one"),
-    "PodDeleted": ReasonMeaning(
+    "NodeLost": JobFailureInfo(exit_code=7, hint="check the node; the run is retried on another one"),
+    "PodDeleted": JobFailureInfo(
         exit_code=7,
         hint="check for a manual deletion or a node drain; bao-backup list shows what the run stored",
     ),
-    "DeadlineExceeded": ReasonMeaning(
+    "DeadlineExceeded": JobFailureInfo(
         exit_code=7, hint="raise spec.backup.activeDeadlineSeconds, or find out what is slow"
     ),
-    "GateEnded": ReasonMeaning(exit_code=7, hint="run the gate again before you upgrade"),
-    "NoResult": ReasonMeaning(exit_code=8, hint="check the log of the Job's pod"),
+    "GateEnded": JobFailureInfo(exit_code=7, hint="run the gate again before you upgrade"),
+    "NoResult": JobFailureInfo(exit_code=8, hint="check the log of the Job's pod"),
 }

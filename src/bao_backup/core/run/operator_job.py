@@ -8,10 +8,10 @@ from typing import TypeVar
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import (
     PRE_UPGRADE_KIND,
-    checked_kind,
-    checked_path_prefix,
     is_object_name,
     parse_key,
+    validate_kind,
+    validate_path_prefix,
 )
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -32,39 +32,39 @@ from bao_backup.core.storage.settings import CredentialFiles
 T = TypeVar("T")
 
 
-def settings_of_operator(environment: Mapping[str, str]) -> RunSettings:
+def settings_from_operator_environment(environment: Mapping[str, str]) -> RunSettings:
     """Read the settings of the run.
 
     Raises ConfigurationError, which names all missing and invalid variables.
     """
-    reader = _Reader(environment)
-    namespace = reader.name("CLUSTER_NAMESPACE")
-    name = reader.name("CLUSTER_NAME")
-    kind = reader.checked("BACKUP_FILENAME_PREFIX", checked_kind).removesuffix("-")
+    reader = _EnvironmentReader(environment)
+    namespace = reader.object_name("CLUSTER_NAMESPACE")
+    name = reader.object_name("CLUSTER_NAME")
+    kind = reader.validated_text("BACKUP_FILENAME_PREFIX", validate_kind).removesuffix("-")
     settings = RunSettings(
         namespace=namespace,
         name=name,
         kind=kind,
         key=reader.text("BACKUP_KEY"),
         trigger=Trigger.PRE_UPGRADE if kind == PRE_UPGRADE_KIND else Trigger.SCHEDULED,
-        bao=_bao(reader, namespace, name),
-        target=_target(reader),
+        bao=_read_server_access(reader, namespace, name),
+        target=_read_target(reader),
         credentials=CredentialFiles(
             folder=reader.text("BACKUP_CREDENTIALS_PATH"),
             role_token=reader.text("AWS_WEB_IDENTITY_TOKEN_FILE"),
         ),
     )
-    if settings.key and not reader.complaints and parse_key(settings.key, settings.prefix) is None:
-        reader.complain(
+    if settings.key and not reader.problems and parse_key(settings.key, settings.prefix) is None:
+        reader.add_problem(
             f"BACKUP_KEY is {settings.key!r}, expected {settings.prefix}/[KIND-]TIMESTAMP-ID.snap, "
             "with a time like 2026-11-22T02-00-00Z and 8 hex digits"
         )
-    if reader.complaints:
-        raise reader.error()
+    if reader.problems:
+        raise reader.build_error()
     return settings
 
 
-def _bao(reader: _Reader, namespace: str, name: str) -> ServerAccess:
+def _read_server_access(reader: _EnvironmentReader, namespace: str, name: str) -> ServerAccess:
     """Read the addresses of the StatefulSet's pods, and the JWT or token login."""
     replicas = reader.number("CLUSTER_REPLICAS", 1, 1, 99)
     stateful_set = reader.text("STATEFULSET_NAME") or name
@@ -79,7 +79,7 @@ def _bao(reader: _Reader, namespace: str, name: str) -> ServerAccess:
     else:
         auth = Auth(
             method=AuthMethod.JWT,
-            role=reader.required("BACKUP_JWT_AUTH_ROLE"),
+            role=reader.required_text("BACKUP_JWT_AUTH_ROLE"),
             file=reader.text("JWT_TOKEN_PATH") or DEFAULT_JWT_FILE,
         )
     return ServerAccess(
@@ -88,16 +88,16 @@ def _bao(reader: _Reader, namespace: str, name: str) -> ServerAccess:
     )
 
 
-def _target(reader: _Reader) -> Target:
+def _read_target(reader: _EnvironmentReader) -> Target:
     provider = Provider(reader.one_of("BACKUP_PROVIDER", tuple(Provider), Provider.S3))
     account = reader.text("BACKUP_AZURE_STORAGE_ACCOUNT")
     return Target(
         provider=provider,
-        bucket=reader.text("BACKUP_AZURE_CONTAINER") or reader.required("BACKUP_BUCKET"),
+        bucket=reader.text("BACKUP_AZURE_CONTAINER") or reader.required_text("BACKUP_BUCKET"),
         azure=AzureOptions(storage_account=account) if account else None,
         endpoint=reader.text("BACKUP_ENDPOINT"),
         region=reader.text("BACKUP_REGION"),
-        path_prefix=reader.checked("BACKUP_PATH_PREFIX", checked_path_prefix),
+        path_prefix=reader.validated_text("BACKUP_PATH_PREFIX", validate_path_prefix),
         use_path_style=reader.flag("BACKUP_USE_PATH_STYLE"),
         insecure_skip_verify=reader.flag("BACKUP_INSECURE_SKIP_VERIFY"),
         allow_insecure=reader.flag("BACKUP_ALLOW_INSECURE"),
@@ -107,74 +107,74 @@ def _target(reader: _Reader) -> Target:
     )
 
 
-class _Reader:
+class _EnvironmentReader:
     """Reads variables, and collects all problems for one error."""
 
     def __init__(self, environment: Mapping[str, str]) -> None:
         self._environment = environment
-        self.complaints: list[str] = []
+        self.problems: list[str] = []
 
-    def complain(self, words: str) -> None:
-        self.complaints.append(one_line(words))
+    def add_problem(self, message: str) -> None:
+        self.problems.append(one_line(message))
 
     def text(self, name: str) -> str:
         return self._environment.get(name, "").strip()
 
-    def required(self, name: str) -> str:
+    def required_text(self, name: str) -> str:
         value = self.text(name)
         if not value:
-            self.complain(f"{name} is not set")
+            self.add_problem(f"{name} is not set")
         return value
 
-    def checked(self, name: str, check: Callable[[str], object]) -> str:
+    def validated_text(self, name: str, check: Callable[[str], object]) -> str:
         value = self.text(name)
         try:
             check(value)
         except ConfigurationError as error:
-            self.complain(f"{name} is {value!r}: {error.why}")
+            self.add_problem(f"{name} is {value!r}: {error.why}")
         return value
 
-    def name(self, name: str) -> str:
-        value = self.required(name)
+    def object_name(self, name: str) -> str:
+        value = self.required_text(name)
         if value and not is_object_name(value):
-            self.complain(
+            self.add_problem(
                 f"{name} is {value!r}, expected a Kubernetes name: lower-case letters, digits, - and ."
             )
         return value
 
-    def number(self, name: str, default: int, least: int, most: int) -> int:
+    def number(self, name: str, default: int, minimum: int, maximum: int) -> int:
         def read(value: str) -> int:
             number = int(value)
-            if not least <= number <= most:
+            if not minimum <= number <= maximum:
                 raise ValueError
             return number
 
-        return self._read(name, default, read, f"a whole number from {least} to {most}")
+        return self._parse(name, default, read, f"a whole number from {minimum} to {maximum}")
 
     def flag(self, name: str) -> bool:
         booleans = {"true": True, "1": True, "false": False, "0": False}
-        return self._read(name, False, lambda value: booleans[value.lower()], "true or false")
+        return self._parse(name, False, lambda value: booleans[value.lower()], "true or false")
 
     def one_of(self, name: str, choices: tuple[str, ...], default: str) -> str:
         def read(value: str) -> str:
             return choices[choices.index(value)]
 
-        return self._read(name, default, read, " or ".join(choices))
+        return self._parse(name, default, read, " or ".join(choices))
 
-    def _read(self, name: str, default: T, read: Callable[[str], T], expected: str) -> T:
+    def _parse(self, name: str, default: T, parse: Callable[[str], T], expected: str) -> T:
         """Parse a variable. Return `default` if it is unset or invalid, and record a problem if invalid."""
         value = self.text(name)
         if not value:
             return default
         try:
-            return read(value)
+            return parse(value)
         except (ValueError, KeyError):
-            self.complain(f"{name} is {value!r}, expected {expected}")
+            self.add_problem(f"{name} is {value!r}, expected {expected}")
             return default
 
-    def error(self) -> ConfigurationError:
+    def build_error(self) -> ConfigurationError:
         return ConfigurationError(
             "read the environment",
-            "; ".join(self.complaints),
+            "; ".join(self.problems),
             hint="set these variables, or use --config FILE --cluster NAMESPACE/NAME",
         )

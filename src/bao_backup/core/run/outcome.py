@@ -11,11 +11,11 @@ from bao_backup.core.targets.emptied import Holdings
 from bao_backup.core.values import Moment, Value
 
 #: The prefix of a "warning" that only states what a check does not cover. It triggers no alert.
-NOT_CHECKED = "not checked: "
+NOT_CHECKED_PREFIX = "not checked: "
 #: The suffix of a dry run's message.
-DRY_RUN = "this is a dry run: nothing was changed"
+DRY_RUN_NOTICE = "this is a dry run: nothing was changed"
 #: The prefix of warnings about data missing from a backup. The finding `InventoryDropped` covers these.
-SHRUNK = "backup has shrunk: "
+SHRUNK_PREFIX = "backup has shrunk: "
 
 
 class Outcome(StrEnum):

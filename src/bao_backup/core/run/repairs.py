@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from bao_backup.core.errors.drill import DAMAGE
+from bao_backup.core.errors.drill import DAMAGE_REASONS
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.run.outcome import Result
 
 #: The failure reasons whose cause is visible in a listing.
-DAMAGED_OR_LOST = DAMAGE | {ObjectNotFoundError.reason}
+DAMAGED_OR_LOST_REASONS = DAMAGE_REASONS | {ObjectNotFoundError.reason}
 
 
-def misses_damage(result: Result, *, emptied: bool) -> bool:
+def may_have_missed_damage(result: Result, *, emptied: bool) -> bool:
     """Whether the run may have passed only because it did not read the damaged backup.
 
     Args:

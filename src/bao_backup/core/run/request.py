@@ -12,50 +12,50 @@ from enum import Enum, auto
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
-from bao_backup.core.catalog.selection import ORDINARY
+from bao_backup.core.catalog.selection import ORDINARY_CLASS
 from bao_backup.core.documents.status import Attempt, BackupStatus
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: The classes that users may request. The others are created by restores and by `reseal`.
-REQUESTED_CLASSES = (ORDINARY, PRE_UPGRADE_KIND)
+REQUESTABLE_CLASSES = (ORDINARY_CLASS, PRE_UPGRADE_KIND)
 #: The suffix of a gate's request.
-WITH_GATE = "-while-gate-waits"
+GATE_SUFFIX = "-while-gate-waits"
 
 
-def trigger_of_class(name: str) -> Trigger:
+def trigger_for_class(name: str) -> Trigger:
     """Return the trigger for a backup of this class. Raises ConfigurationError if it cannot be requested."""
-    if name not in REQUESTED_CLASSES:
+    if name not in REQUESTABLE_CLASSES:
         raise ConfigurationError(
             f"take a backup of class {name[:100]!r}",
-            f"expected {' or '.join(REQUESTED_CLASSES)}",
+            f"expected {' or '.join(REQUESTABLE_CLASSES)}",
             hint="choose one of these classes",
         )
-    return trigger_of_request(name)
+    return trigger_for_request(name)
 
 
-def trigger_of_request(request: str) -> Trigger:
+def trigger_for_request(request: str) -> Trigger:
     """Return the trigger of the run for this request."""
     return Trigger.PRE_UPGRADE if request.startswith(PRE_UPGRADE_KIND) else Trigger.MANUAL
 
 
-def kind_of_trigger(trigger: Trigger) -> str:
+def kind_for_trigger(trigger: Trigger) -> str:
     """Return the class prefix for the key of a backup with this trigger, or "" for an ordinary backup."""
     return PRE_UPGRADE_KIND if trigger is Trigger.PRE_UPGRADE else ""
 
 
-def request_for(trigger: Trigger, unique: str) -> str:
+def build_request(trigger: Trigger, unique_id: str) -> str:
     """Build the request for a run with this trigger. `unique_id` distinguishes it from earlier requests."""
-    return "-".join(filter(None, (kind_of_trigger(trigger), unique)))
+    return "-".join(filter(None, (kind_for_trigger(trigger), unique_id)))
 
 
-def has_gate(request: str) -> bool:
+def is_gate_request(request: str) -> bool:
     """Whether the request comes from a gate, and so expires when the gate exits."""
-    return request.startswith(PRE_UPGRADE_KIND) and request.endswith(WITH_GATE)
+    return request.startswith(PRE_UPGRADE_KIND) and request.endswith(GATE_SUFFIX)
 
 
-def check_class(request: str, trigger: Trigger) -> None:
+def check_requested_class(request: str, trigger: Trigger) -> None:
     """Raise ConfigurationError if the run's trigger does not match the requested class."""
-    if trigger is not trigger_of_request(request):
+    if trigger is not trigger_for_request(request):
         raise ConfigurationError(
             f"wait for {request}",
             "the manager is too old for --class, and took an ordinary backup instead",
@@ -74,7 +74,7 @@ class RequestState(Enum):
     LOST = auto()
 
 
-def follow_request(
+def track_request(
     request: str, run: Attempt | None, status: BackupStatus, annotation: str
 ) -> tuple[RequestState, Attempt | None]:
     """Return the state of a request, and its run once that is known. Other runs never satisfy it.

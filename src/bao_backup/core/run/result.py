@@ -12,9 +12,9 @@ from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import KeysProof, Trigger
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, printable
-from bao_backup.core.errors.rewording import for_cluster_document
+from bao_backup.core.errors.rewording import reword_for_cluster_document
 from bao_backup.core.errors.server import LeaderError, LoginError, SnapshotError
-from bao_backup.core.run.outcome import DRY_RUN, NOT_CHECKED, Outcome, Result, RetentionOutcome
+from bao_backup.core.run.outcome import DRY_RUN_NOTICE, NOT_CHECKED_PREFIX, Outcome, Result, RetentionOutcome
 from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.storage.settings import MAX_KEY_BYTES
 
@@ -24,25 +24,25 @@ if TYPE_CHECKING:  # only restores load it
 
 T = TypeVar("T")
 #: Kubernetes keeps 4,096 bytes of a termination message. This limit leaves a reserve.
-LARGEST_RESULT = 3500
+MAX_RESULT_BYTES = 3500
 
 
-class _Room(NamedTuple):
+class _Limits(NamedTuple):
     """Size limits for the parts of a result. Bytes are counted after JSON encoding."""
 
-    message: int
-    lines: int
-    line: int
+    message_bytes: int
+    list_items: int
+    item_bytes: int
 
 
 #: Tried in this order until the result fits. The last one always fits.
-_ROOMS = (_Room(1200, 3, 300), _Room(1000, 3, 100), _Room(600, 1, 100), _Room(300, 0, 0))
+_TRUNCATION_STEPS = (_Limits(1200, 3, 300), _Limits(1000, 3, 100), _Limits(600, 1, 100), _Limits(300, 0, 0))
 #: A key has at most 1,024 bytes, and each byte may need an escape.
-_LONGEST_KEY = 2 * MAX_KEY_BYTES
-_LONGEST_NAME = 100
+_MAX_ENCODED_KEY_BYTES = 2 * MAX_KEY_BYTES
+_MAX_NAME_BYTES = 100
 
 
-def succeeded(
+def build_backup_result(
     receipt: Receipt,
     *,
     started: datetime,
@@ -79,66 +79,66 @@ def succeeded(
     )
 
 
-def restored(done: CompletedRestore) -> Result:
+def build_restore_result(restore: CompletedRestore) -> Result:
     """Build the result of a successful restore. Size, digest and Raft position are the snapshot's."""
-    urgent_steps = 1 if done.stale_standbys else 0
+    urgent_steps = 1 if restore.stale_standbys else 0
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="RestoreSucceeded",
         message="; ".join(
             (
-                *done.next_steps[:urgent_steps],
-                f"{done.key} is restored to {done.namespace}/{done.name}",
-                f"{done.leader.address} {done.evidence}",
+                *restore.next_steps[:urgent_steps],
+                f"{restore.key} is restored to {restore.namespace}/{restore.name}",
+                f"{restore.leader.address} {restore.evidence}",
                 # Skip steps with commands, which need several lines. Readers rebuild them from
                 # `stale_standbys`.
-                *(step for step in done.next_steps[urgent_steps:] if "\n" not in step),
+                *(step for step in restore.next_steps[urgent_steps:] if "\n" not in step),
             )
         ),
         exit_code=0,
-        key=done.key,
-        size=done.size,
-        sha256=done.sha256,
-        started=done.started,
-        finished=done.finished,
+        key=restore.key,
+        size=restore.size,
+        sha256=restore.sha256,
+        started=restore.started,
+        finished=restore.finished,
         trigger=Trigger.MANUAL,
         tries=1,
-        raft_index=done.raft_index,
-        raft_term=done.raft_term,
-        server_version=done.leader.version,
-        warnings=done.warnings,
-        safety_key=done.safety_key,
-        stale_standbys=done.stale_standbys,
+        raft_index=restore.raft_index,
+        raft_term=restore.raft_term,
+        server_version=restore.leader.version,
+        warnings=restore.warnings,
+        safety_key=restore.safety_key,
+        stale_standbys=restore.stale_standbys,
     )
 
 
-def initialized(done: CompletedInit, *, in_job: bool) -> Result:
+def build_init_result(restore: CompletedInit, *, in_job: bool) -> Result:
     """Build the result of a successful restore into new servers.
 
     For a Job, the message omits the next steps: its manager writes them.
     """
-    message_steps = () if in_job else done.next_steps
+    message_steps = () if in_job else restore.next_steps
     return replace(
-        restored(done),
-        reason="RestoreAwaitingKeys" if done.awaiting_keys else "RestoreSucceeded",
-        message="; ".join((done.headline, *message_steps)),
-        server_product=done.leader.product,
-        cluster_id=done.leader.cluster_id,
-        warnings=(*done.warnings, *(NOT_CHECKED + subject for subject in done.not_checked)),
-        awaiting_keys=done.awaiting_keys,
-        restored_node=done.node,
-        restart_required=done.restart_required,
-        next_step="; ".join(done.next_steps),
+        build_restore_result(restore),
+        reason="RestoreAwaitingKeys" if restore.awaiting_keys else "RestoreSucceeded",
+        message="; ".join((restore.headline, *message_steps)),
+        server_product=restore.leader.product,
+        cluster_id=restore.leader.cluster_id,
+        warnings=(*restore.warnings, *(NOT_CHECKED_PREFIX + subject for subject in restore.not_checked)),
+        awaiting_keys=restore.awaiting_keys,
+        restored_node=restore.node,
+        restart_required=restore.restart_required,
+        next_step="; ".join(restore.next_steps),
     )
 
 
-def planned(proposal: Proposal, started: datetime, finished: datetime) -> Result:
+def build_dry_run_result(proposal: Proposal, started: datetime, finished: datetime) -> Result:
     """Build the result of a successful dry run of a restore."""
     key = proposal.stored.key
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="RestorePlanned",
-        message=f"{key} would be restored to {proposal.namespace}/{proposal.name}; {DRY_RUN}",
+        message=f"{key} would be restored to {proposal.namespace}/{proposal.name}; {DRY_RUN_NOTICE}",
         exit_code=0,
         key=key,
         size=proposal.contents.size,
@@ -154,7 +154,7 @@ def planned(proposal: Proposal, started: datetime, finished: datetime) -> Result
     )
 
 
-def failed(  # noqa: PLR0913 - fields of the result that are not in the error
+def build_failure_result(  # noqa: PLR0913 - fields of the result that are not in the error
     error: BaoBackupError,
     *,
     started: datetime,
@@ -185,25 +185,25 @@ def failed(  # noqa: PLR0913 - fields of the result that are not in the error
 
 def encode_result(result: Result) -> bytes:
     """Encode the result as JSON of at most 3,500 bytes. Long texts and lists are shortened."""
-    loosest = _Room(LARGEST_RESULT, LARGEST_RESULT, LARGEST_RESULT)
-    for limits in (loosest, *_ROOMS):
-        body = msgspec.json.encode(_shortened(result, limits))
-        if len(body) <= LARGEST_RESULT:
-            return _with_more_warnings(result, limits) or body
+    loosest = _Limits(MAX_RESULT_BYTES, MAX_RESULT_BYTES, MAX_RESULT_BYTES)
+    for limits in (loosest, *_TRUNCATION_STEPS):
+        body = msgspec.json.encode(_truncate_result(result, limits))
+        if len(body) <= MAX_RESULT_BYTES:
+            return _encode_with_more_warnings(result, limits) or body
     # Two keys of maximum length: keep the safety key, since the document has the other one.
-    return msgspec.json.encode(_shortened(replace(result, key=""), _ROOMS[-1]))
+    return msgspec.json.encode(_truncate_result(replace(result, key=""), _TRUNCATION_STEPS[-1]))
 
 
-def _with_more_warnings(result: Result, room: _Room) -> bytes:
+def _encode_with_more_warnings(result: Result, limits: _Limits) -> bytes:
     """Encode the result with as many warnings beyond the limit as fit. Return b"" if none fits.
 
     Managers do not read the log, so they see only the warnings in the result.
     """
     largest_body = b""
-    omitted = len(result.warnings) - room.lines if room.lines else 0
+    omitted = len(result.warnings) - limits.list_items if limits.list_items else 0
     for extra_count in range(1, omitted + 1):
-        body = msgspec.json.encode(_shortened(result, room, extra_count))
-        if len(body) > LARGEST_RESULT:
+        body = msgspec.json.encode(_truncate_result(result, limits, extra_count))
+        if len(body) > MAX_RESULT_BYTES:
             break
         largest_body = body
     return largest_body
@@ -215,36 +215,36 @@ def decode_result(body: bytes) -> Result | None:
     Its strings are untrusted and end up in the status, events and logs, so they are made printable.
     """
     try:
-        return _printable(decode_json(body, Result))
+        return _sanitize_strings(decode_json(body, Result))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         return None
 
 
-def for_manager(result: Result | None) -> Result | None:
+def reword_for_manager(result: Result | None) -> Result | None:
     """Reword the result of a manager's run so that its hints name document fields."""
     if result is None:
         return None
-    return replace(result, message=for_cluster_document(result.message))
+    return replace(result, message=reword_for_cluster_document(result.message))
 
 
-def _printable(value: T) -> T:
+def _sanitize_strings(value: T) -> T:
     """Make all strings in a value printable, recursing into tuples and structs."""
     sanitized: object = value
     if isinstance(value, str):
         sanitized = printable(value)
     elif isinstance(value, tuple):
-        sanitized = tuple(map(_printable, value))
+        sanitized = tuple(map(_sanitize_strings, value))
     elif isinstance(value, msgspec.Struct):
         fields = {name: getattr(value, name) for name in value.__struct_fields__}
-        sanitized = replace(value, **{name: _printable(field) for name, field in fields.items()})
+        sanitized = replace(value, **{name: _sanitize_strings(field) for name, field in fields.items()})
     return cast("T", sanitized)
 
 
-def _shortened(result: Result, room: _Room, more_warnings: int = 0) -> Result:
+def _truncate_result(result: Result, limits: _Limits, more_warnings: int = 0) -> Result:
     retention = result.retention
     if retention is not None:
-        dropped = _few(retention.dropped, room)
-        failed = _few(retention.failed, room)
+        dropped = _truncate_list(retention.dropped, limits)
+        failed = _truncate_list(retention.failed, limits)
         retention = replace(
             retention,
             dropped=dropped,
@@ -252,83 +252,87 @@ def _shortened(result: Result, room: _Room, more_warnings: int = 0) -> Result:
             more_dropped=retention.dropped_count - len(dropped),
             more_failed=retention.failed_count - len(failed),
         )
-    warnings = _few(result.warnings, room._replace(lines=room.lines + more_warnings))
+    warnings = _truncate_list(result.warnings, limits._replace(list_items=limits.list_items + more_warnings))
     omitted = len(result.warnings) - len(warnings)
     return replace(
         result,
-        reason=_cut(result.reason, _LONGEST_NAME),
-        message=_cut(result.message, room.message),
-        next_step=_cut(result.next_step, room.message // 2),
-        restored_node=result.restored_node if room.lines else None,
-        key=_whole_key(result.key),
-        safety_key=_whole_key(result.safety_key),
-        location=result.location if _size(result.location) <= room.line else "",
-        shrunk=_cut(result.shrunk, room.line),
-        loss=result.loss if room.lines and _size(result.loss) <= room.message // 2 else "",
-        forked=_cut(result.forked, room.line),
-        sha256=_cut(result.sha256, _LONGEST_NAME),
-        server_version=_cut(result.server_version, _LONGEST_NAME),
-        server_product=_cut(result.server_product, _LONGEST_NAME),
-        cluster_id=result.cluster_id if len(result.cluster_id.encode()) <= _LONGEST_NAME else "",
-        by=_cut(result.by, _LONGEST_NAME),
+        reason=_truncate_text(result.reason, _MAX_NAME_BYTES),
+        message=_truncate_text(result.message, limits.message_bytes),
+        next_step=_truncate_text(result.next_step, limits.message_bytes // 2),
+        restored_node=result.restored_node if limits.list_items else None,
+        key=_key_if_fits(result.key),
+        safety_key=_key_if_fits(result.safety_key),
+        location=result.location if _json_size(result.location) <= limits.item_bytes else "",
+        shrunk=_truncate_text(result.shrunk, limits.item_bytes),
+        loss=result.loss
+        if limits.list_items and _json_size(result.loss) <= limits.message_bytes // 2
+        else "",
+        forked=_truncate_text(result.forked, limits.item_bytes),
+        sha256=_truncate_text(result.sha256, _MAX_NAME_BYTES),
+        server_version=_truncate_text(result.server_version, _MAX_NAME_BYTES),
+        server_product=_truncate_text(result.server_product, _MAX_NAME_BYTES),
+        cluster_id=result.cluster_id if len(result.cluster_id.encode()) <= _MAX_NAME_BYTES else "",
+        by=_truncate_text(result.by, _MAX_NAME_BYTES),
         retention=retention,
-        stale_standbys=_few_standbys(result.stale_standbys, room),
-        keys=_short_proof(result.keys, room),
-        expiries=result.expiries if room.lines else result.expiries[:1],
+        stale_standbys=_truncate_standbys(result.stale_standbys, limits),
+        keys=_truncate_proof(result.keys, limits),
+        expiries=result.expiries if limits.list_items else result.expiries[:1],
         warnings=(*warnings, f"and {omitted} more") if omitted else warnings,
     )
 
 
-def _short_proof(keys: KeysProof | None, room: _Room) -> KeysProof | None:
+def _truncate_proof(keys: KeysProof | None, limits: _Limits) -> KeysProof | None:
     """Remove the opened backup's key from the proof if the key is too long."""
-    return replace(keys, key="") if keys is not None and _size(keys.key) > room.line else keys
+    return replace(keys, key="") if keys is not None and _json_size(keys.key) > limits.item_bytes else keys
 
 
-def _few_standbys(stale: StaleStandbys | None, room: _Room) -> StaleStandbys | None:
+def _truncate_standbys(stale: StaleStandbys | None, limits: _Limits) -> StaleStandbys | None:
     """Keep the first standbys that fit. They get more space than the message, which is derived from them."""
     if stale is None:
         return None
     nodes = stale.nodes
-    max_bytes = room.message + 1000 if room.lines else 0
+    max_bytes = limits.message_bytes + 1000 if limits.list_items else 0
     while nodes and len(msgspec.json.encode(nodes)) > max_bytes:
         nodes = nodes[:-1]
     omitted = None if stale.more is None else stale.more + len(stale.nodes) - len(nodes)
     leader = stale.leader
-    if leader is not None and len(msgspec.json.encode(leader)) > room.message:
+    if leader is not None and len(msgspec.json.encode(leader)) > limits.message_bytes:
         leader = Standby(name="the leader")
     return replace(stale, nodes=nodes, more=omitted, leader=leader)
 
 
-def _whole_key(key: str) -> str:
+def _key_if_fits(key: str) -> str:
     """Return the key, or "" if it is too long: a truncated key would name a different object."""
-    return key if _cut(key, _LONGEST_KEY) == key else ""
+    return key if _truncate_text(key, _MAX_ENCODED_KEY_BYTES) == key else ""
 
 
-def _few(lines: tuple[str, ...], room: _Room) -> tuple[str, ...]:
-    return tuple(_cut(line, room.line) for line in lines[: room.lines])
+def _truncate_list(lines: tuple[str, ...], limits: _Limits) -> tuple[str, ...]:
+    return tuple(_truncate_text(line, limits.item_bytes) for line in lines[: limits.list_items])
 
 
-def _cut(text: str, size: int) -> str:
+def _truncate_text(text: str, max_bytes: int) -> str:
     """Truncate the text with an ellipsis, so that it takes at most `max_bytes` in JSON."""
-    text = text[: size + 1].encode(errors="replace").decode()  # a file's name may hold invalid characters
-    if _size(text) <= size:
+    text = (
+        text[: max_bytes + 1].encode(errors="replace").decode()
+    )  # a file's name may hold invalid characters
+    if _json_size(text) <= max_bytes:
         return text
-    remaining = size - len("…".encode())
+    remaining = max_bytes - len("…".encode())
     kept = ""
     for character in text:
-        remaining -= _size(character)
+        remaining -= _json_size(character)
         if remaining < 0:
             break
         kept += character
     return kept + "…"
 
 
-def _size(text: str) -> int:
+def _json_size(text: str) -> int:
     """Return the size of the text in JSON, in bytes and without the quotes."""
     return len(msgspec.json.encode(text)) - 2
 
 
-def may_blame_target(result: Result) -> bool:
+def may_be_target_failure(result: Result) -> bool:
     """Whether a failed backup may succeed on another target. False after a server error or a signal."""
     server_exit_codes = {error_type.exit_code for error_type in (LoginError, LeaderError, SnapshotError)}
     return not (

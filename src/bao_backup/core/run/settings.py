@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
-from bao_backup.core.catalog.names import check_digits, cluster_prefix
+from bao_backup.core.catalog.names import check_run_hash, cluster_prefix
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.documents.maintenance import RestoreTestSpec
 from bao_backup.core.documents.signing import TrustedKey
@@ -21,21 +21,21 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
-from bao_backup.core.storage.settings import DEAD_AFTER, CredentialFiles
+from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS, CredentialFiles
 from bao_backup.core.values import Value
-from bao_backup.core.verify.scrub import ReadingGoal
+from bao_backup.core.verify.scrub import VerifyObjective
 from bao_backup.core.wire_format import decode_settings, encode_settings
 
 DEFAULT_JWT_FILE = "/var/run/secrets/tokens/openbao-token"
 DEFAULT_TOKEN_FOLDER = "/etc/bao/backup/token"  # noqa: S105 - a path
 DEFAULT_CA_FILE = "/etc/bao/tls/ca.crt"
 #: Four hours, as `spec.backup.activeDeadlineSeconds`; the run's own deadline is a minute before.
-DEFAULT_DEADLINE = 4 * 3600 - 60
+DEFAULT_DEADLINE_SECONDS = 4 * 3600 - 60
 
-VARIABLE = "BACKUP_CONFIG"
+SETTINGS_VARIABLE = "BACKUP_CONFIG"
 #: A separate variable, because an older executor rejects unknown settings, but must still take the backup
 #: when the primary target fails.
-_FALLBACK = "BACKUP_FALLBACK"
+_FALLBACK_VARIABLE = "BACKUP_FALLBACK"
 
 
 class DrillSettings(RestoreTestSpec, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -89,7 +89,7 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     #: For drills: the folder of the Secret with the identities that decrypt backups.
     identity_folder: str = ""
     #: For scrubs: the maximum age of a backup's last verification.
-    reading_goal: ReadingGoal | None = None
+    reading_goal: VerifyObjective | None = None
     #: For copies: the destination.
     copies: BackupLocation | None = None
     secondary: SecondaryRules | None = None
@@ -100,9 +100,9 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     fallback: str = ""
     #: A backup is marked if a mount lost more than this share of its entries. 100: never.
     inventory_drop_percent: int = DEFAULT_DROP_PERCENT
-    deadline_seconds: float = DEFAULT_DEADLINE
+    deadline_seconds: float = DEFAULT_DEADLINE_SECONDS
     #: Seconds without progress after which uploads of killed runs are removed.
-    dead_after: float = DEAD_AFTER
+    dead_after: float = ABANDONED_AFTER_SECONDS
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -110,9 +110,9 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return self.bao.connection.warnings + self.target.warnings
 
     @property
-    def trust(self) -> str:
+    def trusted_keys_digest(self) -> str:
         """A digest of the trusted keys and their validity. Empty without any."""
-        return check_digits(msgspec.json.encode(self.trusted_keys).decode()) if self.trusted_keys else ""
+        return check_run_hash(msgspec.json.encode(self.trusted_keys).decode()) if self.trusted_keys else ""
 
     @property
     def prefix(self) -> str:
@@ -122,13 +122,13 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 def to_environment(settings: RunSettings) -> dict[str, str]:
     """Return the environment variables that pass these settings to an executor."""
-    fallback_variable = {_FALLBACK: settings.fallback} if settings.fallback and settings.key else {}
+    fallback_variable = {_FALLBACK_VARIABLE: settings.fallback} if settings.fallback and settings.key else {}
     return {
         **fallback_variable,
         "CLUSTER_NAMESPACE": settings.namespace,
         "CLUSTER_NAME": settings.name,
         "BACKUP_KEY": settings.key,
-        VARIABLE: encode_settings(replace(settings, fallback="") if fallback_variable else settings),
+        SETTINGS_VARIABLE: encode_settings(replace(settings, fallback="") if fallback_variable else settings),
     }
 
 
@@ -138,11 +138,11 @@ def from_environment(environment: Mapping[str, str]) -> RunSettings:
     Raises:
         ConfigurationError: settings are missing, wrong, or in the format of another release.
     """
-    text = environment.get(VARIABLE, "").strip()
+    text = environment.get(SETTINGS_VARIABLE, "").strip()
     if text:
-        settings = decode_settings(VARIABLE, text, RunSettings)
-        return replace(settings, fallback=settings.fallback or environment.get(_FALLBACK, ""))
+        settings = decode_settings(SETTINGS_VARIABLE, text, RunSettings)
+        return replace(settings, fallback=settings.fallback or environment.get(_FALLBACK_VARIABLE, ""))
     # Most runs do not need this module, so load it only here.
-    from bao_backup.core.run.operator_job import settings_of_operator  # noqa: PLC0415
+    from bao_backup.core.run.operator_job import settings_from_operator_environment  # noqa: PLC0415
 
-    return settings_of_operator(environment)
+    return settings_from_operator_environment(environment)

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
-from bao_backup.core.run.outcome import NOT_CHECKED, SHRUNK, Result
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, SHRUNK_PREFIX, Result
 
 
-def warnings_to_tell(result: Result, *, reports_holds: bool = True) -> tuple[str, ...]:
+def warnings_to_notify(result: Result, *, reports_holds: bool = True) -> tuple[str, ...]:
     """Return the result's warnings, except those that a separate finding already reports.
 
     `reports_holds`: whether a loss or a fork in this result becomes a finding.
@@ -22,9 +22,10 @@ def warnings_to_tell(result: Result, *, reports_holds: bool = True) -> tuple[str
         # The description may be truncated. The backup's name is enough to recognise the fork.
         already_reported.append(result.forked.partition(":")[0])
     if reports_holds and result.shrunk:
-        already_reported.extend((SHRUNK, f"{result.shrunk} has shrunk"))
+        already_reported.extend((SHRUNK_PREFIX, f"{result.shrunk} has shrunk"))
     return tuple(
         warning
         for warning in result.warnings
-        if not warning.startswith(NOT_CHECKED) and not any(text in warning for text in already_reported)
+        if not warning.startswith(NOT_CHECKED_PREFIX)
+        and not any(text in warning for text in already_reported)
     )

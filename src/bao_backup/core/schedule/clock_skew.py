@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 
-def clock_offset(before: datetime, theirs: datetime, after: datetime) -> timedelta:
+def clock_offset(sent_at: datetime, remote_time: datetime, received_at: datetime) -> timedelta:
     """Return the minimum by which a remote clock is ahead of the local one. Negative if it is behind.
 
     Args:
@@ -13,6 +13,6 @@ def clock_offset(before: datetime, theirs: datetime, after: datetime) -> timedel
         remote_time: the time of the remote clock, possibly truncated to whole seconds.
         received_at: the local time when the response arrived.
     """
-    if theirs > after:
-        return theirs - after
-    return min(theirs + timedelta(seconds=1) - before, timedelta())
+    if remote_time > received_at:
+        return remote_time - received_at
+    return min(remote_time + timedelta(seconds=1) - sent_at, timedelta())

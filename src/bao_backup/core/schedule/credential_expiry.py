@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from bao_backup.core.bounds import is_bounded
-from bao_backup.core.text import time_in_words
+from bao_backup.core.text import format_time
 from bao_backup.core.values import Moment, Value
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from bao_backup.core.schedule.cron import Schedule
 
 #: The minimum warning period. A schedule with long gaps is warned two slots ahead instead.
-NOTICE = timedelta(days=14)
+MIN_EXPIRY_NOTICE = timedelta(days=14)
 
 
 class Credential(StrEnum):
@@ -34,7 +34,7 @@ class Credential(StrEnum):
 
 
 #: The display name and the remedy of each credential.
-_TEXTS: dict[str, tuple[str, str]] = {
+_NAMES_AND_REMEDIES: dict[str, tuple[str, str]] = {
     Credential.TOKEN: (
         "the token",
         "replace it, use a periodic token that outlasts the gap between backups, or log in by AppRole or JWT",
@@ -57,7 +57,7 @@ _TEXTS: dict[str, tuple[str, str]] = {
 }
 
 #: Credentials that no agent rotates between runs.
-_LASTING = frozenset({Credential.CA, Credential.STORE_CA, Credential.SIGNING_KEY})
+_LONG_LIVED_CREDENTIALS = frozenset({Credential.CA, Credential.STORE_CA, Credential.SIGNING_KEY})
 
 
 class Expiry(Value, frozen=True, kw_only=True):
@@ -78,16 +78,16 @@ class Expiry(Value, frozen=True, kw_only=True):
     @property
     def name(self) -> str:
         """The display name, such as "the token"."""
-        return _TEXTS.get(self.subject, (f"the credential {self.subject}", ""))[0]
+        return _NAMES_AND_REMEDIES.get(self.subject, (f"the credential {self.subject}", ""))[0]
 
     @property
     def remedy(self) -> str:
         """What to do before the credential expires."""
-        return _TEXTS.get(self.subject, ("", "replace it"))[1]
+        return _NAMES_AND_REMEDIES.get(self.subject, ("", "replace it"))[1]
 
     def describe(self, now: datetime) -> str:
         """Return a message such as "the token expires at 2026-11-22 02:00:00Z"."""
-        return f"{self.name} {'expires' if now < self.time else 'expired'} at {time_in_words(self.time)}"
+        return f"{self.name} {'expires' if now < self.time else 'expired'} at {format_time(self.time)}"
 
 
 class Lifetimes(Value, frozen=True, kw_only=True):
@@ -98,7 +98,7 @@ class Lifetimes(Value, frozen=True, kw_only=True):
     warnings: tuple[str, ...] = ()
 
 
-def expiry_of(
+def build_expiry(
     subject: Credential, time: datetime | None, issued: datetime | None = None
 ) -> tuple[Expiry, ...]:
     """Return a tuple of one expiry, or () if it never expires. Certificates use the year 9999 for that."""
@@ -107,12 +107,12 @@ def expiry_of(
     return (Expiry(subject=subject.value, time=time.replace(microsecond=0), issued=issued),)
 
 
-def earliest_first(expiries: Iterable[Expiry]) -> tuple[Expiry, ...]:
+def sort_expiries(expiries: Iterable[Expiry]) -> tuple[Expiry, ...]:
     """Return the expiries, earliest first."""
     return tuple(sorted(expiries, key=lambda expiry: (expiry.time, expiry.subject)))
 
 
-def warn_from(expiry: Expiry, schedule: Schedule | None) -> datetime | None:
+def warning_start(expiry: Expiry, schedule: Schedule | None) -> datetime | None:
     """Return when to start warning: 14 days before the expiry, or two slots before if that is earlier.
 
     Returns None for a credential that is rotated for each run. One that is renewed regularly only has to last
@@ -123,7 +123,7 @@ def warn_from(expiry: Expiry, schedule: Schedule | None) -> datetime | None:
     if expiry.renewed is not None:
         expires_before_next_slot = schedule is not None and schedule.next_start(expiry.renewed) >= expiry.time
         return expiry.renewed if expires_before_next_slot else expiry.time
-    start = expiry.time - NOTICE
+    start = expiry.time - MIN_EXPIRY_NOTICE
     if schedule is None or schedule.count_between(start, expiry.time, 2) >= 2:
         return start
     slot: datetime | None = expiry.time
@@ -134,25 +134,29 @@ def warn_from(expiry: Expiry, schedule: Schedule | None) -> datetime | None:
     return min(start, slot or start)
 
 
-def is_due(expiry: Expiry, schedule: Schedule | None, now: datetime) -> bool:
+def is_warning_due(expiry: Expiry, schedule: Schedule | None, now: datetime) -> bool:
     """Whether it is time to warn about this expiry."""
-    start = warn_from(expiry, schedule)
+    start = warning_start(expiry, schedule)
     return start is not None and start <= now
 
 
-def after_run(known: Iterable[Expiry], reported: Iterable[Expiry], finished: datetime) -> tuple[Expiry, ...]:
+def merge_expiries(
+    previous: Iterable[Expiry], reported: Iterable[Expiry], finished: datetime
+) -> tuple[Expiry, ...]:
     """Return the expiries that a run reported, with rotation detected by comparison with `previous`.
 
     A short-lived credential that is new in this run raises no warning. If a later run sees the same one, the
     warning returns, unless a program renews the credential: it would always be within the warning period.
     """
-    previous_by_subject = {expiry.subject: expiry for expiry in known}
+    previous_by_subject = {expiry.subject: expiry for expiry in previous}
 
     def classify(new: Expiry) -> Expiry:
         old = previous_by_subject.get(new.subject)
         new = replace(new, seen=old.seen if old is not None and old.time == new.time else finished)
         # Each node has its own certificate, so a later expiry alone does not indicate a rotation.
-        is_long_lived = new.subject in _LASTING or new.time - (new.issued or finished) > NOTICE
+        is_long_lived = (
+            new.subject in _LONG_LIVED_CREDENTIALS or new.time - (new.issued or finished) > MIN_EXPIRY_NOTICE
+        )
         if old is None or new.renewed is not None or is_long_lived:
             return new
         if new.time > old.time:

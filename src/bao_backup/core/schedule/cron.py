@@ -30,7 +30,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
 
-_NAMED = {
+_MACROS = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
     "@monthly": "0 0 1 * *",
@@ -39,24 +39,24 @@ _NAMED = {
     "@midnight": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
-_EVERY = "@every "
+_EVERY_PREFIX = "@every "
 _EXPECTED_CRON = (
     'expected five fields (minute hour day-of-month month day-of-week, such as "0 2 * * *"), '
     '@hourly, @daily, @weekly, @monthly, @yearly, or "@every 5m"'
 )
 _EXPECTED_ZONE = 'expected an IANA time zone name, such as "UTC" or "Europe/Berlin"'
 # A zone's name must mean the same on every machine.
-_ZONES_OF_THE_MACHINE = {"local", "localtime", "posixrules"}
+_MACHINE_DEPENDENT_ZONES = {"local", "localtime", "posixrules"}
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 # A fixed day, to find out whether a schedule ever fires.
-_FIRST_DAY = datetime(2000, 1, 1)  # noqa: DTZ001  (wall-clock time of no zone)
+_REFERENCE_DATE = datetime(2000, 1, 1)  # noqa: DTZ001  (wall-clock time of no zone)
 # An upper bound on the clock change of any time zone (the largest is Antarctica/Troll's: two hours).
-_LARGEST_SHIFT = timedelta(hours=3)
+_MAX_CLOCK_SHIFT = timedelta(hours=3)
 _SECOND = timedelta(seconds=1)
-_LONGEST_EXPRESSION = 256
+_MAX_EXPRESSION_LENGTH = 256
 #: The number of cached schedules, and of cached gaps between slots for each.
-_SCHEDULES = 16_384
-_GAPS = 3
+_MAX_CACHED_SCHEDULES = 16_384
+_MAX_CACHED_GAPS = 3
 _EXPECTED_ONE_DAY = "expected * in one day field if the other has a step like */10: schedulers differ on this"
 
 
@@ -83,18 +83,18 @@ class Schedule(Value, frozen=True, kw_only=True):
             ConfigurationError: `why` says what is expected. Six fields, a date that never occurs
                 and an unknown zone are rejected here, rather than when a slot is calculated.
         """
-        doing = f"read the schedule {expression[:_LONGEST_EXPRESSION]!r}"
-        if len(expression) > _LONGEST_EXPRESSION:
-            raise ConfigurationError(doing, f"expected at most {_LONGEST_EXPRESSION} characters")
+        doing = f"read the schedule {expression[:_MAX_EXPRESSION_LENGTH]!r}"
+        if len(expression) > _MAX_EXPRESSION_LENGTH:
+            raise ConfigurationError(doing, f"expected at most {_MAX_EXPRESSION_LENGTH} characters")
         if jitter_seconds < 0:
             raise ConfigurationError(doing, "expected a jitter of 0 seconds or more")
         text, zone = _split_zone(expression.strip(), time_zone, doing)
         check_time_zone(zone)
-        if text.startswith(_EVERY):
+        if text.startswith(_EVERY_PREFIX):
             cron = ""
-            every_seconds = _every(text, doing)
+            every_seconds = _parse_interval_seconds(text, doing)
         else:
-            cron = _cron(text, doing)
+            cron = _parse_cron(text, doing)
             every_seconds = 0
         return cls(
             cron=cron,
@@ -106,11 +106,11 @@ class Schedule(Value, frozen=True, kw_only=True):
 
     def next_after(self, moment: datetime) -> datetime:
         """Return the next slot strictly after `moment`, in UTC."""
-        moment = _in_utc(moment)
+        moment = _to_utc(moment)
         if self.every_seconds:
             step = timedelta(seconds=self.every_seconds)
             return _EPOCH + ((moment - _EPOCH) // step + 1) * step
-        gaps = _known_gaps(self.cron, self.time_zone)
+        gaps = _cached_gaps(self.cron, self.time_zone)
         for gap_start, gap_end in tuple(gaps):
             if gap_start <= moment < gap_end:
                 return gap_end
@@ -122,8 +122,8 @@ class Schedule(Value, frozen=True, kw_only=True):
         """Return the next cron slot after `moment` (UTC), bypassing the cache."""
         minute, hour, *_ = self.cron.split()
         is_fixed_time = not minute.startswith("*") and not hour.startswith("*")
-        search = _next_at_set_times if is_fixed_time else _next_repeated
-        slot = search(self.cron, _zone(self.time_zone), moment)
+        search = _next_fixed_time_slot if is_fixed_time else _next_wildcard_slot
+        slot = search(self.cron, _load_zone(self.time_zone), moment)
         if slot is None:
             raise ConfigurationError(f"find the next slot of {self.cron!r}", "no slot occurs within 50 years")
         return slot
@@ -133,8 +133,8 @@ class Schedule(Value, frozen=True, kw_only=True):
 
         The search takes a few dozen steps, however many slots the interval has.
         """
-        after = _in_utc(after)
-        until = _in_utc(until)
+        after = _to_utc(after)
+        until = _to_utc(until)
         if self.next_after(after) > until:
             return None
         # Search backwards in growing steps, then by bisection.
@@ -169,7 +169,7 @@ class Schedule(Value, frozen=True, kw_only=True):
         The jitter is at most `jitter_seconds`, and always ends before the next slot, so that slots never
         change order.
         """
-        slot = _in_utc(slot)
+        slot = _to_utc(slot)
         if not self.jitter_seconds:
             return slot
         max_delay = int((self.next_after(slot) - slot - _SECOND).total_seconds())
@@ -189,7 +189,7 @@ class Schedule(Value, frozen=True, kw_only=True):
             return self.latest_between(since, slot - _SECOND)
         return slot
 
-    def deadline_of(self, slot: datetime, starting_deadline: timedelta | None = None) -> datetime:
+    def slot_deadline(self, slot: datetime, starting_deadline: timedelta | None = None) -> datetime:
         """Return when the slot closes: at the next slot's start, or earlier by its `starting_deadline`."""
         next_start = self.starts_at(self.next_after(slot))
         return (
@@ -200,7 +200,7 @@ class Schedule(Value, frozen=True, kw_only=True):
 
     def next_start(self, now: datetime) -> datetime:
         """Return the first start time after `now`, including jitter."""
-        now = _in_utc(now)
+        now = _to_utc(now)
         # At most one slot has passed and not started, since jitter ends before the next slot.
         recent_slot = self.latest_between(now - timedelta(seconds=self.jitter_seconds), now)
         if recent_slot is not None and (start := self.starts_at(recent_slot)) > now:
@@ -222,14 +222,14 @@ def check_time_zone(name: str) -> None:
     Raises:
         ConfigurationError: `why` says what is expected.
     """
-    _zone(name)
+    _load_zone(name)
 
 
-def _zone(name: str) -> tzinfo:
+def _load_zone(name: str) -> tzinfo:
     doing = f"read the time zone {name[:100]!r}"
     if name == "UTC":
         return UTC
-    if name.lower() in _ZONES_OF_THE_MACHINE:
+    if name.lower() in _MACHINE_DEPENDENT_ZONES:
         raise ConfigurationError(doing, _EXPECTED_ZONE)
     try:
         return ZoneInfo(name)
@@ -248,17 +248,17 @@ def _split_zone(text: str, time_zone: str, doing: str) -> tuple[str, str]:
     return rest.strip(), zone
 
 
-def _every(text: str, doing: str) -> int:
-    interval = parse_duration(text.removeprefix(_EVERY).strip())
+def _parse_interval_seconds(text: str, doing: str) -> int:
+    interval = parse_duration(text.removeprefix(_EVERY_PREFIX).strip())
     if interval < _SECOND or interval % _SECOND:
         raise ConfigurationError(doing, "expected whole seconds, 1 s or more, after @every")
     return interval // _SECOND
 
 
 @lru_cache(maxsize=1024)
-def _cron(text: str, doing: str) -> str:
+def _parse_cron(text: str, doing: str) -> str:
     """Validate and normalise the five fields. The result is cached."""
-    fields = _NAMED.get(text.lower(), text).split()
+    fields = _MACROS.get(text.lower(), text).split()
     if len(fields) != 5:
         raise ConfigurationError(doing, _EXPECTED_CRON)
     for index in (2, 4):
@@ -270,7 +270,7 @@ def _cron(text: str, doing: str) -> str:
         raise ConfigurationError(doing, _EXPECTED_ONE_DAY)
     cron = " ".join(fields)
     try:
-        first_slot = next(CronSim(cron, _FIRST_DAY), None)
+        first_slot = next(CronSim(cron, _REFERENCE_DATE), None)
     except CronSimError as error:
         raise ConfigurationError(doing, f"{error}: {_EXPECTED_CRON}") from error
     if first_slot is None:
@@ -278,37 +278,37 @@ def _cron(text: str, doing: str) -> str:
     return cron
 
 
-@lru_cache(maxsize=_SCHEDULES)
-def _known_gaps(cron: str, time_zone: str) -> deque[tuple[datetime, datetime]]:  # noqa: ARG001 - the key of the cache
+@lru_cache(maxsize=_MAX_CACHED_SCHEDULES)
+def _cached_gaps(cron: str, time_zone: str) -> deque[tuple[datetime, datetime]]:  # noqa: ARG001 - the key of the cache
     """Return a schedule's cache of (moment, next slot) pairs, most recently added first.
 
     Each reconciliation makes about a dozen lookups around the current time, and a search is slow.
     """
-    return deque(maxlen=_GAPS)
+    return deque(maxlen=_MAX_CACHED_GAPS)
 
 
-def _next_at_set_times(cron: str, zone: tzinfo, moment: datetime) -> datetime | None:
+def _next_fixed_time_slot(cron: str, zone: tzinfo, moment: datetime) -> datetime | None:
     """Return the next slot of an expression with a fixed hour and minute. See the module docstring."""
-    for wall_time in CronSim(cron, _wall(moment, zone)):
+    for wall_time in CronSim(cron, _to_wall_time(moment, zone)):
         shifted = wall_time
-        instants = _instants(wall_time, zone)
+        instants = _to_instants(wall_time, zone)
         while not instants:  # in a skipped hour: use the first instant after it
             shifted += timedelta(minutes=1)
-            instants = _instants(shifted, zone)
+            instants = _to_instants(shifted, zone)
         if instants[0] > moment:
             return instants[0]
     return None
 
 
-def _next_repeated(cron: str, zone: tzinfo, moment: datetime) -> datetime | None:
+def _next_wildcard_slot(cron: str, zone: tzinfo, moment: datetime) -> datetime | None:
     """Return the next slot of an expression with a wildcard hour or minute. See the module docstring."""
     earliest: datetime | None = None
     # When the clocks are set back, wall-clock times are repeated.
-    samples = (moment - _LARGEST_SHIFT, moment, moment + _LARGEST_SHIFT)
+    samples = (moment - _MAX_CLOCK_SHIFT, moment, moment + _MAX_CLOCK_SHIFT)
     is_offset_constant = len({sample.astimezone(zone).utcoffset() for sample in samples}) == 1
-    start = _wall(moment, zone) - (timedelta() if is_offset_constant else _LARGEST_SHIFT)
+    start = _to_wall_time(moment, zone) - (timedelta() if is_offset_constant else _MAX_CLOCK_SHIFT)
     for wall_time in CronSim(cron, start):
-        instants = _instants(wall_time, zone)
+        instants = _to_instants(wall_time, zone)
         for instant in instants:
             if instant > moment and (earliest is None or instant < earliest):
                 earliest = instant
@@ -318,17 +318,17 @@ def _next_repeated(cron: str, zone: tzinfo, moment: datetime) -> datetime | None
     return earliest
 
 
-def _wall(moment: datetime, zone: tzinfo) -> datetime:
+def _to_wall_time(moment: datetime, zone: tzinfo) -> datetime:
     return moment.astimezone(zone).replace(tzinfo=None, fold=0)
 
 
-def _instants(wall: datetime, zone: tzinfo) -> list[datetime]:
+def _to_instants(wall_time: datetime, zone: tzinfo) -> list[datetime]:
     """Return the UTC instants of a wall-clock time: one, two in a repeated hour, none in a skipped one."""
-    candidates = (wall.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1))
-    return sorted({instant for instant in candidates if _wall(instant, zone) == wall})
+    candidates = (wall_time.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1))
+    return sorted({instant for instant in candidates if _to_wall_time(instant, zone) == wall_time})
 
 
-def _in_utc(moment: datetime) -> datetime:
+def _to_utc(moment: datetime) -> datetime:
     if moment.tzinfo is None:
         raise InternalError("calculate a slot", "the time has no time zone")
     return moment.astimezone(UTC)

@@ -16,7 +16,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 #: The expected form, for error messages.
 EXPECTED_DURATION = 'expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)'
 
-_MICROSECONDS = {
+_UNIT_MICROSECONDS = {
     "ns": Decimal("0.001"),
     "us": Decimal(1),
     "µs": Decimal(1),
@@ -26,12 +26,12 @@ _MICROSECONDS = {
     "m": Decimal(60_000_000),
     "h": Decimal(3_600_000_000),
 }
-_PART = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)")
-_DAYS = re.compile(r"(?=[0-9])(?:([0-9]+)w)?(?:([0-9]+)d)?((?:[0-9.]+[a-zµμ]+)*)")
-_WHOLE = re.compile(rf"[-+]?(?:0|(?:{_PART.pattern})+)")
+_TERM_PATTERN = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)")
+_WEEKS_AND_DAYS_PATTERN = re.compile(r"(?=[0-9])(?:([0-9]+)w)?(?:([0-9]+)d)?((?:[0-9.]+[a-zµμ]+)*)")
+_GO_DURATION_PATTERN = re.compile(rf"[-+]?(?:0|(?:{_TERM_PATTERN.pattern})+)")
 # Go holds a duration in 63 bits of nanoseconds.
-_LONGEST = timedelta(microseconds=(2**63 - 1) // 1000)
-_LONGEST_TEXT = 100
+_MAX_DURATION = timedelta(microseconds=(2**63 - 1) // 1000)
+_MAX_TEXT_LENGTH = 100
 
 
 @lru_cache(maxsize=128)
@@ -43,17 +43,18 @@ def parse_duration(text: str) -> timedelta:
     Raises:
         ConfigurationError: `why` says what is expected.
     """
-    match = _DAYS.fullmatch(text) if len(text) <= _LONGEST_TEXT else None
+    match = _WEEKS_AND_DAYS_PATTERN.fullmatch(text) if len(text) <= _MAX_TEXT_LENGTH else None
     go_text = text
     if match is not None and (match[1] or match[2]):
         weeks, days, rest = match.groups()
         go_text = f"{24 * (7 * int(weeks or 0) + int(days or 0))}h{rest}"
-    if len(go_text) > _LONGEST_TEXT or not _WHOLE.fullmatch(go_text):
-        raise ConfigurationError(f"read the duration {text[:_LONGEST_TEXT]!r}", EXPECTED_DURATION)
+    if len(go_text) > _MAX_TEXT_LENGTH or not _GO_DURATION_PATTERN.fullmatch(go_text):
+        raise ConfigurationError(f"read the duration {text[:_MAX_TEXT_LENGTH]!r}", EXPECTED_DURATION)
     microseconds = sum(
-        (Decimal(number) * _MICROSECONDS[unit] for number, unit in _PART.findall(go_text)), Decimal(0)
+        (Decimal(number) * _UNIT_MICROSECONDS[unit] for number, unit in _TERM_PATTERN.findall(go_text)),
+        Decimal(0),
     )
-    if microseconds > _LONGEST // timedelta(microseconds=1):
+    if microseconds > _MAX_DURATION // timedelta(microseconds=1):
         raise ConfigurationError(f"read the duration {text!r}", "expected at most 292 years")
     duration = timedelta(microseconds=int(microseconds))
     return -duration if go_text.startswith("-") else duration

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.secrets.kv import read_data
+from bao_backup.core.secrets.kv import parse_json_object
 from bao_backup.core.secrets.snappy import decompress_snappy
 from bao_backup.core.snapshot.protobuf import Fields, NotProtobufError, bytes_field, read_message
 
@@ -26,8 +26,8 @@ class Member(NamedTuple):
     from_login: bool = False
 
 
-def _whole(text: bytes) -> Iterable[Member]:
-    return [Member(text)]
+def _as_single_member(plaintext: bytes) -> Iterable[Member]:
+    return [Member(plaintext)]
 
 
 class Area(NamedTuple):
@@ -37,100 +37,109 @@ class Area(NamedTuple):
     path: str
     #: Such as "the groups".
     title: str
-    members: Callable[[bytes], Iterable[Member]] = _whole
+    members: Callable[[bytes], Iterable[Member]] = _as_single_member
 
 
-def _entities(text: bytes) -> Iterable[Member]:
+def _parse_entities(plaintext: bytes) -> Iterable[Member]:
     """Yield the entities in a bucket.
 
     Protobuf: Entity {1: aliases, 3: name, 4: metadata, 6: last update, 8: policies, 10: MFA, 11: disabled}.
     """
-    for entity in read_bucket(text):
+    for entity in read_bucket(plaintext):
         aliases = [read_message(alias) for alias in entity.get(1, []) if isinstance(alias, bytes)]
         configured = entity.keys() & {4, 7, 8, 10, 11} or any(12 in alias for alias in aliases)
         # The alias of a local auth method is not in its entity.
         from_login = len(aliases) <= 1 and bytes_field(entity, 3).startswith(b"entity_") and not configured
-        yield Member(b"".join([_without(entity, 1, 6), *sorted(map(_alias, aliases))]), from_login)
+        yield Member(
+            b"".join([_serialize_without(entity, 1, 6), *sorted(map(_normalize_alias, aliases))]), from_login
+        )
 
 
-def _local_aliases(text: bytes) -> Iterable[Member]:
+def _parse_local_aliases(plaintext: bytes) -> Iterable[Member]:
     """Yield the aliases of local auth methods in a bucket.
 
     They are stored separately from their entities, as the protobuf message {1: aliases}.
     """
-    for item in read_bucket(text):
+    for item in read_bucket(plaintext):
         for alias in (read_message(alias) for alias in item.get(1, []) if isinstance(alias, bytes)):
-            yield Member(_alias(alias), from_login=12 not in alias)
+            yield Member(_normalize_alias(alias), from_login=12 not in alias)
 
 
-def _alias(alias: Fields) -> bytes:
+def _normalize_alias(alias: Fields) -> bytes:
     """Serialize an alias without its volatile fields.
 
     Protobuf: Alias {3, 5: type and path of its mount, 6: the last login's metadata, 9: last update, 12:
     custom metadata}.
     """
-    return _without(alias, 3, 5, 6, 9)
+    return _serialize_without(alias, 3, 5, 6, 9)
 
 
-def _groups(text: bytes) -> Iterable[Member]:
+def _parse_groups(plaintext: bytes) -> Iterable[Member]:
     """Yield the groups in a bucket, ignoring the members of external groups, which logins update.
 
     Protobuf: Group {5: entities, 8: last update, 9: revision, 11: alias, 12: type}.
     """
-    for group in read_bucket(text):
+    for group in read_bucket(plaintext):
         login_fields = (5,) if bytes_field(group, 12) == b"external" else ()
-        yield Member(_without(group, 8, 9, 11, *login_fields) + _alias(read_message(bytes_field(group, 11))))
+        yield Member(
+            _serialize_without(group, 8, 9, 11, *login_fields)
+            + _normalize_alias(read_message(bytes_field(group, 11)))
+        )
 
 
-def read_bucket(text: bytes) -> list[Fields]:
+def read_bucket(plaintext: bytes) -> list[Fields]:
     """Decompress a `helper/storagepacker` bucket and return the messages in it.
 
     Protobuf: Bucket {2: Item {2: Any {2: the message}}}.
     """
     messages = []
-    for item in read_message(decompress_snappy(text)).get(2, []):
+    for item in read_message(decompress_snappy(plaintext)).get(2, []):
         if isinstance(item, bytes):
             wrapper = read_message(bytes_field(read_message(item), 2))
             messages.append(read_message(bytes_field(wrapper, 2)))
     return messages
 
 
-def _without(fields: Fields, *numbers: int) -> bytes:
+def _serialize_without(fields: Fields, *excluded: int) -> bytes:
     """Serialize all fields except the `excluded` numbers. They are sorted, since Go's map order is random."""
-    kept = {number: sorted(map(repr, values)) for number, values in fields.items() if number not in numbers}
+    kept = {number: sorted(map(repr, values)) for number, values in fields.items() if number not in excluded}
     return repr(sorted(kept.items())).encode()
 
 
-def _signing_key(text: bytes) -> Iterable[Member]:
+def _parse_oidc_key(plaintext: bytes) -> Iterable[Member]:
     """Return the settings of an OIDC key, without the fields that automatic rotation changes."""
-    if (fields := read_data(text)) is None:
-        return _whole(text)
+    if (fields := parse_json_object(plaintext)) is None:
+        return _as_single_member(plaintext)
     rotated = ("key_ring", "signing_key", "next_signing_key", "next_rotation")
-    return _whole(msgspec.json.encode({name: fields[name] for name in fields if name not in rotated}))
+    return _as_single_member(
+        msgspec.json.encode({name: fields[name] for name in fields if name not in rotated})
+    )
 
 
-def members_of(area: Area, text: bytes) -> list[Member]:
+def parse_members(area: Area, plaintext: bytes) -> list[Member]:
     """Split a decrypted record into members. A record in an unknown format counts as one member."""
     try:
-        return list(area.members(text))
+        return list(area.members(plaintext))
     except NotProtobufError:
-        return [Member(text)]
+        return [Member(plaintext)]
 
 
 #: Storage path prefix -> its area, or None if the records are ignored. The first match wins.
-_Table = Mapping[str, Area | None]
+_AreaTable = Mapping[str, Area | None]
 
 _CONFIG = Area("config", "the configuration")
 _MFA = Area("identity/mfa/", "the MFA methods and rules")
 _OIDC = Area("oidc/", "the OIDC keys, roles, clients and providers")
-_OF_EVERY_MOUNT: _Table = {"salt": None, "wal/": None, "config": _CONFIG}
-_OF_ENGINES: Mapping[str, _Table] = {
+_COMMON_MOUNT_AREAS: _AreaTable = {"salt": None, "wal/": None, "config": _CONFIG}
+_ENGINE_AREAS: Mapping[str, _AreaTable] = {
     "identity": {
-        "packer/buckets/": Area("entity/", "the entities and their aliases", _entities),
-        "packer/local-aliases/": Area("entity-alias/", "the aliases of local auth methods", _local_aliases),
-        "packer/group/": Area("group/", "the groups", _groups),
+        "packer/buckets/": Area("entity/", "the entities and their aliases", _parse_entities),
+        "packer/local-aliases/": Area(
+            "entity-alias/", "the aliases of local auth methods", _parse_local_aliases
+        ),
+        "packer/group/": Area("group/", "the groups", _parse_groups),
         "oidc_tokens/public_keys/": None,
-        "oidc_tokens/named_keys/": _OIDC._replace(members=_signing_key),
+        "oidc_tokens/named_keys/": _OIDC._replace(members=_parse_oidc_key),
         "oidc": _OIDC,
         "casesensitivity": None,
     },
@@ -147,19 +156,19 @@ _OF_ENGINES: Mapping[str, _Table] = {
     "ssh": dict.fromkeys(("otp/", "config/migrationLog", "config/ca_private_key")),
     **{kind: {"checkout/": None} for kind in ("ldap", "openldap", "ad")},
 }
-_OF_AUTH_METHODS: Mapping[str, _Table] = {
+_AUTH_METHOD_AREAS: Mapping[str, _AreaTable] = {
     "approle": dict.fromkeys(("accessor", "secret_id", "role_id/")),
     "aws": {"whitelist/identity/": None},
     "cert": {"crls/": Area("crls/", "the revocation lists")},
     **{kind: {"user/": Area("users/", "the users")} for kind in ("userpass", "ldap", "radius", "okta")},
 }
 #: The keys of the barrier and the seal, the state of the cluster, and the tables that are compared by entry.
-_OF_CORE = (
+_IGNORED_CORE_PREFIXES = (
     "keyring canary-keyring master root-key shamir-kek hsm/ seal- recovery- unseal-keys-backup upgrade/ "
     "index-header-hmac-key wrapping/ leader/ lock initialize-lock migration cluster/ raft/tls versions/ "
     "raft/autopilot/state login/ mounts local-mounts auth local-auth audit local-audit namespaces/"
 )
-_OF_NAMESPACE: _Table = {
+_NAMESPACE_AREAS: _AreaTable = {
     "sys/token/roles/": Area("auth/token/roles/", "the token roles"),
     **dict.fromkeys(("sys/token/", "sys/expire/", "sys/counters/", "sys/billing/", "sys/policy/")),
     "pki-certificate-counts": None,
@@ -172,12 +181,12 @@ _OF_NAMESPACE: _Table = {
     "sys/ui": Area("sys/config/ui/", "the UI settings"),
     "core/plugin-": Area("sys/plugins/", "the registered plugins"),
     "core/raft/autopilot/configuration": Area("sys/storage/raft/autopilot/", "the autopilot settings"),
-    **dict.fromkeys(f"core/{name}" for name in _OF_CORE.split()),
+    **dict.fromkeys(f"core/{name}" for name in _IGNORED_CORE_PREFIXES.split()),
     # Salts of audit devices, Raft's own records, and what a disabled mount has not yet deleted.
     **dict.fromkeys(("audit/", "autopilot/", "raftchunking/", "logical/", "auth/")),
 }
 #: Records that every namespace starts with. They may change, but no user created them.
-PRESET = (
+BUILT_IN_RECORDS = (
     "oidc_provider/assignment/allow_all",
     "oidc_provider/provider/default",
     "oidc_tokens/named_keys/default",
@@ -189,8 +198,8 @@ def area_in_mount(mount: Mount, name: str) -> Area | None:
     """Return the area of a non-item record, given its storage path relative to the mount's `folder`."""
     if mount.is_kv:
         return _CONFIG if name == "config" else None
-    tables = _OF_AUTH_METHODS if mount.path.startswith("auth/") else _OF_ENGINES
-    for table in (tables.get(mount.type, {}), _OF_EVERY_MOUNT):
+    tables = _AUTH_METHOD_AREAS if mount.path.startswith("auth/") else _ENGINE_AREAS
+    for table in (tables.get(mount.type, {}), _COMMON_MOUNT_AREAS):
         for prefix, area in table.items():
             if name.startswith(prefix):
                 return area
@@ -199,7 +208,7 @@ def area_in_mount(mount: Mount, name: str) -> Area | None:
 
 def area_in_namespace(name: str) -> Area | None:
     """Return the area of a record outside all mounts, given its storage path relative to the namespace."""
-    for prefix, area in _OF_NAMESPACE.items():
+    for prefix, area in _NAMESPACE_AREAS.items():
         if name.startswith(prefix):
             return area
     depth = 2 if name.startswith(("sys/", "core/")) else 1

@@ -16,16 +16,16 @@ from functools import cached_property
 from typing import NamedTuple, Protocol
 
 from bao_backup.core.secrets.identities import Alias, Directory, Identity, MfaRule, StoredIdentities
-from bao_backup.core.secrets.policies import Rule, narrows, parse_rules, restricting
-from bao_backup.core.secrets.roles import kind_of
-from bao_backup.core.text import count_in_words
+from bao_backup.core.secrets.policies import Rule, parse_rules, restricting_rules, restricts_grants
+from bao_backup.core.secrets.roles import canonical_auth_type
+from bao_backup.core.text import format_count
 
 #: The maximum number of lost restrictions that are listed for one auth method.
-_MAX_NAMED = 20
-_LATER = "it refers to {}, the accessor of a disabled method that is not in the backup"
+_MAX_LISTED_LOSSES = 20
+_LATER_ACCESSOR_REASON = "it refers to {}, the accessor of a disabled method that is not in the backup"
 
 
-class Method(NamedTuple):
+class RestoredAuthMethod(NamedTuple):
     """The auth method whose roles are restored."""
 
     #: The path on the server, including the namespace.
@@ -42,9 +42,9 @@ class Method(NamedTuple):
     #: AppRole only: the restored role IDs, which serve as alias names. They are never shown.
     role_ids: Collection[str] | None = None
     #: The accessors of all auth methods in the backup.
-    backed_up: Collection[str] = ()
+    backup_accessors: Collection[str] = ()
 
-    def admits(self, alias: Alias) -> bool:
+    def can_log_in_as(self, alias: Alias) -> bool:
         """Return whether a restored role can log in under this alias."""
         return self.role_ids is None or alias.name in self.role_ids
 
@@ -52,20 +52,20 @@ class Method(NamedTuple):
 class LiveDirectory(Directory, Protocol):
     """The `Directory` of a server. It falls back to the backup for what is deleted or unreadable."""
 
-    def lacks_group(self, identifier: str) -> bool:
+    def is_group_missing(self, identifier: str) -> bool:
         """Return whether the server is known to have no such group."""
         ...
 
-    def lacks_policy(self, name: str) -> bool:
+    def is_policy_missing(self, name: str) -> bool:
         """Return whether the server is known to have no such policy, even after this restore."""
         ...
 
-    def why_hidden(self, alias: Alias) -> str:
+    def unreadable_reason(self, alias: Alias) -> str:
         """Return why the owner of an alias on the server cannot be read, or "" if it can."""
         ...
 
 
-class Survey(NamedTuple):
+class LiveIdentities(NamedTuple):
     """The identities and MFA rules that the server has in the auth method's namespace."""
 
     directory: LiveDirectory
@@ -74,12 +74,12 @@ class Survey(NamedTuple):
     #: None if they cannot be read.
     mfa_rules: Sequence[MfaRule] | None
     #: Why the token may not bind an alias or a rule. Empty if it may.
-    denied: Callable[[Alias | MfaRule], str]
+    denial_reason: Callable[[Alias | MfaRule], str]
     #: Why the aliases or the rules are None.
-    why_no_aliases: str = ""
-    why_no_mfa_rules: str = ""
+    aliases_error: str = ""
+    mfa_rules_error: str = ""
     #: The accessors of the enabled auth methods. None if they cannot be read.
-    enabled: Collection[str] | None = None
+    enabled_accessors: Collection[str] | None = None
 
 
 @dataclass
@@ -94,31 +94,35 @@ class Bindings:
     #: The number of unrestricted aliases that are not rebound, by reason.
     unbound: dict[str, int] = field(default_factory=dict)
     #: Why the server may have restrictions that the plan does not know.
-    unchecked: str = ""
+    unchecked_reason: str = ""
 
 
-def plan_bindings(method: Method, stored: StoredIdentities, server: Survey) -> Bindings:
+def plan_bindings(method: RestoredAuthMethod, stored: StoredIdentities, server: LiveIdentities) -> Bindings:
     """Decide which aliases and MFA rules are rebound, and which restrictions are lost."""
-    bindings = Bindings(unchecked=server.why_no_aliases or server.why_no_mfa_rules)
+    bindings = Bindings(unchecked_reason=server.aliases_error or server.mfa_rules_error)
     later_accessors = _later_accessors(method, stored, server)
-    finder = _Limits(method, stored, server, later_accessors)
+    finder = _RestrictionFinder(method, stored, server, later_accessors)
     for alias, existing, obstacle in _match_aliases(method, stored, server, later_accessors):
         if not obstacle:
             if not existing:
                 bindings.aliases.append(alias)
-            if lost := finder.deleted(existing or alias):
+            if lost := finder.deleted_restrictions(existing or alias):
                 cause = "the server no longer has the group, policy or rule"
-                bindings.losses.append(f"{finder.who(alias)} could log in without {', '.join(lost)}: {cause}")
+                bindings.losses.append(
+                    f"{finder.describe_user(alias)} could log in without {', '.join(lost)}: {cause}"
+                )
         elif lost := [
             restriction
-            for restriction in finder.of(alias)
-            if not existing or restriction not in finder.of(existing)
+            for restriction in finder.restrictions(alias)
+            if not existing or restriction not in finder.restrictions(existing)
         ]:
-            bindings.losses.append(f"{finder.who(alias)} could log in without {', '.join(lost)}: {obstacle}")
+            bindings.losses.append(
+                f"{finder.describe_user(alias)} could log in without {', '.join(lost)}: {obstacle}"
+            )
         else:
             bindings.unbound[obstacle] = bindings.unbound.get(obstacle, 0) + 1
-            if not bindings.unchecked and finder.is_held(alias):
-                bindings.unchecked = server.directory.why_hidden(alias)
+            if not bindings.unchecked_reason and finder.exists_on_server(alias):
+                bindings.unchecked_reason = server.directory.unreadable_reason(alias)
     for rule, obstacle in _match_mfa_rules(method, stored, server, later_accessors):
         if obstacle:
             bindings.losses.append(f"all users could log in without the MFA rule {rule.name}: {obstacle}")
@@ -131,59 +135,65 @@ def plan_bindings(method: Method, stored: StoredIdentities, server: Survey) -> B
             f"accessor; replace {method.old_accessor} with {new_accessor} in it"
         )
     if stored.unreadable:
-        records = count_in_words(stored.unreadable, "record")
+        records = format_count(stored.unreadable, "record")
         bindings.losses.append(f"cannot tell who could log in: {records} of identities cannot be read")
     bindings.losses = [*dict.fromkeys(bindings.losses)]
     return bindings
 
 
-def deleted_limits(policies: Collection[str], server: LiveDirectory) -> list[str]:
+def deleted_restricting_policies(policies: Collection[str], server: LiveDirectory) -> list[str]:
     """Return the `policies` that are missing on the server and that restricted the remaining ones."""
-    deleted = sorted(filter(server.lacks_policy, policies))
+    deleted = sorted(filter(server.is_policy_missing, policies))
     if not deleted:
         return []
     remaining = {*policies} - {*deleted}
     granted = [rule for name in remaining for rule in parse_rules(server.policy(name))]
-    return [name for name in deleted if narrows(parse_rules(server.policy(name)), granted)]
+    return [name for name in deleted if restricts_grants(parse_rules(server.policy(name)), granted)]
 
 
-def describe(method: Method, bindings: Bindings) -> Iterator[str]:
+def binding_warnings(method: RestoredAuthMethod, bindings: Bindings) -> Iterator[str]:
     """Yield warnings about lost restrictions, aliases that are not rebound, and skipped checks."""
-    yield from (f"{method.path}: {loss}" for loss in bindings.losses[:_MAX_NAMED])
-    if (omitted := len(bindings.losses) - _MAX_NAMED) > 0:
+    yield from (f"{method.path}: {loss}" for loss in bindings.losses[:_MAX_LISTED_LOSSES])
+    if (omitted := len(bindings.losses) - _MAX_LISTED_LOSSES) > 0:
         yield f"{method.path}: {omitted:,} more could log in without their restrictions"
     for reason, count in bindings.unbound.items():
         aliases = "1 alias is" if count == 1 else f"{count:,} aliases are"
         yield f"{method.path}: {aliases} not rebound, so logins lose their entities or groups: {reason}"
-    if reason := bindings.unchecked:
+    if reason := bindings.unchecked_reason:
         yield (
             f"{method.path} has a new accessor, and restrictions that were added after the backup "
             f"cannot be checked: {reason}"
         )
 
 
-def _later_accessors(method: Method, stored: StoredIdentities, server: Survey) -> set[str]:
+def _later_accessors(
+    method: RestoredAuthMethod, stored: StoredIdentities, server: LiveIdentities
+) -> set[str]:
     """Return the accessors of methods of this type that were enabled after the backup and then disabled.
 
     Any of them may have been this method. The server forgets their paths and whom they trusted, so their
     aliases and rules are not rebound.
     """
     disabled = {alias.accessor for alias in server.aliases or () if not alias.method}
-    if server.enabled is not None:
+    if server.enabled_accessors is not None:
         disabled |= {accessor for rule in server.mfa_rules or () for accessor in rule.accessors}
-        disabled -= {*server.enabled}
-    disabled -= {method.old_accessor, method.accessor, *method.backed_up}
+        disabled -= {*server.enabled_accessors}
+    disabled -= {method.old_accessor, method.accessor, *method.backup_accessors}
     disabled -= {alias.accessor for alias in stored.aliases}
     disabled -= {accessor for rule in stored.mfa_rules for accessor in rule.accessors}
     return {
         accessor
         for accessor in disabled
-        if kind_of(accessor.removeprefix("auth_").rpartition("_")[0]) == kind_of(method.type)
+        if canonical_auth_type(accessor.removeprefix("auth_").rpartition("_")[0])
+        == canonical_auth_type(method.type)
     }
 
 
 def _match_aliases(
-    method: Method, stored: StoredIdentities, server: Survey, later: Collection[str]
+    method: RestoredAuthMethod,
+    stored: StoredIdentities,
+    server: LiveIdentities,
+    later_accessors: Collection[str],
 ) -> Iterator[tuple[Alias, Alias | None, str]]:
     """Yield (alias, existing, obstacle) for each of the method's old aliases.
 
@@ -192,7 +202,7 @@ def _match_aliases(
     """
     backed_up = {alias.id: alias for alias in stored.aliases if alias.accessor == method.old_accessor}
     current = [alias for alias in server.aliases or () if alias.accessor == method.accessor]
-    by_name = {(alias.of_group, alias.name.lower()): alias for alias in current}
+    by_name = {(alias.is_group_alias, alias.name.lower()): alias for alias in current}
     owners = {alias.owner for alias in current}
     # An earlier restore may have moved a group's alias to a method that was then disabled, too.
     on_server = {
@@ -201,36 +211,43 @@ def _match_aliases(
         if alias.accessor == method.old_accessor or alias.id in backed_up
     }
     deleted = [alias for alias in backed_up.values() if alias.id not in on_server]
-    newer = [alias for alias in server.aliases or () if alias.accessor in later and alias.id not in on_server]
-    for alias in filter(method.admits, [*on_server.values(), *deleted, *newer]):
-        existing = by_name.get((alias.of_group, alias.name.lower()))
-        kind = "group" if alias.of_group else "entity"
+    newer = [
+        alias
+        for alias in server.aliases or ()
+        if alias.accessor in later_accessors and alias.id not in on_server
+    ]
+    for alias in filter(method.can_log_in_as, [*on_server.values(), *deleted, *newer]):
+        existing = by_name.get((alias.is_group_alias, alias.name.lower()))
+        kind = "group" if alias.is_group_alias else "entity"
         if existing and existing.owner == alias.owner:
             obstacle = ""
         elif existing:
             obstacle = f"another {kind} already has this name at the new accessor"
-        elif alias.accessor in later and alias.id not in on_server:
-            obstacle = _LATER.format(alias.accessor)
+        elif alias.accessor in later_accessors and alias.id not in on_server:
+            obstacle = _LATER_ACCESSOR_REASON.format(alias.accessor)
         elif server.aliases is None:
-            obstacle = server.why_no_aliases
+            obstacle = server.aliases_error
         elif alias.id not in on_server:
             obstacle = f"the server no longer has the {kind} or its alias"
         elif alias.owner in owners:
             obstacle = f"the {kind} has a different name at the new accessor"
-        elif alias.of_group and alias.method:
+        elif alias.is_group_alias and alias.method:
             obstacle = f"a group has only one alias, and {alias.method} uses it"
-        elif alias.of_group and method.local:
+        elif alias.is_group_alias and method.local:
             obstacle = "a local auth method cannot have group aliases"
         else:
-            obstacle = method.mismatch or server.denied(alias)
+            obstacle = method.mismatch or server.denial_reason(alias)
         if not (obstacle or existing):
             owners.add(alias.owner)
-            by_name[alias.of_group, alias.name.lower()] = alias
+            by_name[alias.is_group_alias, alias.name.lower()] = alias
         yield alias, existing, obstacle
 
 
 def _match_mfa_rules(
-    method: Method, stored: StoredIdentities, server: Survey, later: Collection[str]
+    method: RestoredAuthMethod,
+    stored: StoredIdentities,
+    server: LiveIdentities,
+    later_accessors: Collection[str],
 ) -> Iterator[tuple[MfaRule, str]]:
     """Yield each MFA rule that no longer covers the method, with why it cannot be rebound ("" if it can)."""
 
@@ -250,111 +267,123 @@ def _match_mfa_rules(
     )
     for name, rule in rules.items():
         if server.mfa_rules is None:
-            yield rule, server.why_no_mfa_rules
+            yield rule, server.mfa_rules_error
         elif name not in current:
             if not replaced:
                 yield rule, "the rule no longer exists on the server"
         elif not applies(current[name], method.accessor):
-            yield current[name], method.mismatch or server.denied(rule)
+            yield current[name], method.mismatch or server.denial_reason(rule)
     for name, rule in current.items():
-        referenced = [accessor for accessor in rule.accessors if accessor in later]
+        referenced = [accessor for accessor in rule.accessors if accessor in later_accessors]
         if referenced and name not in rules and not applies(rule, method.accessor):
-            yield rule, _LATER.format(referenced[0])
+            yield rule, _LATER_ACCESSOR_REASON.format(referenced[0])
 
 
-class _Limits:
+class _RestrictionFinder:
     """Finds the restrictions that apply to logins under an alias."""
 
     def __init__(
-        self, method: Method, stored: StoredIdentities, server: Survey, later: Iterable[str]
+        self,
+        method: RestoredAuthMethod,
+        stored: StoredIdentities,
+        server: LiveIdentities,
+        later_accessors: Iterable[str],
     ) -> None:
         self._method = method
         self._stored = stored
         self._directory = server.directory
         self._mfa_rules = [*stored.mfa_rules, *(server.mfa_rules or ())]
         self._server = server
-        self._own_accessors = {method.old_accessor, method.accessor, *later} - {""}
-        self._held = {alias.id for alias in server.aliases or ()}
-        self._parsed: dict[str, list[Rule]] = {}
-        self._verdicts: dict[str, bool] = {}
+        self._own_accessors = {method.old_accessor, method.accessor, *later_accessors} - {""}
+        self._live_alias_ids = {alias.id for alias in server.aliases or ()}
+        self._rules_cache: dict[str, list[Rule]] = {}
+        self._restricts_cache: dict[str, bool] = {}
 
-    def who(self, alias: Alias) -> str:
+    def describe_user(self, alias: Alias) -> str:
         """Describe who logs in under an alias, such as "mallory (entity m.smith)"."""
         owner = self._owner(alias)
         name = owner.name if owner else alias.owner
-        if alias.of_group:
+        if alias.is_group_alias:
             return f"the members of {alias.name} (group {name})"
         return f"{alias.name if self._method.role_ids is None else 'an AppRole'} (entity {name})"
 
-    def of(self, alias: Alias) -> list[str]:
+    def restrictions(self, alias: Alias) -> list[str]:
         """Describe the restrictions on the alias's entity or group, and on all of its parent groups."""
         identities = [*self._with_groups(self._owner(alias), self._directory.group)]
         return [
             *("being disabled" for identity in identities if identity.disabled),
-            *(f"the policy {name}" for name in sorted(_policies(identities)) if self._restricts(name)),
-            *(f"the MFA rule {name}" for name in sorted(_requiring(self._mfa_rules, identities))),
-            *(f"the templates of the policy {name}" for name in self._templated(alias, identities)),
+            *(f"the policy {name}" for name in sorted(_policy_names(identities)) if self._restricts(name)),
+            *(f"the MFA rule {name}" for name in sorted(_mfa_rules_covering(self._mfa_rules, identities))),
+            *(f"the templates of the policy {name}" for name in self._templated_policies(alias, identities)),
         ]
 
-    def deleted(self, alias: Alias) -> list[str]:
+    def deleted_restrictions(self, alias: Alias) -> list[str]:
         """Describe the restrictions that a bound alias loses because a group, policy or MFA rule is gone.
 
         Restrictions that were lifted deliberately, such as by removing the entity from a group, do not count.
         """
         stored = self._stored
         server = self._directory
-        owner = stored.group(alias.owner) if alias.of_group else stored.entity(alias.owner)
+        owner = stored.group(alias.owner) if alias.is_group_alias else stored.entity(alias.owner)
         old_identities = [*self._with_groups(owner, stored.group)]
         via_deleted_groups = [
             identity
             for group in old_identities[1:]
-            if server.lacks_group(group.id)
+            if server.is_group_missing(group.id)
             for identity in self._with_groups(group, stored.group)
         ]
-        policies = {name for name in _policies(via_deleted_groups) if self._restricts(name)}
-        rules = _requiring(stored.mfa_rules, via_deleted_groups) | _requiring(
+        policies = {name for name in _policy_names(via_deleted_groups) if self._restricts(name)}
+        rules = _mfa_rules_covering(stored.mfa_rules, via_deleted_groups) | _mfa_rules_covering(
             self._deleted_mfa_rules, old_identities
         )
-        if not (policies or rules or any(map(server.lacks_policy, _policies(old_identities)))):
+        if not (policies or rules or any(map(server.is_policy_missing, _policy_names(old_identities)))):
             return []
         live_identities = [*self._with_groups(self._owner(alias), self._existing_group)]
         if any(identity.disabled for identity in live_identities):
             return []
-        live_policies = _policies(live_identities)
+        live_policies = _policy_names(live_identities)
         policies -= live_policies
-        policies |= live_policies & {*deleted_limits({*self._method.policies, *live_policies}, server)}
+        policies |= live_policies & {
+            *deleted_restricting_policies({*self._method.policies, *live_policies}, server)
+        }
         live_rules = stored.mfa_rules if self._server.mfa_rules is None else self._server.mfa_rules
-        if _requiring(live_rules, live_identities) or any(map(self._covers_method, live_rules)):
+        if _mfa_rules_covering(live_rules, live_identities) or any(map(self._covers_method, live_rules)):
             rules = set()
         return [
             *(f"the policy {name}" for name in sorted(policies)),
             *(f"the MFA rule {name}" for name in sorted(rules)),
         ]
 
-    def is_held(self, alias: Alias) -> bool:
+    def exists_on_server(self, alias: Alias) -> bool:
         """Return whether the server has the alias."""
-        return alias.id in self._held
+        return alias.id in self._live_alias_ids
 
     def policies_with_old_accessor(self) -> list[str]:
         """Return the policies whose restrictions use a template that contains the old accessor."""
         marker = f"aliases.{self._method.old_accessor}."
         backed_up = (name for name, text in self._stored.policies.items() if marker in text)
-        return sorted(self._having(marker, {*backed_up, *self._method.policies}))
+        return sorted(self._policies_restricting_by(marker, {*backed_up, *self._method.policies}))
 
-    def _templated(self, alias: Alias, identities: Sequence[Identity]) -> list[str]:
+    def _templated_policies(self, alias: Alias, identities: Sequence[Identity]) -> list[str]:
         """Return the roles' policies whose restricting templates resolve differently for a new entity."""
-        entity = identities[0] if identities and not alias.of_group else None
+        entity = identities[0] if identities and not alias.is_group_alias else None
         attributes = {
             "identity.entity.name": entity and not entity.name.startswith("entity_"),
             "identity.entity.metadata.": entity and entity.has_metadata,
-            "identity.groups.": alias.of_group or len(identities) > 1,
+            "identity.groups.": alias.is_group_alias or len(identities) > 1,
             ".custom_metadata.": alias.custom_metadata,
         }
         markers = [marker for marker, present in attributes.items() if present]
-        return sorted({name for marker in markers for name in self._having(marker, self._method.policies)})
+        return sorted(
+            {
+                name
+                for marker in markers
+                for name in self._policies_restricting_by(marker, self._method.policies)
+            }
+        )
 
     @cached_property
-    def _granted(self) -> list[Rule]:
+    def _granted_rules(self) -> list[Rule]:
         return [rule for name in self._method.policies for rule in self._rules(name)]
 
     @cached_property
@@ -369,32 +398,32 @@ class _Limits:
         return method.type in rule.types or bool({method.old_accessor, method.accessor} & {*rule.accessors})
 
     def _existing_group(self, identifier: str) -> Identity | None:
-        return None if self._directory.lacks_group(identifier) else self._directory.group(identifier)
+        return None if self._directory.is_group_missing(identifier) else self._directory.group(identifier)
 
-    def _having(self, marker: str, policies: Iterable[str]) -> Iterator[str]:
+    def _policies_restricting_by(self, marker: str, policies: Iterable[str]) -> Iterator[str]:
         """Yield the policies that have a restricting rule whose path contains `marker`.
 
         A policy's other rules still apply if the template does not resolve.
         """
         for name in policies:
             templated = [rule for rule in self._rules(name) if marker in rule.path]
-            if templated and any(restricting(templated, [*self._granted, *self._rules(name)])):
+            if templated and any(restricting_rules(templated, [*self._granted_rules, *self._rules(name)])):
                 yield name
 
     def _restricts(self, policy: str) -> bool:
-        if policy not in self._verdicts:
-            self._verdicts[policy] = any(restricting(self._rules(policy), self._granted))
-        return self._verdicts[policy]
+        if policy not in self._restricts_cache:
+            self._restricts_cache[policy] = any(restricting_rules(self._rules(policy), self._granted_rules))
+        return self._restricts_cache[policy]
 
     def _rules(self, policy: str) -> list[Rule]:
-        if policy not in self._parsed:
-            self._parsed[policy] = parse_rules(self._directory.policy(policy))
-        return self._parsed[policy]
+        if policy not in self._rules_cache:
+            self._rules_cache[policy] = parse_rules(self._directory.policy(policy))
+        return self._rules_cache[policy]
 
     def _owner(self, alias: Alias) -> Identity | None:
         """Return the alias's entity or group: from the server if it has the alias, else from the backup."""
-        directory: Directory = self._directory if self.is_held(alias) else self._stored
-        return directory.group(alias.owner) if alias.of_group else directory.entity(alias.owner)
+        directory: Directory = self._directory if self.exists_on_server(alias) else self._stored
+        return directory.group(alias.owner) if alias.is_group_alias else directory.entity(alias.owner)
 
     def _with_groups(
         self, owner: Identity | None, find_group: Callable[[str], Identity | None]
@@ -414,11 +443,11 @@ class _Limits:
             pending += (group for group in groups if group and group.accessor not in self._own_accessors)
 
 
-def _policies(identities: Iterable[Identity]) -> set[str]:
+def _policy_names(identities: Iterable[Identity]) -> set[str]:
     return {name.lower() for identity in identities for name in identity.policies}
 
 
-def _requiring(rules: Iterable[MfaRule], identities: Iterable[Identity]) -> set[str]:
+def _mfa_rules_covering(rules: Iterable[MfaRule], identities: Iterable[Identity]) -> set[str]:
     """Return the names of the MFA rules that apply to one of these entities or groups."""
     ids = {identity.id for identity in identities}
     return {rule.name for rule in rules if not ids.isdisjoint(rule.identities)}

@@ -11,11 +11,11 @@ import msgspec
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.secrets.kv import SecretMetadata, Stock
-from bao_backup.core.text import time_in_words
+from bao_backup.core.secrets.kv import SecretMetadata, ValueStatus
+from bao_backup.core.text import format_time
 from bao_backup.core.values import Value
 
-THERE = "there"
+PRESENT = "there"
 DELETED = "deleted"
 DESTROYED = "destroyed"
 
@@ -82,10 +82,10 @@ class BackupTimes(NamedTuple):
     earliest: datetime
     latest: datetime
     #: A version counts as deleted if its time of deletion is not after this.
-    judged: datetime
+    deletion_cutoff: datetime
 
     @classmethod
-    def of(cls, backup: StoredBackup, receipt: Receipt | None) -> BackupTimes:
+    def from_backup(cls, backup: StoredBackup, receipt: Receipt | None) -> BackupTimes:
         """Return the times from the receipt, falling back to those of the stored object.
 
         The receipt is preferred because a key only has the slot, and a run may be hours late.
@@ -112,15 +112,15 @@ class SecretState(Value, frozen=True, kw_only=True, array_like=True):
     settings: bytes
 
 
-def state_of(
-    place: tuple[str, str], metadata: SecretMetadata | None, fields: dict[str, Any] | None, now: datetime
+def build_secret_state(
+    location: tuple[str, str], metadata: SecretMetadata | None, fields: dict[str, Any] | None, now: datetime
 ) -> SecretState:
     """Return the state of the secret at `location` (namespace, path) in a backup taken at `now`."""
-    current = metadata.find(0) if metadata else None
-    presence = Stock.MISSING if fields is None else Stock.THERE
+    current = metadata.find_version(0) if metadata else None
+    presence = ValueStatus.MISSING if fields is None else ValueStatus.PRESENT
     return SecretState(
-        namespace=place[0],
-        path=place[1],
+        namespace=location[0],
+        path=location[1],
         state=presence.describe(current, now) if metadata else presence.value,
         version=metadata.current if metadata else None,
         created=current.created_time if current else "",
@@ -133,12 +133,12 @@ def state_of(
 def find_change(old: SecretState | None, new: SecretState) -> tuple[ChangeKind, list[str]] | None:
     """Return the kind of change from `old` to `new`, with notes, or None if nothing changed."""
     written = old is None or (old.version, old.created) != (new.version, new.created)
-    notes = [f"written {_time(new.created)}"] if written and new.created else []
+    notes = [f"written {_format_timestamp(new.created)}"] if written and new.created else []
     if new.state == DELETED and (written or old is None or old.state != DELETED):
-        notes.append(f"deleted {_time(new.deleted)}")
+        notes.append(f"deleted {_format_timestamp(new.deleted)}")
     if old is None:
         return ChangeKind.APPEARED, notes
-    kind = _kind(old, new, written=written)
+    kind = _classify_change(old, new, written=written)
     if kind is ChangeKind.CHANGED and old.value == new.value and written:
         notes.append("same value")
     if old.settings != new.settings:
@@ -150,7 +150,7 @@ def find_change(old: SecretState | None, new: SecretState) -> tuple[ChangeKind, 
     return None if kind is None else (kind, notes)
 
 
-def find_newer_value(old: SecretState, new: SecretState, metadata: SecretMetadata | None) -> int:
+def find_newer_version(old: SecretState, new: SecretState, metadata: SecretMetadata | None) -> int:
     """Return the version with a lost secret's last value if only the backup of `new` has it, else 0."""
     if new.state == DELETED:
         return (new.version or 0) if new.value != old.value else 0
@@ -164,23 +164,23 @@ def find_newer_value(old: SecretState, new: SecretState, metadata: SecretMetadat
     return 0
 
 
-def find_source(state: SecretState, last: str, alive: str | None) -> str | None:
+def choose_restore_source(state: SecretState, last_backup: str, last_with_value: str | None) -> str | None:
     """Return the key of the backup to restore a secret from, or None if no backup has a value.
 
     `last_backup` is the newest backup with this state. `last_with_value` has an earlier value.
     """
-    if state.state == THERE:
-        return last
-    return alive or (last if state.state == DELETED else None)
+    if state.state == PRESENT:
+        return last_backup
+    return last_with_value or (last_backup if state.state == DELETED else None)
 
 
-def _kind(old: SecretState, new: SecretState, *, written: bool) -> ChangeKind | None:
+def _classify_change(old: SecretState, new: SecretState, *, written: bool) -> ChangeKind | None:
     """Return how a secret's value or state changed, or None. `written` means that it has a new version."""
     if old.state == new.state and old.value == new.value and not written:
         return None
     if new.state in {DELETED, DESTROYED}:
         return ChangeKind(new.state)
-    undeleted = old.state == DELETED and new.state == THERE and not written
+    undeleted = old.state == DELETED and new.state == PRESENT and not written
     return ChangeKind.UNDELETED if undeleted else ChangeKind.CHANGED
 
 
@@ -188,5 +188,5 @@ def _digest(fields: dict[str, Any] | None) -> bytes:
     return hashlib.sha256(msgspec.json.encode(fields, order="deterministic")).digest()
 
 
-def _time(text: str) -> str:
-    return time_in_words(datetime.fromisoformat(text))
+def _format_timestamp(text: str) -> str:
+    return format_time(datetime.fromisoformat(text))

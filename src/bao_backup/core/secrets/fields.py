@@ -14,21 +14,23 @@ from bao_backup.core.secrets.item import Item, same_value
 
 T = TypeVar("T", bound=msgspec.Struct)
 
-UPGRADE = "upgrade bao-backup"
+UPGRADE_HINT = "upgrade bao-backup"
 #: How Go formats a zero duration and a zero time.
-_ZEROS = ("0s", "0001-01-01T00:00:00Z")
+_GO_ZERO_STRINGS = ("0s", "0001-01-01T00:00:00Z")
 
 
 class UnknownFieldsError(ValueError):
     """A record has settings that this program cannot restore. The message names them, without values."""
 
     def __init__(self, names: Collection[str]) -> None:
-        super().__init__(f"this version does not support its value of {', '.join(sorted(names))}; {UPGRADE}")
+        super().__init__(
+            f"this version does not support its value of {', '.join(sorted(names))}; {UPGRADE_HINT}"
+        )
 
 
 def is_set(value: Any) -> bool:
     """Return whether a value from JSON is anything but Go's zero value."""
-    return bool(value) and value not in _ZEROS
+    return bool(value) and value not in _GO_ZERO_STRINGS
 
 
 def differing_fields(
@@ -47,7 +49,7 @@ def differing_fields(
     return sorted(name for name, value in backup.items() if differs(name, value))
 
 
-def split_hidden(
+def split_hidden_fields(
     backup: Mapping[str, Any], server: Mapping[str, Any], hidden: Collection[str]
 ) -> tuple[dict[str, Any], list[str]]:
     """Return the backup's comparable fields, and the sorted names of the set fields that are hidden.
@@ -72,30 +74,30 @@ def split_hidden(
     return visible, sorted(omitted)
 
 
-def check_known(
-    record: Mapping[str, Any], known: Collection[str], defaults: Mapping[str, Any] | None = None
+def reject_unknown_fields(
+    record: Mapping[str, Any], known_names: Collection[str], defaults: Mapping[str, Any] | None = None
 ) -> None:
     """Raise UnknownFieldsError if a field outside `known_names` is set to a non-default value."""
-    if names := differing_fields(unknown_fields(record, known), {}, defaults or {}):
+    if names := differing_fields(unknown_fields(record, known_names), {}, defaults or {}):
         raise UnknownFieldsError(names)
 
 
-def unknown_fields(record: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
+def unknown_fields(record: Mapping[str, Any], known_names: Collection[str]) -> dict[str, Any]:
     """Return the fields that are set and are not in `known_names`."""
-    return {name: value for name, value in record.items() if name not in known and _holds_value(value)}
+    return {name: value for name, value in record.items() if name not in known_names and _holds_value(value)}
 
 
-def decode_record(record: bytes | Mapping[str, Any], form: type[T]) -> T:
+def decode_record(record: bytes | Mapping[str, Any], struct_type: type[T]) -> T:
     """Decode a JSON record, or part of one. Raises UnknownFieldsError or msgspec.DecodeError."""
     fields = msgspec.json.decode(record, type=dict[str, Any]) if isinstance(record, bytes) else record
-    check_known(fields, form.__struct_encode_fields__)
-    return msgspec.convert(fields, form, str_keys=True)
+    reject_unknown_fields(fields, struct_type.__struct_encode_fields__)
+    return msgspec.convert(fields, struct_type, str_keys=True)
 
 
-def unknown_form(name: str, error: Exception | None = None) -> Item:
+def unknown_format_item(name: str, error: Exception | None = None) -> Item:
     """Return an unreadable item for a record that cannot be parsed. Only an UnknownFieldsError is quoted."""
     why = str(error) if isinstance(error, UnknownFieldsError) else "its record has an unknown format"
-    return Item(name, absent=why, unreadable=True)
+    return Item(name, absent_reason=why, unreadable=True)
 
 
 def _holds_value(value: Any) -> bool:

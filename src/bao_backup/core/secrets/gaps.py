@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from bao_backup.core.barrier.keyring import Keyrings
-from bao_backup.core.barrier.record_forms import Form, form_of
+from bao_backup.core.barrier.record_forms import RecordForm, classify_record
 from bao_backup.core.snapshot.entries import Entry
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 
 
 class Gaps:
@@ -33,10 +33,10 @@ class Gaps:
 
     def add(self, path: bytes, value: bytes) -> None:
         """Count a record of an open namespace that no key decrypts."""
-        form = form_of(path, value)
-        if form is Form.BARRIER:
+        form = classify_record(path, value)
+        if form is RecordForm.BARRIER:
             self.damaged = self.damaged or (path, value)
-        elif form is Form.SEAL_WRAPPED:
+        elif form is RecordForm.SEAL_WRAPPED:
             self.wrapped += 1
         else:
             self.unknown += 1
@@ -49,8 +49,8 @@ class Gaps:
             for path in sorted(self.closed)
         ]
         if self.wrapped:
-            count = count_in_words(self.wrapped, "record")
+            count = format_count(self.wrapped, "record")
             warnings.append(f"cannot read {count} with Vault Enterprise's seal wrap, which is not supported")
         if self.unknown:
-            warnings.append(f"cannot read {count_in_words(self.unknown, 'record')} of unknown format")
+            warnings.append(f"cannot read {format_count(self.unknown, 'record')} of unknown format")
         return warnings

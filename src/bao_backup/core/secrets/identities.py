@@ -11,9 +11,9 @@ from bao_backup.core.secrets.areas import read_bucket
 from bao_backup.core.snapshot.protobuf import Fields, bytes_field, number_field, read_message
 
 #: The storage folders of entities, of the aliases of local auth methods, and of groups.
-ENTITIES = "packer/buckets/"
-LOCAL_ALIASES = "packer/local-aliases/"
-GROUPS = "packer/group/"
+ENTITY_FOLDER = "packer/buckets/"
+LOCAL_ALIAS_FOLDER = "packer/local-aliases/"
+GROUP_FOLDER = "packer/group/"
 
 
 class Alias(NamedTuple):
@@ -24,7 +24,7 @@ class Alias(NamedTuple):
     accessor: str
     #: The id of its entity or group.
     owner: str
-    of_group: bool = False
+    is_group_alias: bool = False
     custom_metadata: Mapping[str, str] | None = None
     #: The path of the auth method that has the accessor now. Only a server knows it.
     method: str = ""
@@ -105,63 +105,75 @@ class StoredIdentities:
         """See `Directory`."""
         return self.policies.get(name.lower(), "")
 
-    def take_bucket(self, name: str, text: bytes) -> None:
+    def add_bucket(self, name: str, plaintext: bytes) -> None:
         """Add the contents of an identity engine bucket with the storage path `name`. Raises ValueError."""
-        for fields in read_bucket(text):
-            if name.startswith(GROUPS):
-                self._take_group(fields)
+        for fields in read_bucket(plaintext):
+            if name.startswith(GROUP_FOLDER):
+                self._add_group(fields)
                 continue
-            self.aliases += _aliases(fields.get(1, ()))
-            if name.startswith(ENTITIES):
-                self._take_entity(fields)
+            self.aliases += _parse_aliases(fields.get(1, ()))
+            if name.startswith(ENTITY_FOLDER):
+                self._add_entity(fields)
 
-    def take_mfa_rule(self, text: bytes) -> None:
+    def add_mfa_rule(self, plaintext: bytes) -> None:
         """Add an MFA enforcement message {1: name, 4: accessors, 5: types, 6: groups, 7: entities}."""
-        fields = read_message(text)
-        identities = _texts(fields, 6) + _texts(fields, 7)
-        self.mfa_rules.append(MfaRule(_text(fields, 1), _texts(fields, 4), _texts(fields, 5), identities))
+        fields = read_message(plaintext)
+        identities = _repeated_string_field(fields, 6) + _repeated_string_field(fields, 7)
+        self.mfa_rules.append(
+            MfaRule(
+                _string_field(fields, 1),
+                _repeated_string_field(fields, 4),
+                _repeated_string_field(fields, 5),
+                identities,
+            )
+        )
 
-    def _take_entity(self, fields: Fields) -> None:
+    def _add_entity(self, fields: Fields) -> None:
         """Add an Entity message {1: aliases, 2: id, 3: name, 4: metadata, 8: policies, 11: disabled}."""
-        entity = Identity(_text(fields, 2), _text(fields, 3), _texts(fields, 8), has_metadata=4 in fields)
+        entity = Identity(
+            _string_field(fields, 2),
+            _string_field(fields, 3),
+            _repeated_string_field(fields, 8),
+            has_metadata=4 in fields,
+        )
         self.entities[entity.id] = entity._replace(disabled=bool(number_field(fields, 11)))
 
-    def _take_group(self, fields: Fields) -> None:
+    def _add_group(self, fields: Fields) -> None:
         """Add a Group message {1: id, 2: name, 3: policies, 4: parents, 5: entities, 11: alias}."""
-        aliases = [alias._replace(of_group=True) for alias in _aliases(fields.get(11, ()))]
+        aliases = [alias._replace(is_group_alias=True) for alias in _parse_aliases(fields.get(11, ()))]
         accessor = aliases[0].accessor if aliases else ""
         group = Identity(
-            id=_text(fields, 1),
-            name=_text(fields, 2),
-            policies=_texts(fields, 3),
-            groups=_texts(fields, 4),
+            id=_string_field(fields, 1),
+            name=_string_field(fields, 2),
+            policies=_repeated_string_field(fields, 3),
+            groups=_repeated_string_field(fields, 4),
             accessor=accessor,
         )
         self.groups[group.id] = group
         self.aliases += aliases
-        for member in _texts(fields, 5):
+        for member in _repeated_string_field(fields, 5):
             self.memberships.setdefault(member, []).append(group.id)
 
 
-def _aliases(messages: Iterable[int | bytes]) -> Iterator[Alias]:
+def _parse_aliases(messages: Iterable[int | bytes]) -> Iterator[Alias]:
     """Parse Alias messages {1: id, 2: its entity or group, 4: accessor, 7: name, 12: custom metadata}."""
     for fields in (read_message(message) for message in messages if isinstance(message, bytes)):
         pairs = (read_message(pair) for pair in fields.get(12, ()) if isinstance(pair, bytes))
-        custom = {_text(pair, 1): _text(pair, 2) for pair in pairs} or None
+        custom = {_string_field(pair, 1): _string_field(pair, 2) for pair in pairs} or None
         yield Alias(
-            id=_text(fields, 1),
-            name=_text(fields, 7),
-            accessor=_text(fields, 4),
-            owner=_text(fields, 2),
+            id=_string_field(fields, 1),
+            name=_string_field(fields, 7),
+            accessor=_string_field(fields, 4),
+            owner=_string_field(fields, 2),
             custom_metadata=custom,
         )
 
 
-def _text(fields: Fields, number: int) -> str:
+def _string_field(fields: Fields, number: int) -> str:
     return bytes_field(fields, number).decode("utf-8", "replace")
 
 
-def _texts(fields: Fields, number: int) -> tuple[str, ...]:
+def _repeated_string_field(fields: Fields, number: int) -> tuple[str, ...]:
     return tuple(
         value.decode("utf-8", "replace") for value in fields.get(number, ()) if isinstance(value, bytes)
     )

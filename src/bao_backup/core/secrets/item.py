@@ -14,11 +14,11 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-EXPIRED = (
+EXPIRED_WARNING = (
     "secrets that have expired since the backup are not restored (see the notes in the plan); to restore one "
     "anyway, give its own path, without --recursive"
 )
-_RENEWED = (
+_LIFETIME_RESET_WARNING = (
     "a restored secret does not keep its deletion time: its lifetime starts over, or it has none (see the "
     "notes in the plan)"
 )
@@ -31,7 +31,7 @@ class Stage:
     #: Configuration, and anything that restricts other items.
     RESTRICTION = 200
     #: Items that others refer to, such as a CA.
-    BASIS = 300
+    DEPENDENCY = 300
     ITEM = 400
     #: Items that would hinder the other writes, such as a rate limit.
     LAST = 900
@@ -49,22 +49,22 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     #: When its version was created, in the server's time format. Empty for unversioned items.
     created: str = ""
     #: The deletion time of its version, in the same form. Empty if it has none.
-    ends: str = ""
+    deletion_time: str = ""
     #: Why it is not restored, such as "version 2 was deleted in the backup". Empty if it is alive.
-    absent: str = ""
-    #: Whether it was alive, but the backup's value cannot be read. `absent` says so.
+    absent_reason: str = ""
+    #: Whether it was alive, but the backup's value cannot be read. `absent_reason` says so.
     unreadable: bool = False
     #: A remark for the plan, such as which parts cannot be restored.
     note: str = ""
-    #: Whether it was alive, but no restore can write it. `absent` says why.
+    #: Whether it was alive, but no restore can write it. `absent_reason` says why.
     left_out: bool = False
     stage: int = Stage.ITEM
     #: A name prefix. If this item is not restored, items of later stages with this prefix are held back.
     guards: str = ""
     #: Whether it is included implicitly with another item. If so, it never overwrites the server's item.
-    beside: bool = False
+    implicit: bool = False
     #: Whether it was requested individually, by name.
-    named: bool = False
+    requested_by_name: bool = False
     #: Whether `guards` applies. If not, it holds back only the items that need it.
     blocks: bool = True
     #: The server paths of its dependencies, from earlier stages. If one is not restored, this item is held
@@ -82,56 +82,60 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
         return f"Item({self.name!r})"
 
 
-def differing(ours: Mapping[str, Any], theirs: Mapping[str, Any]) -> list[str]:
+def differing_keys(left: Mapping[str, Any], right: Mapping[str, Any]) -> list[str]:
     """Return the sorted keys whose values differ, or that only one mapping has."""
-    shared = ours.keys() & theirs.keys()
+    shared = left.keys() & right.keys()
     return sorted(
-        name for name in {*ours, *theirs} if name not in shared or not same_value(ours[name], theirs[name])
+        name for name in {*left, *right} if name not in shared or not same_value(left[name], right[name])
     )
 
 
-def same_value(ours: Any, theirs: Any, *, rounded: bool = False) -> bool:
+def same_value(left: Any, right: Any, *, rounded: bool = False) -> bool:
     """Return whether two JSON values are equal. Unlike in Python, true is not 1.
 
     With `rounded`, numbers are compared as 64-bit floats, which is how KV version 2 returns them.
     """
-    if isinstance(ours, dict) and isinstance(theirs, dict):
-        return ours.keys() == theirs.keys() and all(
-            same_value(value, theirs[name], rounded=rounded) for name, value in ours.items()
+    if isinstance(left, dict) and isinstance(right, dict):
+        return left.keys() == right.keys() and all(
+            same_value(value, right[name], rounded=rounded) for name, value in left.items()
         )
-    if isinstance(ours, list) and isinstance(theirs, list):
-        return len(ours) == len(theirs) and all(
-            same_value(*pair, rounded=rounded) for pair in zip(ours, theirs, strict=True)
+    if isinstance(left, list) and isinstance(right, list):
+        return len(left) == len(right) and all(
+            same_value(*pair, rounded=rounded) for pair in zip(left, right, strict=True)
         )
-    left_number = _number(ours)
-    right_number = _number(theirs)
+    left_number = _as_decimal(left)
+    right_number = _as_decimal(right)
     if left_number is not None and right_number is not None:
         return float(left_number) == float(right_number) if rounded else left_number == right_number
-    return type(ours) is type(theirs) and bool(ours == theirs)
+    return type(left) is type(right) and bool(left == right)
 
 
-def _number(value: Any) -> Decimal | None:
+def _as_decimal(value: Any) -> Decimal | None:
     if isinstance(value, msgspec.Raw):  # a fraction, as it was written
         return Decimal(bytes(value).decode())
     return Decimal(str(value)) if type(value) in (int, float) else None
 
 
-def in_folder(item: Item, now: datetime) -> Item:
+def skip_if_expired(item: Item, now: datetime) -> Item:
     """Mark an item of a recursive restore as absent if it has expired since the backup.
 
     It would be gone by now even without the data loss. An item that expires later gets a warning that its
     lifetime is reset.
     """
-    if not item.ends or item.absent:
+    if not item.deletion_time or item.absent_reason:
         return item
-    if datetime.fromisoformat(item.ends) > now:
-        return replace(item, plan_warning=item.plan_warning or _RENEWED)
-    return Item(item.name, ends=item.ends, absent=f"expired at {item.ends}, after the backup")
+    if datetime.fromisoformat(item.deletion_time) > now:
+        return replace(item, plan_warning=item.plan_warning or _LIFETIME_RESET_WARNING)
+    return Item(
+        item.name,
+        deletion_time=item.deletion_time,
+        absent_reason=f"expired at {item.deletion_time}, after the backup",
+    )
 
 
-def named_alone(item: Item, now: datetime) -> Item:
+def note_if_expired(item: Item, now: datetime) -> Item:
     """Add a note to an item that was requested by name, if it has expired. It is still restored."""
-    if not item.ends or datetime.fromisoformat(item.ends) > now:
+    if not item.deletion_time or datetime.fromisoformat(item.deletion_time) > now:
         return item
-    note = f"this version expired or was deleted at {item.ends}; the restore makes it readable again"
+    note = f"this version expired or was deleted at {item.deletion_time}; the restore makes it readable again"
     return replace(item, note="; ".join(filter(None, (note, item.note))))

@@ -36,13 +36,13 @@ VERSIONS = b"versions/"
 #: The known fields of a secret's metadata. Vault's 11 is its last author; OpenBao's 401 counts the writes.
 _METADATA_FIELDS = frozenset({*range(1, 12), 400, 401})
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_NANOSECONDS = 1_000_000_000
+_NANOSECONDS_PER_SECOND = 1_000_000_000
 #: Keeps fractions as they are written: a float would lose digits.
-_FIELDS = msgspec.json.Decoder(dict[str, Any], float_hook=msgspec.Raw)
+_JSON_OBJECT_DECODER = msgspec.json.Decoder(dict[str, Any], float_hook=msgspec.Raw)
 
 #: The record with the key that encrypts names. It is stored before the metadata.
 NAME_KEYS = b"archive/metadata"
-_DIGITS = (string.digits + string.ascii_lowercase + string.ascii_uppercase).encode()
+_BASE62_DIGITS = (string.digits + string.ascii_lowercase + string.ascii_uppercase).encode()
 
 
 class VersionState(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -65,21 +65,21 @@ class VersionState(Value, frozen=True, kw_only=True, omit_defaults=False):
         return "deleted" if self.is_deleted(now) else "there"
 
 
-class Stock(StrEnum):
+class ValueStatus(StrEnum):
     """Whether a backup holds the value of a secret."""
 
-    THERE = "there"
+    PRESENT = "there"
     MISSING = "no value"
     UNREADABLE = "unreadable"
 
     @classmethod
-    def of(cls, value: object | None) -> Stock:
+    def from_value(cls, value: object | None) -> ValueStatus:
         """Return the status of an existing record, given its decrypted value or None."""
-        return cls.UNREADABLE if value is None else cls.THERE
+        return cls.UNREADABLE if value is None else cls.PRESENT
 
     def describe(self, state: VersionState | None, now: datetime) -> str:
         """Describe the state of a version. It is "there" or "deleted" only if its value can be read."""
-        if state and (state.destroyed or self is Stock.THERE):
+        if state and (state.destroyed or self is ValueStatus.PRESENT):
             return state.describe(now)
         return self.value
 
@@ -112,7 +112,7 @@ class SecretMetadata(Value, frozen=True, kw_only=True):
         }
         return {name: value for name, value in settings.items() if value}
 
-    def find(self, version: int) -> VersionState | None:
+    def find_version(self, version: int) -> VersionState | None:
         """Return this version (0 means the current one), or None if the metadata does not list it."""
         wanted = version or self.current
         return next((state for state in self.versions if state.version == wanted), None)
@@ -136,15 +136,15 @@ class Secret:
         return self.settings.get("custom_metadata")
 
 
-def read_metadata(text: bytes) -> SecretMetadata | None:
+def read_metadata(plaintext: bytes) -> SecretMetadata | None:
     """Parse a decrypted record below `metadata/`. Return None if it has another format."""
     try:
-        fields = read_message(text)
+        fields = read_message(plaintext)
         name = bytes_field(fields, 1).decode()
-        versions = [_read_state(read_message(entry)) for entry in _messages(fields, 2)]
+        versions = [_parse_version_state(read_message(entry)) for entry in _repeated_messages(fields, 2)]
         custom = {
             bytes_field(pair, 1).decode(): bytes_field(pair, 2).decode()
-            for pair in map(read_message, _messages(fields, 10))
+            for pair in map(read_message, _repeated_messages(fields, 10))
         }
         lifetime = number_field(read_message(bytes_field(fields, 9)), 1) if 9 in fields else 0
     except (NotProtobufError, UnicodeDecodeError):
@@ -171,36 +171,36 @@ def version_path(salt: bytes, name: str, version: int) -> bytes:
     return VERSIONS + f"{digest[:3]}/{digest[3:]}".encode()
 
 
-def read_version(text: bytes) -> dict[str, Any] | None:
+def read_version(plaintext: bytes) -> dict[str, Any] | None:
     """Parse the value in a decrypted record below `versions/`. Return None if it has another format."""
     try:
-        return read_data(bytes_field(read_message(text), 1))
+        return parse_json_object(bytes_field(read_message(plaintext), 1))
     except NotProtobufError:
         return None
 
 
-def read_data(text: bytes) -> dict[str, Any] | None:
+def parse_json_object(plaintext: bytes) -> dict[str, Any] | None:
     """Parse a JSON object, such as a secret's fields. Return None for anything else."""
     try:
-        return _FIELDS.decode(text)
+        return _JSON_OBJECT_DECODER.decode(plaintext)
     except (ValueError, RecursionError):
         return None
 
 
-def _read_state(pair: Fields) -> VersionState:
+def _parse_version_state(pair: Fields) -> VersionState:
     """Parse an entry of the version map {1: number, 2: {1: created, 2: deleted, 3: destroyed}}."""
     state = read_message(bytes_field(pair, 2))
     return VersionState(
         version=number_field(pair, 1),
-        created_time=_read_time(bytes_field(state, 1)),
-        deletion_time=_read_time(bytes_field(state, 2)),
+        created_time=_format_timestamp(bytes_field(state, 1)),
+        deletion_time=_format_timestamp(bytes_field(state, 2)),
         destroyed=bool(number_field(state, 3)),
     )
 
 
-def _read_time(text: bytes) -> str:
+def _format_timestamp(message: bytes) -> str:
     """Format a protobuf timestamp as Go does: RFC 3339 with nanoseconds, without trailing zeros."""
-    fields = read_message(text)
+    fields = read_message(message)
     seconds = number_field(fields, 1)
     nanoseconds = number_field(fields, 2)
     if not seconds:
@@ -209,11 +209,11 @@ def _read_time(text: bytes) -> str:
         moment = (_EPOCH + timedelta(seconds=seconds)).replace(tzinfo=None).isoformat()
     except OverflowError:
         return ""
-    fraction = f".{nanoseconds % _NANOSECONDS:09}".rstrip("0") if nanoseconds else ""
+    fraction = f".{nanoseconds % _NANOSECONDS_PER_SECOND:09}".rstrip("0") if nanoseconds else ""
     return f"{moment}{fraction}Z"
 
 
-def _messages(fields: Fields, number: int) -> list[bytes]:
+def _repeated_messages(fields: Fields, number: int) -> list[bytes]:
     return [value for value in fields.get(number, []) if isinstance(value, bytes)]
 
 
@@ -225,10 +225,10 @@ class _Archive(msgspec.Struct):
     keys: list[_Key]
 
 
-def read_name_key(text: bytes) -> bytes | None:
+def read_name_key(plaintext: bytes) -> bytes | None:
     """Return the key in the decrypted `NAME_KEYS` record, or None unless it holds exactly one."""
     try:
-        keys = [entry.key for entry in msgspec.json.decode(text, type=_Archive).keys if entry.key]
+        keys = [entry.key for entry in msgspec.json.decode(plaintext, type=_Archive).keys if entry.key]
     except (ValueError, RecursionError):
         return None
     return keys[0] if len(keys) == 1 else None
@@ -255,6 +255,6 @@ def _base62(data: bytes) -> bytes:
     number = int.from_bytes(data, "big")
     digits = bytearray()
     while number:
-        number, digit = divmod(number, len(_DIGITS))
-        digits.append(_DIGITS[digit])
+        number, digit = divmod(number, len(_BASE62_DIGITS))
+        digits.append(_BASE62_DIGITS[digit])
     return bytes(reversed(digits))

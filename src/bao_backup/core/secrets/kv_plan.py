@@ -9,23 +9,23 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from bao_backup.core.secrets.item import Item, differing
-from bao_backup.core.secrets.plan import Found, Presence
+from bao_backup.core.secrets.item import Item, differing_keys
+from bao_backup.core.secrets.plan import Comparison, Presence
 
-_LIFETIME = "delete_version_after"
+_LIFETIME_FIELD = "delete_version_after"
 #: The value that resets each setting.
 _DEFAULTS: dict[str, Any] = {
     "custom_metadata": {},
     "max_versions": 0,
     "cas_required": False,
-    _LIFETIME: 0,
+    _LIFETIME_FIELD: 0,
     "metadata_cas_required": False,
 }
 #: A part of a duration as Go prints it. The engine keeps whole seconds.
-_DURATION = re.compile(r"(\d+)([hms])")
-_SECONDS = {"h": 3600, "m": 60, "s": 1}
+_DURATION_PART_PATTERN = re.compile(r"(\d+)([hms])")
+_SECONDS_PER_UNIT = {"h": 3600, "m": 60, "s": 1}
 #: The number of versions that a secret keeps if neither it nor its engine sets a limit.
-_DEFAULT_LIMIT = 10
+_DEFAULT_MAX_VERSIONS = 10
 
 
 class EngineConfig(msgspec.Struct):
@@ -60,11 +60,11 @@ class ServerMetadata(msgspec.Struct):
     def settings(self) -> dict[str, Any]:
         """The non-default settings, in the format of `Item.settings`."""
         settings = {name: getattr(self, name) for name in _DEFAULTS}
-        settings[_LIFETIME] = _seconds(self.delete_version_after)
+        settings[_LIFETIME_FIELD] = _parse_duration(self.delete_version_after)
         return {name: value for name, value in settings.items() if value}
 
     @property
-    def written(self) -> str:
+    def current_created_time(self) -> str:
         """When the current version was written."""
         return self._current.created_time
 
@@ -76,7 +76,7 @@ class ServerMetadata(msgspec.Struct):
         return f"deleted as of {self._current.deletion_time}" if self._current.deletion_time else ""
 
     @property
-    def recoverable(self) -> list[int]:
+    def recoverable_versions(self) -> list[int]:
         """The sorted numbers of the versions that have a value, deleted ones included."""
         return sorted(number for number, version in (self.versions or {}).items() if not version.destroyed)
 
@@ -85,16 +85,16 @@ class ServerMetadata(msgspec.Struct):
         return (self.versions or {}).get(self.current_version, _Version())
 
 
-class Held(Enum):
+class ValueMatch(Enum):
     """How the server's current version compares with the backup's value."""
 
     #: There is none, or it is deleted or destroyed.
-    NOTHING = auto()
+    ABSENT = auto()
     SAME = auto()
-    OTHER = auto()
+    DIFFERENT = auto()
 
 
-class Write(NamedTuple):
+class KvWrite(NamedTuple):
     """One write request to a KV version 2 engine."""
 
     #: "data" or "metadata".
@@ -102,9 +102,14 @@ class Write(NamedTuple):
     body: dict[str, Any]
 
 
-def compare(
-    item: Item, metadata: ServerMetadata | None, held: Held, engine: EngineConfig | None, *, overwrite: bool
-) -> Found:
+def compare_secret(
+    item: Item,
+    metadata: ServerMetadata | None,
+    current: ValueMatch,
+    engine: EngineConfig | None,
+    *,
+    overwrite: bool,
+) -> Comparison:
     """Compare an item with the server's secret, and work out what a write would change.
 
     User-defined metadata is replaced only with `overwrite`. `engine` is None if the engine's settings are
@@ -115,8 +120,8 @@ def compare(
     server_settings = server.settings
     if server.metadata_cas_required is None:
         backup_settings.pop("metadata_cas_required", None)
-    changed = differing(backup_settings, server_settings)
-    unfinished = _is_unfinished(item, server, held) and not server_settings.keys() & changed
+    changed = differing_keys(backup_settings, server_settings)
+    unfinished = _is_unfinished(item, server, current) and not server_settings.keys() & changed
     writes_metadata = overwrite or unfinished
     state = {
         "exists": metadata is not None,
@@ -124,22 +129,24 @@ def compare(
         "deletion": server.deletion,
         "metadataVersion": server.current_metadata_version,
         "settings": server_settings,
-        "value": held is not Held.SAME,
-        "stays": server.current_version not in pushed_out(server, engine),
+        "value": current is not ValueMatch.SAME,
+        "stays": server.current_version not in evicted_versions(server, engine),
         "changes": changed if writes_metadata else [],
     }
     # A deleted value cannot be read, so only its time shows whether it is the backup's.
-    lost = held is Held.NOTHING and (not server.current_version or server.written == item.created)
+    lost = current is ValueMatch.ABSENT and (
+        not server.current_version or server.current_created_time == item.created
+    )
     notes = []
     warnings = []
     losses = []
-    if held is not Held.SAME:
-        notes.append(_describe_version(server, held, lost=lost))
+    if current is not ValueMatch.SAME:
+        notes.append(_describe_version(server, current, lost=lost))
         effective_settings = backup_settings if writes_metadata else server_settings
-        warnings.append(describe_lifetime(item, _lifetime(effective_settings, engine)))
-        losses.append(_describe_pushed_out(server, engine))
+        warnings.append(describe_lifetime(item, _effective_lifetime(effective_settings, engine)))
+        losses.append(_describe_evicted(server, engine))
     if changed and unfinished:
-        notes.append(f"{'it lacks only' if held is Held.SAME else 'with'} {', '.join(changed)}")
+        notes.append(f"{'it lacks only' if current is ValueMatch.SAME else 'with'} {', '.join(changed)}")
     elif changed and (writes_metadata or not lost):
         notes.append(f"different {', '.join(changed)} on the server")
     if changed and not writes_metadata:
@@ -148,57 +155,62 @@ def compare(
         losses.append(f"the write replaces the server's {', '.join(replaced)}")
     if lost or (changed and unfinished):
         presence = Presence.MISSING
-    elif changed or held is not Held.SAME:
+    elif changed or current is not ValueMatch.SAME:
         presence = Presence.DIFFERENT
     else:
         presence = Presence.SAME
     guarded = metadata is None and not changed
-    return Found(
-        presence, state, note=_join(notes), warning=_join(warnings), guarded=guarded, loss=_join(losses)
+    return Comparison(
+        presence,
+        state,
+        note=_join_notes(notes),
+        warning=_join_notes(warnings),
+        guarded=guarded,
+        loss=_join_notes(losses),
     )
 
 
-def unstored_metadata(item: Item, seen: Found, metadata: ServerMetadata) -> list[str]:
+def unstored_metadata(item: Item, planned: Comparison, metadata: ServerMetadata) -> list[str]:
     """Return the names of the metadata fields that were written, but still differ on the server."""
-    written = {*seen.state["changes"]}
+    written = {*planned.state["changes"]}
     if metadata.metadata_cas_required is None:  # the plan has warned that Vault drops it
         written.discard("metadata_cas_required")
-    return [name for name in differing(item.settings, metadata.settings) if name in written]
+    return [name for name in differing_keys(item.settings, metadata.settings) if name in written]
 
 
-def pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> list[int]:
+def evicted_versions(server: ServerMetadata, engine: EngineConfig | None) -> list[int]:
     """Return the recoverable versions that writing one more version would destroy.
 
     If `engine` is None, assume the worst case.
     """
     # Servers take the higher of the two limits.
-    limit = max(there.max_versions, engine.max_versions if engine else 1) or _DEFAULT_LIMIT
-    return [number for number in there.recoverable if number <= there.current_version + 1 - limit]
+    limit = max(server.max_versions, engine.max_versions if engine else 1) or _DEFAULT_MAX_VERSIONS
+    return [number for number in server.recoverable_versions if number <= server.current_version + 1 - limit]
 
 
 def describe_lifetime(item: Item, seconds: int) -> str:
     """Describe how the restored value's lifetime (`seconds`, 0 for none) differs from the backup's."""
-    if not (seconds or item.ends):
+    if not (seconds or item.deletion_time):
         return ""
     deletion = f"is deleted {seconds} s after the write" if seconds else "has no deletion time"
-    return f"the restored value {deletion}; deletion time in the backup: {item.ends or 'none'}"
+    return f"the restored value {deletion}; deletion time in the backup: {item.deletion_time or 'none'}"
 
 
-def _describe_version(there: ServerMetadata, held: Held, *, lost: bool) -> str:
+def _describe_version(server: ServerMetadata, current: ValueMatch, *, lost: bool) -> str:
     """Describe the server's current version. `lost` means that it is the backup's own, but gone."""
-    number = there.current_version
+    number = server.current_version
     if not number:
         return ""
-    if held is Held.OTHER:
+    if current is ValueMatch.DIFFERENT:
         return f"version {number} on the server has a different value"
-    state = "deleted" if number in there.recoverable else "destroyed"
+    state = "deleted" if number in server.recoverable_versions else "destroyed"
     undo = f": kv undelete -versions={number} restores it" if state == "deleted" else ""
     mismatch = "" if lost else "not the one in the backup, and "
     return f"version {number} on the server is {mismatch}{state}{undo}"
 
 
-def _describe_pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> str:
-    numbers = pushed_out(there, engine)
+def _describe_evicted(server: ServerMetadata, engine: EngineConfig | None) -> str:
+    numbers = evicted_versions(server, engine)
     if not numbers:
         return ""
     versions = f"version {numbers[0]}" if len(numbers) == 1 else f"versions {numbers[0]} to {numbers[-1]}"
@@ -210,48 +222,52 @@ def _describe_pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> 
     return f"the write destroys {versions} (max_versions)"
 
 
-def _lifetime(settings: dict[str, Any], engine: EngineConfig | None) -> int:
+def _effective_lifetime(settings: dict[str, Any], engine: EngineConfig | None) -> int:
     """Return a new version's lifetime in seconds: the shorter of the secret's and the engine's, or 0."""
     engine_lifetime = engine.delete_version_after if engine else ""
     if engine_lifetime.startswith("-"):
         return 0
-    return min(filter(None, (settings.get(_LIFETIME, 0), _seconds(engine_lifetime))), default=0)
+    return min(filter(None, (settings.get(_LIFETIME_FIELD, 0), _parse_duration(engine_lifetime))), default=0)
 
 
-def _seconds(duration: str) -> int:
-    return sum(int(count) * _SECONDS[unit] for count, unit in _DURATION.findall(duration))
+def _parse_duration(duration: str) -> int:
+    return sum(
+        int(count) * _SECONDS_PER_UNIT[unit] for count, unit in _DURATION_PART_PATTERN.findall(duration)
+    )
 
 
-def _join(notes: Sequence[str]) -> str:
+def _join_notes(notes: Sequence[str]) -> str:
     return "; ".join(filter(None, notes))
 
 
-def _is_unfinished(item: Item, there: ServerMetadata, held: Held) -> bool:
+def _is_unfinished(item: Item, server: ServerMetadata, current: ValueMatch) -> bool:
     """Return whether the server's secret has no version yet, or looks like an interrupted restore.
 
     That is the case if it was recreated with the backup's value and has not been modified since.
     """
-    recreated = there.current_version == 1 and there.written != item.created
-    return not there.current_version or (
-        held is Held.SAME and recreated and there.updated_time == there.written
+    recreated = server.current_version == 1 and server.current_created_time != item.created
+    return not server.current_version or (
+        current is ValueMatch.SAME and recreated and server.updated_time == server.current_created_time
     )
 
 
-def writes_of(item: Item, found: Found) -> list[Write]:
+def plan_writes(item: Item, comparison: Comparison) -> list[KvWrite]:
     """Return the write requests for one secret, in order.
 
     The value comes before the metadata: its check-and-set then protects both, and a lower `max_versions`
     destroys no version. Only the lifetime comes first, because a version gets it when it is written.
     """
-    state = found.state
+    state = comparison.state
     changes = {name: item.settings.get(name, _DEFAULTS[name]) for name in state["changes"]}
     revision = state["metadataVersion"]
     writes = []
     if state["value"]:
-        if _LIFETIME in changes:
-            writes.append(Write("metadata", {_LIFETIME: changes.pop(_LIFETIME), "metadata_cas": revision}))
+        if _LIFETIME_FIELD in changes:
+            writes.append(
+                KvWrite("metadata", {_LIFETIME_FIELD: changes.pop(_LIFETIME_FIELD), "metadata_cas": revision})
+            )
             revision += 1
-        writes.append(Write("data", {"options": {"cas": state["version"]}, "data": item.data}))
+        writes.append(KvWrite("data", {"options": {"cas": state["version"]}, "data": item.data}))
     if changes:
-        writes.append(Write("metadata", {**changes, "metadata_cas": revision}))
+        writes.append(KvWrite("metadata", {**changes, "metadata_cas": revision}))
     return writes

@@ -9,7 +9,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotInBackupError
 
 
-class Place(NamedTuple):
+class RestoreLocation(NamedTuple):
     """A folder in a server, or one item in it. All paths begin at the root namespace."""
 
     #: The namespace in which the engine is looked up. The path may continue through child namespaces.
@@ -31,12 +31,14 @@ class Place(NamedTuple):
         return self.folder + self.name
 
     @property
-    def policies(self) -> str:
+    def policies_path(self) -> str:
         """The path of the namespace's policies if this is a policy location. Empty for secrets."""
         return self.engine if self.engine.endswith(POLICIES) else ""
 
 
-def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namespace: str = "") -> Place:
+def resolve_location(
+    mount: Mount, name: str, *, recursive: bool, into: str = "", namespace: str = ""
+) -> RestoreLocation:
     """Return the location to restore a secret or a folder to. Raises ConfigurationError.
 
     Args:
@@ -55,7 +57,7 @@ def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namesp
         namespace = "" if into.startswith("/") else namespace
         path = namespace + into.removeprefix("/")
         engine = ""
-        _check(into)
+        _validate_into_path(into)
         if path.endswith("/") and not recursive:
             path += name.rpartition("/")[2]
         hint = "check the --into path, or create the engine with bao secrets enable"
@@ -74,10 +76,10 @@ def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namesp
         engine = f"{prefix}/{POLICIES}"[1:]
         path = engine + policy_name.lower()  # as servers do
     folder, slash, basename = path.rpartition("/")
-    return Place(namespace, folder + slash, basename, engine, hint, mount.version)
+    return RestoreLocation(namespace, folder + slash, basename, engine, hint, mount.version)
 
 
-def _check(into: str) -> None:
+def _validate_into_path(into: str) -> None:
     if {"", ".", ".."} & set(into.removeprefix("/").removesuffix("/").split("/")):
         why = 'the path has an empty, "." or ".." segment'
         raise ConfigurationError(

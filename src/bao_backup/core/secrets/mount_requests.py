@@ -11,7 +11,12 @@ from typing import Any
 from msgspec.structs import replace
 
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.secrets.fields import UnknownFieldsError, check_known, differing_fields, unknown_form
+from bao_backup.core.secrets.fields import (
+    UnknownFieldsError,
+    differing_fields,
+    reject_unknown_fields,
+    unknown_format_item,
+)
 from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.roles import is_auth
 
@@ -25,20 +30,20 @@ _LOCKOUT_FIELDS = {
     "lockout_counter_reset": "user_lockout_counter_reset_duration",
     "disable_lockout": "user_lockout_disable",
 }
-_NEW_METHOD = "its tokens stay revoked, and it gets a new accessor"
-_NANO = 10**9
+_NEW_AUTH_METHOD_NOTE = "its tokens stay revoked, and it gets a new accessor"
+_NANOSECONDS_PER_SECOND = 10**9
 
-LIFETIMES = ("default_lease_ttl", "max_lease_ttl")
+TTL_FIELDS = ("default_lease_ttl", "max_lease_ttl")
 #: Vault-only tuning fields -> their default values.
 _DEFAULTS: Mapping[str, Any] = {"identity_token_key": "default"}
 #: Servers take these under another name, and return them as the type.
-_ALIASES = ("type", "plugin_name")
+_TYPE_FIELDS = ("type", "plugin_name")
 
 
 def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
     """Return the item that enables a mount. Its name is the API path of that request."""
     config = {name: value for name, value in entry["config"].items() if value and name != _LOCKOUT}
-    config |= {name: f"{value // _NANO}s" for name, value in mount.lifetimes}
+    config |= {name: f"{value // _NANOSECONDS_PER_SECOND}s" for name, value in mount.lifetimes}
     if "token_type" in config:
         config["token_type"] = _TOKEN_TYPES.get(config["token_type"], config["token_type"])
     body = {name: value for name, value in entry.items() if value} | {"type": mount.type, "config": config}
@@ -46,19 +51,19 @@ def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
         f"enables the {mount.type} {'auth method' if is_auth(mount) else 'engine'} with its original tuning"
     )
     if is_auth(mount):
-        caveat = _NEW_METHOD
+        caveat = _NEW_AUTH_METHOD_NOTE
     elif mount.is_kv:
         caveat = ""
     else:
         caveat = "earlier leases are not restored"
     note = "; ".join(filter(None, (summary, caveat)))
-    return Item(mount_call(mount), body, note=note, stage=Stage.MOUNT, guards=mount.full_path)
+    return Item(mount_api_path(mount), body, note=note, stage=Stage.MOUNT, guards=mount.full_path)
 
 
-def other_lifetimes(mount: Mount, path: str, config: Mapping[str, Any]) -> Iterator[str]:
+def ttl_warnings(mount: Mount, path: str, config: Mapping[str, Any]) -> Iterator[str]:
     """Yield a warning for each TTL of `mount` that differs in the `config` of the server's mount."""
     for name, value in mount.lifetimes:
-        seconds = value // _NANO
+        seconds = value // _NANOSECONDS_PER_SECOND
         if seconds != config.get(name, seconds):
             yield (
                 f"warning: {path} lacks the backup's tuning {name}={seconds}s, so what it issues may have a "
@@ -74,21 +79,24 @@ def lockout_item(mount: Mount, entry: Mapping[str, Any]) -> Item | None:
     stored = entry["config"].get(_LOCKOUT)
     if not stored:
         return None
-    path = f"{mount_call(mount)}/tune"
+    path = f"{mount_api_path(mount)}/tune"
     try:
-        check_known(stored, _LOCKOUT_FIELDS)
+        reject_unknown_fields(stored, _LOCKOUT_FIELDS)
     except UnknownFieldsError as error:
-        return replace(unknown_form(path, error), stage=Stage.RESTRICTION, guards=mount.full_path)
+        return replace(unknown_format_item(path, error), stage=Stage.RESTRICTION, guards=mount.full_path)
     fields = {
         api_name: stored[stored_name]
         for stored_name, api_name in _LOCKOUT_FIELDS.items()
         if stored_name in stored
     }
-    fields = {name: value // _NANO if name.endswith("duration") else value for name, value in fields.items()}
+    fields = {
+        name: value // _NANOSECONDS_PER_SECOND if name.endswith("duration") else value
+        for name, value in fields.items()
+    }
     return Item(path, fields, stage=Stage.RESTRICTION, guards=mount.full_path)
 
 
-def mount_call(mount: Mount) -> str:
+def mount_api_path(mount: Mount) -> str:
     """Return the API path that enables a mount, including its namespace."""
     return f"{mount.namespace}sys/{'' if is_auth(mount) else 'mounts/'}{mount.path[:-1]}"
 
@@ -105,15 +113,15 @@ def namespace_item(path: str, metadata: Mapping[str, str]) -> Item:
     return Item(f"{parent}{slash}sys/namespaces/{name}", body, note=note, stage=depth, guards=path)
 
 
-def other_tuning(request: Mapping[str, Any], entry: Mapping[str, Any]) -> list[str]:
+def differing_tuning(request: Mapping[str, Any], entry: Mapping[str, Any]) -> list[str]:
     """Return the sorted names of the request's settings that differ in the server's mount table entry."""
-    wanted = _flat(request)
-    wanted |= {name: int(wanted[name].removesuffix("s")) for name in LIFETIMES if name in wanted}
-    return differing_fields(wanted, _flat(entry), _DEFAULTS)
+    wanted = _flatten_mount(request)
+    wanted |= {name: int(wanted[name].removesuffix("s")) for name in TTL_FIELDS if name in wanted}
+    return differing_fields(wanted, _flatten_mount(entry), _DEFAULTS)
 
 
-def _flat(mount: Mapping[str, Any]) -> dict[str, Any]:
+def _flatten_mount(mount: Mapping[str, Any]) -> dict[str, Any]:
     """Merge a mount's `config` and `options` into its top-level fields, and drop its type."""
     options = {f"options.{name}": value for name, value in (mount.get("options") or {}).items()}
     fields = {**mount, **(mount.get("config") or {}), **options}
-    return {name: value for name, value in fields.items() if name not in (*_ALIASES, "config", "options")}
+    return {name: value for name, value in fields.items() if name not in (*_TYPE_FIELDS, "config", "options")}

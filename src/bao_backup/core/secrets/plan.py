@@ -15,9 +15,9 @@ from bao_backup.core.secrets.item import Item
 from bao_backup.core.values import Value
 
 #: Why a planned write is skipped.
-CONFLICT = "another client wrote to it during the restore"
+CONFLICT_REASON = "another client wrote to it during the restore"
 #: The `Comparison.loss` of items for which the server keeps no versions.
-REPLACED = "the write destroys the server's value: no older version is kept"
+UNVERSIONED_LOSS = "the write destroys the server's value: no older version is kept"
 
 
 class Incomplete(str):
@@ -39,7 +39,7 @@ class Presence(StrEnum):
     NOT_COMPARED = "not compared"
 
 
-class Found(msgspec.Struct, frozen=True, array_like=True):
+class Comparison(msgspec.Struct, frozen=True, array_like=True):
     """The result of comparing an item with the server. The item is written only if this has not changed."""
 
     presence: Presence
@@ -61,7 +61,7 @@ class Found(msgspec.Struct, frozen=True, array_like=True):
     displaced: bool = False
 
 
-class Right(NamedTuple):
+class PathCapability(NamedTuple):
     """A capability that a token needs on a path of the API. The path begins with its namespace."""
 
     path: str
@@ -104,28 +104,34 @@ class Step(Value, frozen=True, kw_only=True, omit_defaults=False):
     note: str = ""
 
 
-def decide(item: Item, found: Found | None, *, overwrite: bool, force: bool = False) -> Action:
+def decide_action(
+    item: Item, comparison: Comparison | None, *, overwrite: bool, force: bool = False
+) -> Action:
     """Return the action for an item. `comparison` is None for an absent item, which is not looked up.
 
     `force` also overwrites an item that cannot be compared, but only if it was requested by name. In bulk,
     that might undo a rotation.
     """
-    action = _decide(item, found, overwrite=overwrite, force=force)
+    action = _base_action(item, comparison, overwrite=overwrite, force=force)
     return Action.LEFT_OUT if item.withheld and action.writes else action
 
 
-def _decide(item: Item, found: Found | None, *, overwrite: bool, force: bool) -> Action:
+def _base_action(item: Item, comparison: Comparison | None, *, overwrite: bool, force: bool) -> Action:
     """Return the action for an item, ignoring `Item.withheld`."""
     if item.left_out:
         return Action.LEFT_OUT
-    if item.absent or found is None:
+    if item.absent_reason or comparison is None:
         return Action.UNREADABLE if item.unreadable else Action.NOT_ALIVE
-    if found.presence is Presence.NOT_COMPARED:
-        return Action.OVERWRITE if force and item.named and found.replaceable else Action.NOT_COMPARED
-    if found.presence in (Presence.DIFFERENT, Presence.KEPT):
-        replaces = overwrite and found.presence is Presence.DIFFERENT and not item.beside
+    if comparison.presence is Presence.NOT_COMPARED:
+        return (
+            Action.OVERWRITE
+            if force and item.requested_by_name and comparison.replaceable
+            else Action.NOT_COMPARED
+        )
+    if comparison.presence in (Presence.DIFFERENT, Presence.KEPT):
+        replaces = overwrite and comparison.presence is Presence.DIFFERENT and not item.implicit
         return Action.OVERWRITE if replaces else Action.CHANGED
-    if found.presence is Presence.MISSING:
+    if comparison.presence is Presence.MISSING:
         return Action.CREATE
     return Action.NOT_COMPARED if item.unknown else Action.UNCHANGED
 
@@ -149,7 +155,7 @@ class Failures:
         if item.blocks and not item.left_out and (earlier is None or item.stage < earlier[0]):
             self._guards[item.guards] = (item.stage, cause)
 
-    def holding_back(self, item: Item) -> str:
+    def find_blocker(self, item: Item) -> str:
         """Return the path of the failed item that blocks writing `item`, or "" if there is none."""
         for prefix, (stage, cause) in self._guards.items():
             if item.stage > stage and item.name.startswith(prefix):

@@ -10,8 +10,8 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple
 
-from bao_backup.core.secrets.fields import check_known, unknown_fields
-from bao_backup.core.secrets.kv import read_data
+from bao_backup.core.secrets.fields import reject_unknown_fields, unknown_fields
+from bao_backup.core.secrets.kv import parse_json_object
 
 #: The server stores these policies, but its API neither lists nor changes them.
 INTERNAL_POLICIES = frozenset({"response-wrapping", "control-group"})
@@ -23,24 +23,24 @@ _OPTIONS = {
     "AllowSlashesInIdentityTemplates": "allow_slashes_in_identity_templates",
 }
 #: Fields that a server computes on each write.
-_DERIVED = ("Version", "DataVersion", "Modified", "Templated")
+_DERIVED_FIELDS = ("Version", "DataVersion", "Modified", "Templated")
 #: Go's zero time.
-_NEVER = "0001-01-01T00:00:00Z"
+_ZERO_TIME = "0001-01-01T00:00:00Z"
 
 #: A comment, a string, a word or a brace. That is enough for both HCL and JSON.
-_TOKEN = re.compile(r'#[^\n]*|//[^\n]*|/\*.*?\*/|"((?:[^"\\]|\\.)*)"|([\w.-]+)|([{}])', re.DOTALL)
-_TEMPLATE = re.compile(r"\{\{.*?\}\}")
-_WILDCARD = re.compile(r"[+*]|$")
+_TOKEN_PATTERN = re.compile(r'#[^\n]*|//[^\n]*|/\*.*?\*/|"((?:[^"\\]|\\.)*)"|([\w.-]+)|([{}])', re.DOTALL)
+_TEMPLATE_PATTERN = re.compile(r"\{\{.*?\}\}")
+_WILDCARD_PATTERN = re.compile(r"[+*]|$")
 _CAPABILITIES = frozenset(
     {"create", "read", "update", "patch", "delete", "list", "scan", "sudo", "subscribe", "recover"}
 )
 #: The old syntax, `policy = "write"`.
-_LEVELS = {
+_LEGACY_LEVELS = {
     "read": {"read", "list"},
     "write": {"create", "read", "update", "delete", "list"},
     "sudo": {"create", "read", "update", "delete", "list", "sudo"},
 }
-_LIMITS = frozenset(
+_RESTRICTING_KEYWORDS = frozenset(
     {
         "deny",
         "allowed_parameters",
@@ -56,29 +56,31 @@ _LIMITS = frozenset(
 )
 
 
-def read_policy(text: bytes) -> dict[str, Any] | None:
+def read_policy(plaintext: bytes) -> dict[str, Any] | None:
     """Parse a decrypted policy record into the format of `policy_fields`, or return None.
 
     Unknown fields that are set keep their stored names.
     """
-    record = read_data(text)
+    record = parse_json_object(plaintext)
     if record is None or not isinstance(record.get("Raw"), str):
         return None
     api_fields = {"policy": record["Raw"]} | {name: record.get(key) for key, name in _OPTIONS.items()}
-    return policy_fields(api_fields) | unknown_fields(record, ("Raw", *_OPTIONS, *_DERIVED))
+    return policy_fields(api_fields) | unknown_fields(record, ("Raw", *_OPTIONS, *_DERIVED_FIELDS))
 
 
 def check_policy(fields: Mapping[str, Any]) -> None:
     """Raise UnknownFieldsError if `read_policy` has found an unknown field. It may be a restriction."""
-    check_known(fields, ("policy", *_OPTIONS.values()))
+    reject_unknown_fields(fields, ("policy", *_OPTIONS.values()))
 
 
-def policy_fields(answer: Mapping[str, Any]) -> dict[str, Any]:
+def policy_fields(response: Mapping[str, Any]) -> dict[str, Any]:
     """Extract the rules and the set options of a policy from an API response."""
     options = {
-        name: answer[name] for name in _OPTIONS.values() if answer.get(name) not in (None, False, _NEVER)
+        name: response[name]
+        for name in _OPTIONS.values()
+        if response.get(name) not in (None, False, _ZERO_TIME)
     }
-    return {"policy": answer.get("policy", ""), **options}
+    return {"policy": response.get("policy", ""), **options}
 
 
 class Rule(NamedTuple):
@@ -87,7 +89,7 @@ class Rule(NamedTuple):
     path: str
     capabilities: frozenset[str]
     #: Whether it denies, or limits what it allows.
-    limits: bool
+    has_constraints: bool
 
 
 def parse_rules(policy: str) -> list[Rule]:
@@ -95,7 +97,7 @@ def parse_rules(policy: str) -> list[Rule]:
     rules = []
     # A stack of the open blocks, each with its label and the words read in it so far.
     blocks: list[tuple[str, list[str]]] = [("", [])]
-    for token in _TOKEN.finditer(policy):
+    for token in _TOKEN_PATTERN.finditer(policy):
         string, word, brace = token.groups()
         words = blocks[-1][1]
         if brace == "{":
@@ -104,15 +106,17 @@ def parse_rules(policy: str) -> list[Rule]:
             label = blocks.pop()[0]
             keys = {word.lower() for word in words}
             if keys & {"capabilities", "policy"}:
-                levels = (_LEVELS[level] for level in _LEVELS if "policy" in keys and level in keys)
+                levels = (
+                    _LEGACY_LEVELS[level] for level in _LEGACY_LEVELS if "policy" in keys and level in keys
+                )
                 granted = _CAPABILITIES.intersection(keys).union(*levels)
-                rules.append(Rule(label.removeprefix("/"), granted, bool(keys & _LIMITS)))
+                rules.append(Rule(label.removeprefix("/"), granted, bool(keys & _RESTRICTING_KEYWORDS)))
         elif string is not None or word:
             words.append(word or string)
     return rules
 
 
-def restricting(rules: Collection[Rule], others: Collection[Rule]) -> Iterator[Rule]:
+def restricting_rules(rules: Collection[Rule], others: Collection[Rule]) -> Iterator[Rule]:
     """Yield the rules that deny or limit something that `others` may allow.
 
     Only the most specific path applies to a request, so a narrow grant also shadows a wider one.
@@ -121,42 +125,51 @@ def restricting(rules: Collection[Rule], others: Collection[Rule]) -> Iterator[R
         effective = rule.capabilities.union(
             *(other.capabilities for other in others if other.path == rule.path)
         )
-        if rule.limits or any(
-            other.capabilities - effective and _hides(rule.path, other.path) for other in others
+        if rule.has_constraints or any(
+            other.capabilities - effective and _shadows(rule.path, other.path) for other in others
         ):
             yield rule
 
 
-def narrows(rules: Collection[Rule], others: Collection[Rule]) -> bool:
+def restricts_grants(rules: Collection[Rule], others: Collection[Rule]) -> bool:
     """Return whether any of the `restricting_rules` overlaps a path that `others` grant."""
-    granted = [_pattern(other.path) for other in others if other.capabilities]
-    return any(_overlap(_pattern(rule.path), path) for rule in restricting(rules, others) for path in granted)
+    granted = [_path_segments(other.path) for other in others if other.capabilities]
+    return any(
+        _patterns_overlap(_path_segments(rule.path), path)
+        for rule in restricting_rules(rules, others)
+        for path in granted
+    )
 
 
-def _hides(narrow: str, wide: str) -> bool:
+def _shadows(narrow: str, wide: str) -> bool:
     """Return whether the path `narrow` overlaps `wide` and takes priority over it."""
-    return _overlap(_pattern(narrow), _pattern(wide)) and _priority(narrow) > _priority(wide)
+    return _patterns_overlap(_path_segments(narrow), _path_segments(wide)) and _priority(narrow) > _priority(
+        wide
+    )
 
 
 def _priority(path: str) -> tuple[int, bool, int, int]:
     """Return a sort key that is higher for a more specific policy path."""
-    wildcard = _WILDCARD.search(path)
+    wildcard = _WILDCARD_PATTERN.search(path)
     first_wildcard = wildcard.start() if wildcard and wildcard.group() else 1 << 20
     return first_wildcard, not path.endswith("*"), -path.count("+"), len(path)
 
 
-def _pattern(path: str) -> list[str]:
+def _path_segments(path: str) -> list[str]:
     """Split a policy path into segments, treating a templated segment as the wildcard "+"."""
     return [
-        "+" if _TEMPLATE.search(segment) and "*" not in segment else segment for segment in path.split("/")
+        "+" if _TEMPLATE_PATTERN.search(segment) and "*" not in segment else segment
+        for segment in path.split("/")
     ]
 
 
-def _overlap(left: list[str], right: list[str]) -> bool:
+def _patterns_overlap(left: list[str], right: list[str]) -> bool:
     """Return whether some request matches both patterns."""
     for left_segment, right_segment in zip(left, right, strict=False):
         if left_segment.endswith("*") or right_segment.endswith("*"):
-            prefixes = (_TEMPLATE.split(segment)[0].rstrip("*+") for segment in (left_segment, right_segment))
+            prefixes = (
+                _TEMPLATE_PATTERN.split(segment)[0].rstrip("*+") for segment in (left_segment, right_segment)
+            )
             shorter, longer = sorted(prefixes, key=len)
             return longer.startswith(shorter)
         if left_segment != right_segment and "+" not in (left_segment, right_segment):

@@ -7,7 +7,7 @@ Checksums are not verified: the barrier has authenticated the record.
 from __future__ import annotations
 
 #: The canary of `sdk/helper/compressutil`, and the stream identifier.
-_START = b"S\xff\x06\x00\x00sNaPpY"
+_MAGIC = b"S\xff\x06\x00\x00sNaPpY"
 _COMPRESSED = 0
 _UNCOMPRESSED = 1
 _HEADER_BYTES = 4
@@ -17,24 +17,24 @@ _MAX_BLOCK_BYTES = 1 << 16
 _MAX_SHORT_LITERAL = 60
 
 
-def decompress_snappy(text: bytes) -> bytes:
+def decompress_snappy(value: bytes) -> bytes:
     """Decompress a value. Returns it unchanged if it is not in that format."""
-    if not text.startswith(_START):
-        return text
+    if not value.startswith(_MAGIC):
+        return value
     blocks = []
-    position = len(_START)
+    position = len(_MAGIC)
     try:
-        while position < len(text):
-            chunk_type = text[position]
+        while position < len(value):
+            chunk_type = value[position]
             start = position + _HEADER_BYTES
-            end = start + int.from_bytes(text[position + 1 : start], "little")
-            if end > len(text) or chunk_type not in (_COMPRESSED, _UNCOMPRESSED):
-                return text
-            data = text[start + _CHECKSUM_BYTES : end]
+            end = start + int.from_bytes(value[position + 1 : start], "little")
+            if end > len(value) or chunk_type not in (_COMPRESSED, _UNCOMPRESSED):
+                return value
+            data = value[start + _CHECKSUM_BYTES : end]
             position = end
             blocks.append(_decompress_block(data) if chunk_type == _COMPRESSED else data)
     except (IndexError, ValueError):
-        return text
+        return value
     return b"".join(blocks)
 
 

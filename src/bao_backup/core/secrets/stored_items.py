@@ -5,14 +5,14 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
-from bao_backup.core.secrets.fields import UnknownFieldsError, unknown_form
+from bao_backup.core.secrets.fields import UnknownFieldsError, unknown_format_item
 from bao_backup.core.secrets.item import Item
 from bao_backup.core.secrets.kv import SecretMetadata, VersionState
 from bao_backup.core.secrets.policies import check_policy
 from bao_backup.core.snapshot.protobuf import NotProtobufError, bytes_field, number_field, read_message
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 
-_NO_VALUE = "the backup has no readable value"
+_NO_VALUE_REASON = "the backup has no readable value"
 
 
 def secret_item(
@@ -22,17 +22,17 @@ def secret_item(
 
     `skip_if_expired` handles versions that expired later.
     """
-    state = metadata.find(0) if metadata else None
+    state = metadata.find_version(0) if metadata else None
     if metadata and not metadata.current:
-        return Item(name, absent="the backup has only its metadata")
+        return Item(name, absent_reason="the backup has only its metadata")
     if state and (state.destroyed or state.is_deleted(taken)):
-        return Item(name, absent=f"version {state.version} was {state.describe(taken)} in the backup")
+        return Item(name, absent_reason=f"version {state.version} was {state.describe(taken)} in the backup")
     if fields is None:
-        return Item(name, absent=_NO_VALUE, unreadable=True)
-    return living_item(name, fields, metadata, state)
+        return Item(name, absent_reason=_NO_VALUE_REASON, unreadable=True)
+    return version_item(name, fields, metadata, state)
 
 
-def living_item(
+def version_item(
     name: str, fields: dict[str, Any], metadata: SecretMetadata | None, state: VersionState | None
 ) -> Item:
     """Return the item that restores one version of a secret, even if that version was deleted."""
@@ -41,7 +41,7 @@ def living_item(
     notes = ["only OpenBao supports metadata_cas_required"] if "metadata_cas_required" in settings else []
     if other_versions := sum(version != state and not version.destroyed for version in versions):
         notes.append(
-            f"{count_in_words(other_versions, 'other version')} not restored: see secrets get --version"
+            f"{format_count(other_versions, 'other version')} not restored: see secrets get --version"
         )
     created = state.created_time if state else ""
     ends = state.deletion_time if state else ""
@@ -50,10 +50,10 @@ def living_item(
     return Item(name, fields, settings, created, ends, note="; ".join(notes), unknown=unknown)
 
 
-def engine_config(text: bytes) -> dict[str, Any] | None:
+def parse_engine_config(plaintext: bytes) -> dict[str, Any] | None:
     """Parse a versioned engine's decrypted configuration into the API's format, or return None."""
     try:
-        fields = read_message(text)
+        fields = read_message(plaintext)
         seconds = number_field(read_message(bytes_field(fields, 3)), 1)
     except NotProtobufError:
         return None
@@ -68,28 +68,28 @@ def engine_config(text: bytes) -> dict[str, Any] | None:
     }
 
 
-def check_engine_config(text: bytes) -> None:
+def check_engine_config(plaintext: bytes) -> None:
     """Raise UnknownFieldsError if a configuration has fields that `parse_engine_config` ignores."""
-    if unknown := read_message(text).keys() - {1, 2, 3, 400}:
+    if unknown := read_message(plaintext).keys() - {1, 2, 3, 400}:
         raise UnknownFieldsError([f"field {number}" for number in unknown])
 
 
-def engine_settings(text: bytes) -> str:
+def format_engine_settings(plaintext: bytes) -> str:
     """Format the non-default settings of an engine's configuration as `bao write` arguments."""
-    settings = (engine_config(text) or {}).items()
+    settings = (parse_engine_config(plaintext) or {}).items()
     return " ".join(f"{name}={str(value).lower()}" for name, value in settings if value and value != "0s")
 
 
 def policy_item(name: str, fields: dict[str, Any] | None, now: datetime) -> Item:
     """Return the item for a policy. An expired one is not restored, since its grants were meant to end."""
     if fields is None:
-        return Item(name, absent=_NO_VALUE, unreadable=True)
+        return Item(name, absent_reason=_NO_VALUE_REASON, unreadable=True)
     if "expiration" in fields and datetime.fromisoformat(fields["expiration"]) <= now:
-        return Item(name, absent=f"expired at {fields['expiration']}")
+        return Item(name, absent_reason=f"expired at {fields['expiration']}")
     try:
         check_policy(fields)
     except UnknownFieldsError as error:
-        return unknown_form(name, error)
+        return unknown_format_item(name, error)
     options = sorted(fields.keys() - {"policy"})
     note = f"only OpenBao supports {', '.join(options)}" if options else ""
     if "expiration" in fields:

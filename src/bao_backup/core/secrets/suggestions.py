@@ -10,17 +10,17 @@ from bao_backup.core.barrier.mounts import Mount
 #: The segments that the HTTP API of a versioned engine puts between the mount and the name.
 _API_FOLDERS = ("data", "metadata")
 #: The maximum number of paths in a hint.
-_MAX_NAMED = 5
+_MAX_SUGGESTIONS = 5
 
 
-def _loose_parts(path: str) -> list[str]:
+def _normalized_segments(path: str) -> list[str]:
     return [part for part in path.casefold().split("/") if part]
 
 
 def similar_name(stored: str, wanted: str) -> str:
     """Return `stored`, or one of its folders with a trailing slash, if it resembles `wanted`. Else ""."""
-    parts = _loose_parts(wanted)
-    stored_parts = _loose_parts(stored)
+    parts = _normalized_segments(wanted)
+    stored_parts = _normalized_segments(stored)
     spellings = [parts, parts[1:]] if parts and parts[0] in _API_FOLDERS else [parts]
     for spelling in filter(None, spellings):
         if stored_parts == spelling:
@@ -32,11 +32,11 @@ def similar_name(stored: str, wanted: str) -> str:
 
 def similar_mounts(mounts: Iterable[Mount], path: str) -> list[str]:
     """Return the mounts that would contain `path` with another case or namespace, or without v1/."""
-    normalized = f"/{'/'.join(_loose_parts(path))}/"
+    normalized = f"/{'/'.join(_normalized_segments(path))}/"
     return [mount.full_path for mount in mounts if f"/{mount.path.casefold()}" in normalized]
 
 
 def describe_similar(paths: Iterable[str]) -> str:
     """Return a hint that lists these full paths, or "" if there are none."""
-    suggestions = list(islice(dict.fromkeys(paths), _MAX_NAMED))
+    suggestions = list(islice(dict.fromkeys(paths), _MAX_SUGGESTIONS))
     return f"the backup has {', '.join(suggestions)} (from the root namespace)" if suggestions else ""

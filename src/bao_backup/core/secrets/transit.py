@@ -12,7 +12,7 @@ from datetime import datetime
 import msgspec
 
 from bao_backup.core.products import OPENBAO, VAULT
-from bao_backup.core.snapshot.inventory import version_order
+from bao_backup.core.snapshot.inventory import version_sort_key
 
 _COMMON_TYPES = (
     "aes256-gcm96",
@@ -44,12 +44,12 @@ KEY_TYPES: Mapping[str, Mapping[int, str]] = {
     | {10000: "external-key"},
 }
 #: The types that OpenBao has only from this version on. "-0" sorts before each of its previews.
-_OPENBAO_SINCE = dict.fromkeys((*MLDSA_TYPES, "external-key"), "2.7.0-0")
+_MIN_OPENBAO_VERSIONS = dict.fromkeys((*MLDSA_TYPES, "external-key"), "2.7.0-0")
 #: Both products number these alike.
 KDFS = {0: "hmac-sha256-counter", 1: "hkdf_sha256"}
 #: -1 and 0 leave the choice to another field. OpenBao refuses to use the versions before the current one.
-_OLD_CONVERGENT = {1, 2}
-_CONVERGENT = {-1, 0, 1, 2, 3}
+_LEGACY_CONVERGENT_VERSIONS = {1, 2}
+_KNOWN_CONVERGENT_VERSIONS = {-1, 0, 1, 2, 3}
 
 
 class KeyVersion(msgspec.Struct):
@@ -103,23 +103,23 @@ class KeyRecord(msgspec.Struct):
         return versions if self.convergent_encryption else set()
 
 
-def unknown_value(key: KeyRecord) -> str:
+def describe_unknown_enum(key: KeyRecord) -> str:
     """Describe the first field with an unknown number, such as "key type 99". Return "" if there is none."""
     if not key.type_name:
         return f"{key.product}'s key type {key.type}"
     if key.derived and key.kdf not in KDFS:
         return f"key derivation function {key.kdf}"
-    unknown = key.convergent_versions - _CONVERGENT
+    unknown = key.convergent_versions - _KNOWN_CONVERGENT_VERSIONS
     return f"version {max(unknown)} of convergent encryption" if unknown else ""
 
 
 def is_portable(key: KeyRecord) -> bool:
     """Return whether every server accepts the record unchanged."""
-    old_scheme = key.convergent_versions & _OLD_CONVERGENT
+    old_scheme = key.convergent_versions & _LEGACY_CONVERGENT_VERSIONS
     return key.type_name in _COMMON_TYPES and not (key.soft_deleted or old_scheme)
 
 
-def why_unsupported(key: KeyRecord, product: str, version: str) -> str:
+def unsupported_reason(key: KeyRecord, product: str, version: str) -> str:
     """Return why a server would reject or misinterpret the key, or "" if it supports it."""
     name = key.type_name
     server = f"{product} {version}".strip()
@@ -128,7 +128,9 @@ def why_unsupported(key: KeyRecord, product: str, version: str) -> str:
             f"Vault and OpenBao store {name} keys differently, and sys/health does not show which product "
             "this server is"
         )
-    too_old = product == OPENBAO and version_order(version) < version_order(_OPENBAO_SINCE.get(name, ""))
+    too_old = product == OPENBAO and version_sort_key(version) < version_sort_key(
+        _MIN_OPENBAO_VERSIONS.get(name, "")
+    )
     if name not in KEY_TYPES[product].values() or too_old:
         return (
             f"{server} does not support keys of type {name}; restore it into a server like the one that made "
@@ -139,7 +141,7 @@ def why_unsupported(key: KeyRecord, product: str, version: str) -> str:
     if key.soft_deleted and product == VAULT:
         return "the key is soft-deleted, but Vault would let clients use it; restore it into OpenBao"
     if product == OPENBAO and key.product != OPENBAO:
-        legacy = key.convergent_versions & _OLD_CONVERGENT
+        legacy = key.convergent_versions & _LEGACY_CONVERGENT_VERSIONS
         if legacy:
             return (
                 f"OpenBao rejects version {min(legacy)} of convergent encryption; restore the key into Vault"

@@ -11,11 +11,13 @@ from typing import NamedTuple
 from bao_backup.core.values import Value
 
 #: The warning for a configured token that may not look itself up, and its remedy.
-END_UNKNOWN = "the token is not allowed to look up its own expiry, so it would expire without a warning"
-ALLOW_LOOKUP = 'add to the token\'s policy: path "auth/token/lookup-self" { capabilities = ["read"] }'
+EXPIRY_UNKNOWN_WARNING = (
+    "the token is not allowed to look up its own expiry, so it would expire without a warning"
+)
+ALLOW_LOOKUP_HINT = 'add to the token\'s policy: path "auth/token/lookup-self" { capabilities = ["read"] }'
 
 
-class Proof(Enum):
+class CredentialKind(Enum):
     """The kind of credential with which a run authenticates."""
 
     #: Stored credentials: a Secret on Kubernetes, and files elsewhere.
@@ -29,14 +31,14 @@ class Proof(Enum):
 class MethodFacts(NamedTuple):
     """The properties of one auth method."""
 
-    proof: Proof
+    credential_kind: CredentialKind
     #: The required and the optional fields of `spec.backup.auth`.
-    needs: tuple[str, ...] = ()
-    takes: tuple[str, ...] = ()
+    required_fields: tuple[str, ...] = ()
+    optional_fields: tuple[str, ...] = ()
     #: The hint for a denied login. None: use the general hint.
     hint: str | None = None
     #: Whether the server denies a login with status 500.
-    refuses_with_500: bool = False
+    denies_with_500: bool = False
 
 
 class AuthMethod(StrEnum):
@@ -59,69 +61,77 @@ class AuthMethod(StrEnum):
         return _FACTS[self]
 
     @property
-    def usual_mount(self) -> str:
+    def default_mount(self) -> str:
         """The method's default mount path. Empty for a token, which needs no mount."""
         return {AuthMethod.TOKEN: "", AuthMethod.JWT: "jwt-operator"}.get(self, self.value)
 
 
 _FACTS = {
-    AuthMethod.TOKEN: MethodFacts(Proof.SECRET),
-    AuthMethod.JWT: MethodFacts(Proof.POD_TOKEN, needs=("role",), takes=("audience",)),
-    AuthMethod.KUBERNETES: MethodFacts(Proof.POD_TOKEN, needs=("role",), takes=("audience",)),
-    AuthMethod.APPROLE: MethodFacts(Proof.SECRET),
-    AuthMethod.USERPASS: MethodFacts(Proof.SECRET),
-    AuthMethod.LDAP: MethodFacts(Proof.SECRET),
+    AuthMethod.TOKEN: MethodFacts(CredentialKind.SECRET),
+    AuthMethod.JWT: MethodFacts(
+        CredentialKind.POD_TOKEN, required_fields=("role",), optional_fields=("audience",)
+    ),
+    AuthMethod.KUBERNETES: MethodFacts(
+        CredentialKind.POD_TOKEN, required_fields=("role",), optional_fields=("audience",)
+    ),
+    AuthMethod.APPROLE: MethodFacts(CredentialKind.SECRET),
+    AuthMethod.USERPASS: MethodFacts(CredentialKind.SECRET),
+    AuthMethod.LDAP: MethodFacts(CredentialKind.SECRET),
     AuthMethod.CERT: MethodFacts(
-        Proof.SECRET,
-        takes=("role",),
+        CredentialKind.SECRET,
+        optional_fields=("role",),
         hint=(
             "check that a role of the auth method trusts the certificate, and that no proxy in front of the "
             "server terminates TLS"
         ),
     ),
     AuthMethod.AWS: MethodFacts(
-        Proof.CLOUD,
-        needs=("role",),
-        takes=("audience", "region"),
+        CredentialKind.CLOUD,
+        required_fields=("role",),
+        optional_fields=("audience", "region"),
         hint="check which identity the role is bound to, and that auth.region is the region of the server's "
         "sts_endpoint",
     ),
     AuthMethod.AZURE: MethodFacts(
-        Proof.CLOUD,
-        needs=("role", "audience"),
+        CredentialKind.CLOUD,
+        required_fields=("role", "audience"),
         hint=(
             "check which identity the role is bound to, and that auth.audience is the resource in the "
             "method's config; for a pod identity, bind the role only to its service principal"
         ),
-        refuses_with_500=True,
+        denies_with_500=True,
     ),
     AuthMethod.GCP: MethodFacts(
-        Proof.CLOUD,
-        needs=("role",),
+        CredentialKind.CLOUD,
+        required_fields=("role",),
         hint=(
             "check which service account or instance the role is bound to; for a pod identity, a role of "
             "type iam also needs max_jwt_exp=1h"
         ),
-        refuses_with_500=True,
+        denies_with_500=True,
     ),
 }
 
 
-def methods_by(proof: Proof) -> tuple[AuthMethod, ...]:
+def methods_with_credential(kind: CredentialKind) -> tuple[AuthMethod, ...]:
     """Return the methods that use this kind of credential."""
-    return tuple(method for method in AuthMethod if method.facts.proof is proof)
+    return tuple(method for method in AuthMethod if method.facts.credential_kind is kind)
 
 
-def methods_with(field: str) -> tuple[AuthMethod, ...]:
+def methods_with_field(field: str) -> tuple[AuthMethod, ...]:
     """Return the methods for which this field of `spec.backup.auth` is required or optional."""
-    return tuple(method for method in AuthMethod if field in method.facts.needs + method.facts.takes)
+    return tuple(
+        method
+        for method in AuthMethod
+        if field in method.facts.required_fields + method.facts.optional_fields
+    )
 
 
-class LoginFacts(Value, frozen=True, kw_only=True):
+class TokenInfo(Value, frozen=True, kw_only=True):
     """What the server reports about the login token."""
 
     #: Whether the server recognises the token. None if the token may not look itself up.
-    known: bool | None = None
+    valid: bool | None = None
     #: The remaining uses of the token. None: unlimited or unknown.
     uses_left: int | None = None
     #: The remaining lifetime in seconds. None: unlimited or unknown.

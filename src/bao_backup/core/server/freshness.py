@@ -55,7 +55,9 @@ class LeaderCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
         )
 
 
-def why_not_leaders(index: int, before: LeaderPosition, ask_again: Callable[[], LeaderPosition]) -> str:
+def snapshot_index_problem(
+    index: int, before: LeaderPosition, refetch_position: Callable[[], LeaderPosition]
+) -> str:
     """Return why a snapshot at Raft `index` cannot hold the leader's data, or "" if it does.
 
     The cluster's id is encrypted in a snapshot. But the index of this cluster's snapshot lies between the
@@ -63,7 +65,7 @@ def why_not_leaders(index: int, before: LeaderPosition, ask_again: Callable[[], 
     """
     if index < before.applied:
         return f"its Raft index is {index}, but the leader had applied {before.applied}"
-    if index > before.last and index > (last := ask_again().last):
+    if index > before.last and index > (last := refetch_position().last):
         return (
             f"it comes from another cluster: its Raft index is {index}, but the leader's log ends at {last}"
         )

@@ -8,20 +8,23 @@ from typing import NamedTuple
 
 from bao_backup.core.values import Value
 
-_REVIVE = (
+_RECOVER_QUORUM = (
     "start and unseal the other nodes; if they are gone for good, recover a surviving node with a"
     " raft/peers.json file, which needs no restore"
 )
-_LOG = "its log says why, such as a failing audit device or plugin"
-LOST_QUORUM = f"the cluster seems to have lost its quorum: {_REVIVE}"
-CANNOT_START = f"a server wins elections, but seems unable to finish starting: {_LOG}"
-UNDECIDED = f"either a server cannot finish starting: {_LOG}; or the cluster has lost its quorum: {_REVIVE}"
+_SEE_LOG = "its log says why, such as a failing audit device or plugin"
+LOST_QUORUM_HINT = f"the cluster seems to have lost its quorum: {_RECOVER_QUORUM}"
+CANNOT_START_HINT = f"a server wins elections, but seems unable to finish starting: {_SEE_LOG}"
+UNKNOWN_CAUSE_HINT = (
+    f"either a server cannot finish starting: {_SEE_LOG}; "
+    f"or the cluster has lost its quorum: {_RECOVER_QUORUM}"
+)
 _AUTO_UNSEAL = "with auto-unseal, the server's log says why it stays sealed"
-UNSEAL = f"unseal it with bao operator unseal; {_AUTO_UNSEAL}"
-UNSEAL_NODES = f"unseal the sealed nodes with bao operator unseal; {_AUTO_UNSEAL}"
-INITIALIZE = "check the address; new servers need bao operator init, or a restore with --init"
+UNSEAL_HINT = f"unseal it with bao operator unseal; {_AUTO_UNSEAL}"
+UNSEAL_NODES_HINT = f"unseal the sealed nodes with bao operator unseal; {_AUTO_UNSEAL}"
+INITIALIZE_HINT = "check the address; new servers need bao operator init, or a restore with --init"
 #: The hints for states that only the user can resolve.
-REQUIRED_ACTIONS = frozenset({UNSEAL, UNSEAL_NODES, INITIALIZE})
+USER_ACTION_HINTS = frozenset({UNSEAL_HINT, UNSEAL_NODES_HINT, INITIALIZE_HINT})
 
 
 class Leader(Value, frozen=True, kw_only=True):
@@ -121,7 +124,7 @@ class StaleStandbys(Value, frozen=True, kw_only=True, omit_defaults=False):
         return names
 
 
-class OwnAnswer(NamedTuple):
+class NodeResponse(NamedTuple):
     """One node's response to a read with forwarding disabled. Status 307: only the leader serves it."""
 
     status: int
@@ -134,38 +137,38 @@ def are_uninitialized(states: Iterable[NodeState]) -> bool:
     return set(states) - {NodeState.UNREACHABLE} == {NodeState.NOT_INITIALISED}
 
 
-def required_action(states: Sequence[NodeState]) -> str | None:
+def user_action_hint(states: Sequence[NodeState]) -> str | None:
     """Return what the user must do before a leader can be elected, or None if waiting may suffice."""
     if are_uninitialized(states):
-        return INITIALIZE
+        return INITIALIZE_HINT
     if NodeState.SEALED not in states or 2 * states.count(NodeState.STANDBY) > len(states):
         return None
-    return UNSEAL if len(states) == 1 else UNSEAL_NODES
+    return UNSEAL_HINT if len(states) == 1 else UNSEAL_NODES_HINT
 
 
-def suggest_cause(named: Sequence[str], asked: int) -> str | None:
+def no_leader_hint(reported_leaders: Sequence[str], node_count: int) -> str | None:
     """Suggest why there is no leader, from one round of responses. Returns None if no node is unsealed.
 
     Args:
         reported_leaders: the leader that each standby reports, or "". It may have died long ago.
         node_count: the number of nodes that were queried.
     """
-    if not named:
+    if not reported_leaders:
         return None
-    if 2 * len(named) <= asked:
-        return LOST_QUORUM
-    if len(named) < asked and named[0] and len(set(named)) == 1:
-        leader = named[0]
+    if 2 * len(reported_leaders) <= node_count:
+        return LOST_QUORUM_HINT
+    if len(reported_leaders) < node_count and reported_leaders[0] and len(set(reported_leaders)) == 1:
+        leader = reported_leaders[0]
         return f"the standbys name {leader} as their leader: check that server and the network path to it"
-    return UNDECIDED
+    return UNKNOWN_CAUSE_HINT
 
 
-def decide_cause(hint: str, first_index: int, index: int) -> str:
+def refine_no_leader_hint(hint: str, first_index: int, index: int) -> str:
     """Replace UNKNOWN_CAUSE_HINT by a definite hint, using two Raft indexes read some seconds apart.
 
     Each won election appends to the Raft log, which requires a quorum. So a growing index means that a server
     cannot finish starting, and a constant one that the quorum is lost.
     """
-    if hint != UNDECIDED or not first_index or not index:
+    if hint != UNKNOWN_CAUSE_HINT or not first_index or not index:
         return hint
-    return CANNOT_START if index > first_index else LOST_QUORUM
+    return CANNOT_START_HINT if index > first_index else LOST_QUORUM_HINT

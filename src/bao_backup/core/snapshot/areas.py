@@ -16,7 +16,7 @@ from bao_backup.core.snapshot.contents import Area
 from bao_backup.core.snapshot.mount_kinds import (
     CUBBYHOLE,
     NAMES,
-    PASSING,
+    TRANSIENT,
     UUID,
     VALUES,
     MountKeys,
@@ -25,99 +25,103 @@ from bao_backup.core.snapshot.mount_kinds import (
 
 OTHER = "other"
 #: The maximum number of areas. Further ones count as "other", so that a million mounts need no memory.
-AREA_LIMIT = 1000
+MAX_AREAS = 1000
 
 #: Area prefixes with no other area below them, so that all keys with such a prefix share an area.
-LEAVES = re.compile(
+_AREA_PREFIX_PATTERN = re.compile(
     rb"(?:(?:logical|auth|audit|namespaces)/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
     rb"|sys/(?:expire/id|token/id|token/accessor|token/parent|policy|policy-egp|policy-rgp"
     rb"|quotas|counters|config))/"
 )
 #: The areas of the remaining keys, most specific first.
-REST = (b"sys/expire/", b"sys/token/", b"sys/", b"core/")
+_FALLBACK_PREFIXES = (b"sys/expire/", b"sys/token/", b"sys/", b"core/")
 
 #: The maximum number of counters. An inventory that needs more has no parts.
-COUNTER_LIMIT = 10_000
+MAX_COUNTERS = 10_000
 
 #: Entries of a namespace that stay until a user deletes them: mounts and policies.
-_IN_NAMESPACE = re.compile(rb"(?:(?:logical|auth)/%b|sys/policy)/" % UUID)
+_LASTING_IN_NAMESPACE = re.compile(rb"(?:(?:logical|auth)/%b|sys/policy)/" % UUID)
 #: Transient entries of a namespace: leases, tokens, and locked-out users.
-_PASSING_IN_NAMESPACE = re.compile(rb"sys/(?:expire|token)/|core/login/")
+_TRANSIENT_IN_NAMESPACE = re.compile(rb"sys/(?:expire|token)/|core/login/")
 #: OpenBao has a record for each local mount.
 _LOCAL_MOUNT = re.compile(rb"(namespaces/%b/)?core/local-mounts/(%b)" % (UUID, UUID))
-_MOUNTS = (b"logical/", b"auth/")
+_MOUNT_PREFIXES = (b"logical/", b"auth/")
 
 
-class Areas:
+class AreaCounters:
     """Counts of entries and bytes by area, and by the parts of areas."""
 
     def __init__(self) -> None:
-        self._names: set[str] = set()
+        self._area_names: set[str] = set()
         #: By area, mount in a namespace, and group of entries.
         self._counts: dict[tuple[str, str, str], list[int]] = {}
         self._has_parts = True
         #: The mounts and the local mounts, by namespace prefix. The root namespace has the empty prefix.
         self._mounts: dict[str, dict[str, MountKeys]] = defaultdict(dict)
-        self._local: dict[str, set[str]] = defaultdict(set)
-        self._locals = 0
+        self._local_mounts: dict[str, set[str]] = defaultdict(set)
+        self._local_mount_count = 0
 
-    def find(self, key: bytes) -> tuple[list[int], bytes]:
+    def find_counter(self, key: bytes) -> tuple[list[int], bytes]:
         """Return the counter for `key`, and the prefix of the keys that share this counter.
 
         The counter is a list [entries, bytes] that the caller adds to. The prefix is empty if no other key is
         known to share it.
         """
-        if (local_mount := _LOCAL_MOUNT.fullmatch(key)) and self._locals < COUNTER_LIMIT:
-            self._locals += 1
+        if (local_mount := _LOCAL_MOUNT.fullmatch(key)) and self._local_mount_count < MAX_COUNTERS:
+            self._local_mount_count += 1
             namespace = (local_mount[1] or b"").decode()
-            self._local[namespace].add(f"{namespace}logical/{local_mount[2].decode()}")
-        match = LEAVES.match(key)
+            self._local_mounts[namespace].add(f"{namespace}logical/{local_mount[2].decode()}")
+        match = _AREA_PREFIX_PATTERN.match(key)
         if match is None:
-            area = next((prefix for prefix in REST if key.startswith(prefix)), b"")
-            return self._count(area), b""
+            area = next((prefix for prefix in _FALLBACK_PREFIXES if key.startswith(prefix)), b"")
+            return self._get_counter(area), b""
         area = match.group()
         if not area.startswith(b"namespaces/"):
-            group, prefix = self._group_of(key, 0, len(area))
-            return self._count(area, b"", group), prefix
-        if mount := _IN_NAMESPACE.match(key, len(area)):
-            group, prefix = self._group_of(key, len(area), mount.end())
-            return self._count(area, mount.group(), group), prefix
-        if transient := _PASSING_IN_NAMESPACE.match(key, len(area)):
-            return self._count(area, b"", PASSING), key[: transient.end()]
+            group, prefix = self._classify_key(key, 0, len(area))
+            return self._get_counter(area, b"", group), prefix
+        if mount := _LASTING_IN_NAMESPACE.match(key, len(area)):
+            group, prefix = self._classify_key(key, len(area), mount.end())
+            return self._get_counter(area, mount.group(), group), prefix
+        if transient := _TRANSIENT_IN_NAMESPACE.match(key, len(area)):
+            return self._get_counter(area, b"", TRANSIENT), key[: transient.end()]
         # Other keys share no prefix, so each is inspected: a namespace may have its own seal below core/.
-        return self._count(area), b""
+        return self._get_counter(area), b""
 
-    def _group_of(self, key: bytes, start: int, end: int) -> tuple[str, bytes]:
+    def _classify_key(self, key: bytes, start: int, end: int) -> tuple[str, bytes]:
         """Call `MountKeys.classify` for the mount whose prefix is `key[start:end]`."""
-        if not (key.startswith(_MOUNTS, start) and self._has_parts and self._is_named(key[:end].decode())):
+        if not (
+            key.startswith(_MOUNT_PREFIXES, start)
+            and self._has_parts
+            and self._has_named_area(key[:end].decode())
+        ):
             return "", key[:end]
         mounts = self._mounts[key[:start].decode()]
         name = key[: end - 1].decode()
         if name not in mounts:
             mounts[name] = MountKeys(auth=key.startswith(b"auth/", start))
-        return mounts[name].group_of(key, end)
+        return mounts[name].classify(key, end)
 
-    def _is_named(self, mount: str) -> bool:
+    def _has_named_area(self, mount: str) -> bool:
         """Whether this mount's area is, or will be, counted under its own name rather than "other"."""
-        return len(self._names) < AREA_LIMIT or "/".join(mount.split("/")[:2]) in self._names
+        return len(self._area_names) < MAX_AREAS or "/".join(mount.split("/")[:2]) in self._area_names
 
-    def _count(self, prefix: bytes, mount: bytes = b"", kind: str = "") -> list[int]:
+    def _get_counter(self, prefix: bytes, mount: bytes = b"", group: str = "") -> list[int]:
         """Return the counter of an area, mount and group. Beyond the limits, return a coarser one."""
         name = prefix[:-1].decode("ascii") or OTHER
-        if name not in self._names and len(self._names) >= AREA_LIMIT:
+        if name not in self._area_names and len(self._area_names) >= MAX_AREAS:
             name = OTHER
             mount = b""
-            kind = ""
-        self._names.add(name)
-        counter_id = (name, mount[:-1].decode("ascii"), kind)
-        if counter_id not in self._counts and len(self._counts) >= COUNTER_LIMIT:
+            group = ""
+        self._area_names.add(name)
+        counter_id = (name, mount[:-1].decode("ascii"), group)
+        if counter_id not in self._counts and len(self._counts) >= MAX_COUNTERS:
             counter_id = (name, "", "")
             self._has_parts = False
         return self._counts.setdefault(counter_id, [0, 0])
 
-    def listed(self) -> tuple[Area, ...]:
+    def totals(self) -> tuple[Area, ...]:
         """Return the totals of all areas, sorted by name. Includes "other" if it is not empty."""
-        return _summed((area, counts) for (area, _, _), counts in self._counts.items())
+        return _sum_by_name((area, counts) for (area, _, _), counts in self._counts.items())
 
     def kinds(self) -> dict[str, str] | None:
         """Return the recognised mount kinds, by area or part name. None if there are too many parts."""
@@ -125,15 +129,17 @@ class Areas:
             return None
         token_counts = Counter[str]()
         for (area, mount, group), (entries, _) in self._counts.items():
-            if area == "sys/token/id" or (group == PASSING and not mount):
+            if area == "sys/token/id" or (group == TRANSIENT and not mount):
                 token_counts[f"{area}/" if group else ""] += entries
         kinds: dict[str, str] = {}
-        for namespace in self._mounts.keys() | self._local.keys():
+        for namespace in self._mounts.keys() | self._local_mounts.keys():
             mounts = self._mounts.get(namespace, {})
             kinds |= {name: keys.kind for name, keys in mounts.items()}
-            cubbyhole = find_cubbyhole(mounts, self._local.get(namespace, ()), token_counts[namespace])
+            cubbyhole = find_cubbyhole(mounts, self._local_mounts.get(namespace, ()), token_counts[namespace])
             kinds[cubbyhole] = CUBBYHOLE
-        return {name: kind for name, kind in sorted(kinds.items()) if name and kind and self._is_named(name)}
+        return {
+            name: kind for name, kind in sorted(kinds.items()) if name and kind and self._has_named_area(name)
+        }
 
     def parts(self) -> tuple[Area, ...] | None:
         """Return the totals of the mounts in namespaces, and of the entry groups in all mounts.
@@ -150,15 +156,15 @@ class Areas:
                 counters.append((owner, counts))
             if group in (VALUES, NAMES):
                 counters.append((f"{owner}/{group}", counts))
-            is_transient = group == PASSING or group == kinds.get(owner)
+            is_transient = group == TRANSIENT or group == kinds.get(owner)
             if is_transient:
-                counters += [(f"{parent}/{PASSING}", counts) for parent in {area, owner}]
-        return _summed(counters)
+                counters += [(f"{parent}/{TRANSIENT}", counts) for parent in {area, owner}]
+        return _sum_by_name(counters)
 
 
-def _summed(named: Iterable[tuple[str, list[int]]]) -> tuple[Area, ...]:
+def _sum_by_name(counters: Iterable[tuple[str, list[int]]]) -> tuple[Area, ...]:
     sums: dict[str, tuple[int, int]] = {}
-    for name, (entries, size) in named:
+    for name, (entries, size) in counters:
         total_entries, total_size = sums.get(name, (0, 0))
         sums[name] = (total_entries + entries, total_size + size)
     return tuple(

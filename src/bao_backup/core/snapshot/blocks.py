@@ -10,7 +10,7 @@ import hashlib
 from typing import NamedTuple
 
 #: In bytes. Each block needs 32 bytes of memory for its digest.
-BLOCK = 1 << 20
+BLOCK_SIZE = 1 << 20
 
 
 class Block(NamedTuple):
@@ -18,37 +18,37 @@ class Block(NamedTuple):
 
     content: bytes
     #: SHA-256 of the stream up to the end of this block.
-    sum: bytes
+    digest: bytes
 
 
-class Blocks:
+class BlockSplitter:
     """Splits chunks of any size into blocks of `size` bytes."""
 
-    def __init__(self, size: int = BLOCK) -> None:
+    def __init__(self, size: int = BLOCK_SIZE) -> None:
         self._size = size
         self._digest = hashlib.sha256()
-        self._held: list[bytes] = []
-        self._room = size
+        self._buffer: list[bytes] = []
+        self._free_bytes = size
 
     def feed(self, chunk: bytes) -> list[Block]:
         """Add a chunk, and return the complete blocks."""
         blocks = []
-        while len(chunk) >= self._room:
-            self._hold(chunk[: self._room])
-            chunk = chunk[self._room :]
-            blocks.append(self.rest())
+        while len(chunk) >= self._free_bytes:
+            self._append(chunk[: self._free_bytes])
+            chunk = chunk[self._free_bytes :]
+            blocks.append(self.flush())
         if chunk:
-            self._hold(chunk)
-            self._room -= len(chunk)
+            self._append(chunk)
+            self._free_bytes -= len(chunk)
         return blocks
 
-    def rest(self) -> Block:
+    def flush(self) -> Block:
         """Return the buffered bytes as a block. It is empty if the stream is at a block boundary."""
-        block = Block(b"".join(self._held), self._digest.digest())
-        self._held = []
-        self._room = self._size
+        block = Block(b"".join(self._buffer), self._digest.digest())
+        self._buffer = []
+        self._free_bytes = self._size
         return block
 
-    def _hold(self, piece: bytes) -> None:
+    def _append(self, piece: bytes) -> None:
         self._digest.update(piece)
-        self._held.append(piece)
+        self._buffer.append(piece)

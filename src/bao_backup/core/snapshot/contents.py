@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.core.values import Value
 
 
@@ -103,7 +103,7 @@ class Inventory(Value, frozen=True, kw_only=True):
         count = self.sealed_namespaces
         if not count:
             return ""
-        return f"{count_in_words(count, 'namespace')} with a separate seal, to be unsealed separately"
+        return f"{format_count(count, 'namespace')} with a separate seal, to be unsealed separately"
 
 
 class Contents(Value, frozen=True, kw_only=True):

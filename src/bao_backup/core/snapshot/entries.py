@@ -8,47 +8,55 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.snapshot.record_format import KEY_LIMIT, KEY_TAG, VALUE_TAG, not_a_record, read_varint
-from bao_backup.core.snapshot.tar import READING
+from bao_backup.core.snapshot.record_format import (
+    KEY_TAG,
+    MAX_KEY_BYTES,
+    VALUE_TAG,
+    invalid_record_error,
+    read_varint,
+)
+from bao_backup.core.snapshot.tar import READING_ARCHIVE
 
 #: A storage path, and its value. A plain tuple, since there are millions of them.
 Entry = tuple[bytes, bytes]
 
 #: The size limit of a value, which is held in memory. Servers accept 1 MiB by default (`max_entry_size`).
-ENTRY_LIMIT = 64 << 20
+MAX_ENTRY_BYTES = 64 << 20
 
 
 class EntryReader:
     """Parses `state.bin` in pieces of any size. Buffers at most one incomplete record."""
 
     def __init__(self) -> None:
-        self._held: list[bytes] = []
-        self._held_size = 0
+        self._buffer: list[bytes] = []
+        self._buffer_size = 0
         #: The full size of the buffered record, including its length prefix. 0 if not known yet.
-        self._due = 0
+        self._expected_size = 0
 
     def feed(self, data: bytes) -> list[Entry]:
         """Add a piece, and return the records that it completes. Raises ArchiveError for invalid bytes."""
         start = 0
         entries: list[Entry] = []
-        if self._held:
+        if self._buffer:
             # Only the buffered record is copied; the rest of `data` is parsed in place.
-            start = min(self._due - self._held_size, len(data)) if self._due else len(data)
-            self._held.append(data[:start])
-            self._held_size += start
-            if self._held_size < self._due:
+            start = (
+                min(self._expected_size - self._buffer_size, len(data)) if self._expected_size else len(data)
+            )
+            self._buffer.append(data[:start])
+            self._buffer_size += start
+            if self._buffer_size < self._expected_size:
                 return entries
-            buffered = b"".join(self._held)
-            self._held = []
-            self._held_size = 0
-            self._due = 0
+            buffered = b"".join(self._buffer)
+            self._buffer = []
+            self._buffer_size = 0
+            self._expected_size = 0
             entries = self._read(buffered, 0)
         return entries + self._read(data, start)
 
     def finish(self) -> None:
         """Raise ArchiveError if the last record is incomplete."""
-        if self._held:
-            raise ArchiveError(READING, "state.bin ends inside a record")
+        if self._buffer:
+            raise ArchiveError(READING_ARCHIVE, "state.bin ends inside a record")
 
     def _read(self, data: bytes, position: int) -> list[Entry]:  # noqa: PLR0912 - a call costs as much as a record
         """Parse the records from `position` on, and buffer an incomplete last one.
@@ -71,15 +79,15 @@ class EntryReader:
                         size, position = read_varint(data, record_start)
                 record_end = position + size
                 if record_end > end:
-                    self._hold(data[record_start:], record_end - record_start)
+                    self._buffer_partial(data[record_start:], record_end - record_start)
                     return entries
                 size = data[position + 1]
                 path_start = position + 2
                 if size > 127:
                     size, path_start = read_varint(data, position + 1)
                 path_end = path_start + size
-                if data[position] != KEY_TAG or not 0 < size <= KEY_LIMIT or path_end > record_end:
-                    raise not_a_record()
+                if data[position] != KEY_TAG or not 0 < size <= MAX_KEY_BYTES or path_end > record_end:
+                    raise invalid_record_error()
                 if path_end == record_end:  # protobuf omits an empty value
                     entries.append((data[path_start:path_end], b""))
                 else:
@@ -93,20 +101,22 @@ class EntryReader:
                         else:
                             size, value_start = read_varint(data, path_end + 1)
                     if data[path_end] != VALUE_TAG or value_start + size != record_end:
-                        raise not_a_record()
+                        raise invalid_record_error()
                     entries.append((data[path_start:path_end], data[value_start:record_end]))
             except IndexError:
-                self._hold(data[record_start:], 0)
+                self._buffer_partial(data[record_start:], 0)
                 return entries
             position = record_end
         return entries
 
-    def _hold(self, rest: bytes, due: int) -> None:
-        if due > ENTRY_LIMIT:
-            raise ArchiveError(READING, f"state.bin has a record of more than {ENTRY_LIMIT >> 20} MiB")
-        self._held = [rest]
-        self._held_size = len(rest)
-        self._due = due
+    def _buffer_partial(self, partial: bytes, expected_size: int) -> None:
+        if expected_size > MAX_ENTRY_BYTES:
+            raise ArchiveError(
+                READING_ARCHIVE, f"state.bin has a record of more than {MAX_ENTRY_BYTES >> 20} MiB"
+            )
+        self._buffer = [partial]
+        self._buffer_size = len(partial)
+        self._expected_size = expected_size
 
 
 class Span(NamedTuple):
@@ -153,24 +163,24 @@ class SpanReader(EntryReader):
             pass
         if position > span_start:
             self.spans.append(
-                Span(_path_at(data, span_start), _path_at(data, last_start), data[span_start:position])
+                Span(_read_path(data, span_start), _read_path(data, last_start), data[span_start:position])
             )
         if position < end:
-            self._hold(data[position:], expected_size)
+            self._buffer_partial(data[position:], expected_size)
         return []
 
 
-def _path_at(data: bytes, start: int) -> bytes:
+def _read_path(data: bytes, start: int) -> bytes:
     """Return the storage path of the complete record that begins at `start`."""
     try:
         length, tag_position = read_varint(data, start)
         path_size, path_start = read_varint(data, tag_position + 1)
     except IndexError:
-        raise not_a_record() from None
+        raise invalid_record_error() from None
     if (
         data[tag_position] != KEY_TAG
-        or not 0 < path_size <= KEY_LIMIT
+        or not 0 < path_size <= MAX_KEY_BYTES
         or path_start + path_size > tag_position + length
     ):
-        raise not_a_record()
+        raise invalid_record_error()
     return data[path_start : path_start + path_size]

@@ -15,40 +15,40 @@ import msgspec
 
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.products import OPENBAO, VAULT
-from bao_backup.core.snapshot.areas import Areas
+from bao_backup.core.snapshot.areas import AreaCounters
 from bao_backup.core.snapshot.contents import Inventory, Seal
 from bao_backup.core.snapshot.record_format import (
-    KEY_LIMIT,
     KEY_TAG,
+    MAX_KEY_BYTES,
     TERM_SIZE,
     VALUE_TAG,
+    invalid_record_error,
     is_encrypted,
-    not_a_record,
     read_varint,
 )
 from bao_backup.core.snapshot.seal_blob import read_seal_blobs
 
 OnKey = Callable[[bytes, int], None]
 
-SEAL_KEY = b"core/seal-config"
-SEAL_LIMIT = 16 << 10
+SEAL_CONFIG_KEY = b"core/seal-config"
+MAX_SEAL_CONFIG_BYTES = 16 << 10
 #: The root key, encrypted by the seal (`vault/seal.go`: barrierUnsealKeysPath). A rekey replaces it.
 SEAL_BLOB_KEY = b"core/hsm/barrier-unseal-keys"
-SEAL_BLOB_LIMIT = 64 << 10
+MAX_SEAL_BLOB_BYTES = 64 << 10
 #: A namespace with a seal of its own has a seal blob, too.
 NAMESPACE_SEAL_BLOB = re.compile(rb"namespaces/[0-9a-f-]{36}/" + re.escape(SEAL_BLOB_KEY))
 VERSION_PREFIX = b"core/versions/"
-VERSION_LIMIT = 80
+MAX_VERSION_LENGTH = 80
 #: Only OpenBao writes these: its root key, and one record for each mount.
-OF_OPENBAO = (b"core/root-key", b"core/mounts/")
+OPENBAO_ONLY_PREFIXES = (b"core/root-key", b"core/mounts/")
 #: Only Vault writes this. It stays after a migration to OpenBao.
-OF_VAULT = b"core/cluster/local/name"
+VAULT_ONLY_KEY = b"core/cluster/local/name"
 
 #: Limits of the record layout cache.
-LAYOUT_LIMIT = 4096
-PREFIX_LIMIT = 200
+MAX_CACHED_LAYOUTS = 4096
+MAX_CACHED_PREFIX_BYTES = 200
 
-VERSION = re.compile(
+VERSION_PATTERN = re.compile(
     r"([0-9]{1,9})\.([0-9]{1,9})\.([0-9]{1,9})(?:-([0-9A-Za-z.-]{1,64}))?(?:\+[0-9A-Za-z.-]{1,64})?"
 )
 
@@ -70,14 +70,14 @@ class InventoryReader:
 
     def __init__(self, on_key: OnKey | None = None) -> None:
         self._on_key = on_key
-        self._areas = Areas()
+        self._areas = AreaCounters()
         self._size = 0
         #: The remaining bytes of the last record, which are skipped.
-        self._skip = 0
+        self._bytes_to_skip = 0
         #: The beginning of a record whose key did not fit into the piece.
-        self._held = b""
+        self._buffer = b""
         self._broken = False
-        self._term = bytes(TERM_SIZE)
+        self._max_term = bytes(TERM_SIZE)
         self._seal: Seal | None = None
         self._version = ""
         self._product = ""
@@ -85,7 +85,7 @@ class InventoryReader:
         self._seal_keys: tuple[str, ...] = ()
         self._sealed_namespaces = 0
         #: The counter of the last record's area, and the prefix of the keys that share it.
-        self._count = [0, 0]
+        self._counter = [0, 0]
         self._prefix = b""
         #: The layouts of the records parsed since the prefix last changed. Maps a record's bytes up to the
         #: end of the prefix to: the offset of its key's end, the bytes from there to the end of the barrier
@@ -110,21 +110,21 @@ class InventoryReader:
         self._size += len(data)
         if self._broken:
             return
-        if self._skip >= len(data):
-            self._skip -= len(data)
+        if self._bytes_to_skip >= len(data):
+            self._bytes_to_skip -= len(data)
             return
-        if self._held:
-            data = self._held + data
-            self._held = b""
-        self._read(data, self._skip)
+        if self._buffer:
+            data = self._buffer + data
+            self._buffer = b""
+        self._read(data, self._bytes_to_skip)
 
     def finish(self) -> Inventory:
         """Return the inventory. `complete` is false if some bytes were not valid records."""
-        if self._skip:  # the stream ended inside a value that was counted in full
-            self._count[1] -= self._skip
-            self._skip = 0
+        if self._bytes_to_skip:  # the stream ended inside a value that was counted in full
+            self._counter[1] -= self._bytes_to_skip
+            self._bytes_to_skip = 0
             self._broken = True
-        areas = self._areas.listed()
+        areas = self._areas.totals()
         return Inventory(
             entries=sum(area.entries for area in areas),
             size=self._size,
@@ -132,13 +132,13 @@ class InventoryReader:
             parts=self._areas.parts(),
             kinds=self._areas.kinds(),
             seal=self._seal,
-            barrier_term=int.from_bytes(self._term, "big"),
+            barrier_term=int.from_bytes(self._max_term, "big"),
             server_version=self._version,
             product=self._product,
             key_generation=self._key_generation,
             seal_keys=self._seal_keys,
             sealed_namespaces=self._sealed_namespaces,
-            complete=not (self._broken or self._held),
+            complete=not (self._broken or self._buffer),
         )
 
     def _read(self, data: bytes, position: int) -> None:  # noqa: C901, PLR0912, PLR0915 - a call costs as much as a record
@@ -149,8 +149,8 @@ class InventoryReader:
         """
         end = len(data)
         on_key = self._on_key
-        term = self._term
-        counter = self._count
+        term = self._max_term
+        counter = self._counter
         prefix = self._prefix
         layouts = self._layouts
         width = self._width
@@ -177,7 +177,7 @@ class InventoryReader:
                         length, position = read_varint(data, start)
                 record_end = position + length
                 if data[position] != KEY_TAG:
-                    raise not_a_record()
+                    raise invalid_record_error()
                 length = data[position + 1]
                 key_start = position + 2
                 if length > 127:
@@ -188,8 +188,8 @@ class InventoryReader:
                     else:
                         length, key_start = read_varint(data, position + 1)
                 key_end = value_start = key_start + length
-                if key_end > record_end or not 0 < length <= KEY_LIMIT:
-                    raise not_a_record()
+                if key_end > record_end or not 0 < length <= MAX_KEY_BYTES:
+                    raise invalid_record_error()
                 length = 0
                 if key_end == record_end:  # protobuf omits an empty value
                     prefix = b""
@@ -206,32 +206,32 @@ class InventoryReader:
                         else:
                             length, value_start = read_varint(data, key_end + 1)
                     if value_start + length > record_end:
-                        raise not_a_record()
+                        raise invalid_record_error()
                     if value_start + TERM_SIZE >= end and record_end > end:
                         raise IndexError
                     if data[value_start : value_start + TERM_SIZE] > term and is_encrypted(
                         data, value_start, length
                     ):
-                        self._term = term = data[value_start : value_start + TERM_SIZE]
+                        self._max_term = term = data[value_start : value_start + TERM_SIZE]
                 if not prefix or not data.startswith(prefix, key_start):
                     counter[0] += run_entries
                     counter[1] += start - run_start
                     run_start = start
                     run_entries = 0
-                    counter, prefix = self._look(
+                    counter, prefix = self._inspect_record(
                         data[key_start:key_end], data[value_start : value_start + length], length
                     )
                     layouts.clear()
-                    self._caching = not on_key and len(prefix) <= PREFIX_LIMIT
+                    self._caching = not on_key and len(prefix) <= MAX_CACHED_PREFIX_BYTES
                 elif self._caching and length > TERM_SIZE:
                     self._width = width = key_start + len(prefix) - start
                     value_header = data[key_end : value_start + TERM_SIZE + 1]
                     layouts[data[start : start + width]] = (key_end - start, value_header, record_end - start)
-                    if len(layouts) > LAYOUT_LIMIT:  # too few records are alike: lookups only cost time
+                    if len(layouts) > MAX_CACHED_LAYOUTS:  # too few records are alike: lookups only cost time
                         layouts.clear()
                         self._caching = False
             except IndexError:  # the rest of the needed value is in the next piece
-                self._held = data[start:]
+                self._buffer = data[start:]
                 position = start
                 break
             except ArchiveError:
@@ -244,20 +244,20 @@ class InventoryReader:
             position = record_end
         counter[0] += run_entries
         counter[1] += position - run_start
-        self._count = counter
+        self._counter = counter
         self._prefix = prefix
-        self._skip = max(position - end, 0)
+        self._bytes_to_skip = max(position - end, 0)
 
-    def _look(self, key: bytes, value: bytes, size: int) -> tuple[list[int], bytes]:
+    def _inspect_record(self, key: bytes, value: bytes, size: int) -> tuple[list[int], bytes]:
         """Collect what this record reveals about seal, version and product. Return its counter and prefix.
 
         Raises IndexError if `value` is needed, but incomplete.
         """
-        if key == SEAL_KEY and size <= SEAL_LIMIT:
+        if key == SEAL_CONFIG_KEY and size <= MAX_SEAL_CONFIG_BYTES:
             if len(value) < size:
                 raise IndexError
-            self._seal = read_seal(value) or self._seal
-        elif key == SEAL_BLOB_KEY and size <= SEAL_BLOB_LIMIT:
+            self._seal = parse_seal_config(value) or self._seal
+        elif key == SEAL_BLOB_KEY and size <= MAX_SEAL_BLOB_BYTES:
             if len(value) < size:
                 raise IndexError
             self._key_generation = hashlib.sha256(value).hexdigest()
@@ -265,19 +265,19 @@ class InventoryReader:
         elif NAMESPACE_SEAL_BLOB.fullmatch(key):
             self._sealed_namespaces += 1
         elif key.startswith(VERSION_PREFIX):
-            version = key[len(VERSION_PREFIX) : len(VERSION_PREFIX) + VERSION_LIMIT].decode(
+            version = key[len(VERSION_PREFIX) : len(VERSION_PREFIX) + MAX_VERSION_LENGTH].decode(
                 "ascii", "replace"
             )
-            if version_order(version) > version_order(self._version):
+            if version_sort_key(version) > version_sort_key(self._version):
                 self._version = version
-        elif key.startswith(OF_OPENBAO):
+        elif key.startswith(OPENBAO_ONLY_PREFIXES):
             self._product = OPENBAO
-        elif key == OF_VAULT:
+        elif key == VAULT_ONLY_KEY:
             self._product = self._product or VAULT
-        return self._areas.find(key)
+        return self._areas.find_counter(key)
 
 
-def read_seal(value: bytes) -> Seal | None:
+def parse_seal_config(value: bytes) -> Seal | None:
     """Parse `core/seal-config`. Returns None for an unknown format."""
     try:
         config = msgspec.json.decode(value, type=SealConfig)
@@ -286,9 +286,9 @@ def read_seal(value: bytes) -> Seal | None:
     return Seal(type=config.type, shares=config.secret_shares, threshold=config.secret_threshold)
 
 
-def version_order(version: str) -> tuple[object, ...]:
+def version_sort_key(version: str) -> tuple[object, ...]:
     """Return the sort key of a version, by semver.org (2.0.0). Invalid versions sort first."""
-    match = VERSION.fullmatch(version)
+    match = VERSION_PATTERN.fullmatch(version)
     if not match:
         return ()
     major, minor, patch, prerelease = match.groups()

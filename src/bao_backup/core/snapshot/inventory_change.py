@@ -10,38 +10,38 @@ from datetime import datetime, timedelta
 
 from msgspec.structs import replace
 
-from bao_backup.core.snapshot.areas import AREA_LIMIT, OTHER
+from bao_backup.core.snapshot.areas import MAX_AREAS, OTHER
 from bao_backup.core.snapshot.contents import Area, Inventory
 from bao_backup.core.snapshot.mount_kinds import (
     APPROLE,
     CUBBYHOLE,
     DYNAMIC,
-    KINDS,
     KV2,
+    MOUNT_KINDS,
     NAMES,
-    PASSING,
     PKI,
+    TRANSIENT,
     VALUES,
-    Kind,
+    MountKind,
 )
 from bao_backup.core.values import Moment, Value
 
 #: Areas whose entries stay until a user deletes them, unlike leases and tokens.
-LASTING = ("logical/", "auth/", "namespaces/", "sys/policy")
+LASTING_PREFIXES = ("logical/", "auth/", "namespaces/", "sys/policy")
 #: The percentage of its entries that a mount may lose without a warning.
 DEFAULT_DROP_PERCENT = 50
 #: Smaller drops do not count as a loss: some mounts hold a few entries for each token.
-FEWEST_LOST = 10
+MIN_LOST_ENTRIES = 10
 #: A peak expires after this long without a further loss.
-PEAK_LASTS = timedelta(days=30)
-_OTHER_ENGINE = Kind("KV 1 or another engine", "secrets, keys or roles")
-_OTHER_LOGIN = Kind("auth method", "roles or users")
-_NAMESPACE = Kind("namespace", "mounts and policies")
+PEAK_TTL = timedelta(days=30)
+_OTHER_ENGINE = MountKind("KV 1 or another engine", "secrets, keys or roles")
+_OTHER_AUTH_METHOD = MountKind("auth method", "roles or users")
+_NAMESPACE = MountKind("namespace", "mounts and policies")
 #: Areas and parts that are not mounts, by the last segment of their name.
-_NO_MOUNTS = {
-    "policy": Kind("policy store", "policies"),
-    VALUES: Kind(KINDS[KV2].name, "versions of secrets"),
-    NAMES: Kind(KINDS[KV2].name, "secrets"),
+_NON_MOUNT_KINDS = {
+    "policy": MountKind("policy store", "policies"),
+    VALUES: MountKind(MOUNT_KINDS[KV2].name, "versions of secrets"),
+    NAMES: MountKind(MOUNT_KINDS[KV2].name, "secrets"),
 }
 
 
@@ -62,19 +62,19 @@ class AreaChange(Value, frozen=True, kw_only=True, omit_defaults=False):
         return self.entries_before - self.entries_after
 
     @property
-    def loss_in_words(self) -> str:
+    def loss_description(self) -> str:
         """A message that says which area lost how many entries, and of which kind."""
         last_segment = self.name.rpartition("/")[2]
         if _is_namespace(self.name):
             kind = _NAMESPACE
-        elif last_segment in _NO_MOUNTS:
-            kind = _NO_MOUNTS[last_segment]
+        elif last_segment in _NON_MOUNT_KINDS:
+            kind = _NON_MOUNT_KINDS[last_segment]
         else:
-            default_kind = _OTHER_LOGIN if "auth" in self.name.split("/") else _OTHER_ENGINE
-            kind = KINDS.get(self.kind, default_kind)
+            default_kind = _OTHER_AUTH_METHOD if "auth" in self.name.split("/") else _OTHER_ENGINE
+            kind = MOUNT_KINDS.get(self.kind, default_kind)
         contents = f"{kind.name}: {kind.lasting}"
-        if kind.passing and (self.kind == APPROLE or not self.entries_after):
-            contents += f", with {kind.passing}"
+        if kind.transient and (self.kind == APPROLE or not self.entries_after):
+            contents += f", with {kind.transient}"
         return f"{self.name} ({contents}) lost {self.lost} of {self.entries_before} entries"
 
 
@@ -92,14 +92,14 @@ class Peak(Value, frozen=True, kw_only=True):
 
 def area_changes(before: Inventory, after: Inventory) -> tuple[AreaChange, ...]:
     """Return the areas whose number of entries or size differs, sorted by name."""
-    return _with_kinds(_changes(before.areas, after.areas), before, after)
+    return _with_kinds(_diff_areas(before.areas, after.areas), before, after)
 
 
 def part_changes(before: Inventory, after: Inventory) -> tuple[AreaChange, ...]:
     """Return the parts whose number of entries or size differs. Empty unless both inventories have parts."""
     if before.parts is None or after.parts is None:
         return ()
-    return _with_kinds(_changes(before.parts, after.parts), before, after)
+    return _with_kinds(_diff_areas(before.parts, after.parts), before, after)
 
 
 def lost_areas(before: Inventory, after: Inventory, percent: int) -> tuple[AreaChange, ...]:
@@ -111,13 +111,13 @@ def lost_areas(before: Inventory, after: Inventory, percent: int) -> tuple[AreaC
     if not (before.complete and after.complete):
         return ()
     if before.parts is None or after.parts is None:
-        expiring = _expiring(after)
+        expiring = _mounts_with_expiry(after)
         changes = [change for change in area_changes(before, after) if change.name not in expiring]
-        return _losses((*changes, *_values_at_least(before, after)), after, percent)
-    old = _lasting_before(before, after)
-    new = _lasting(after)
-    old_totals = _all(before)
-    new_totals = _all(after)
+        return _select_losses((*changes, *_estimate_lost_values(before, after)), after, percent)
+    old = _lasting_areas_before(before, after)
+    new = _lasting_areas(after)
+    old_totals = _areas_and_parts(before)
+    new_totals = _areas_and_parts(after)
     for name, area in old.items():
         if name not in new_totals:
             include_transient = not _is_empty_cubbyhole(name, before, after)
@@ -128,10 +128,10 @@ def lost_areas(before: Inventory, after: Inventory, percent: int) -> tuple[AreaC
             old[name] = old_totals[name]
             if name in new_totals:
                 new[name] = new_totals[name]
-    return _losses(_with_kinds(_changes(old.values(), new.values()), before, after), after, percent)
+    return _select_losses(_with_kinds(_diff_areas(old.values(), new.values()), before, after), after, percent)
 
 
-def follow_peaks(
+def update_peaks(
     peaks: Iterable[Peak], before: Inventory, key: str, after: Inventory, now: datetime
 ) -> tuple[Peak, ...]:
     """Update `peaks` with the losses from `before` to `after`, and return those that `after` is below.
@@ -142,39 +142,41 @@ def follow_peaks(
         return ()
     peaks_by_name = {peak.name: peak for peak in peaks}
     if before.kinds is None and after.kinds is not None:  # those peaks may include entries that expire
-        unreliable = _expiring(after) - {name for name, kind in after.kinds.items() if kind == APPROLE}
+        unreliable = _mounts_with_expiry(after) - {
+            name for name, kind in after.kinds.items() if kind == APPROLE
+        }
         peaks_by_name = {
             name: peak
             for name, peak in peaks_by_name.items()
             if not (name in unreliable or _is_namespace(name))
         }
-    entries_after = {area.name: area.entries for area in _lasting(after).values()}
-    for area in _lasting_before(before, after).values():
+    entries_after = {area.name: area.entries for area in _lasting_areas(after).values()}
+    for area in _lasting_areas_before(before, after).values():
         if entries_after.get(area.name, 0) < area.entries:
             new_peak = Peak(name=area.name, entries=area.entries, size=area.size, key=key, fell=now)
             peaks_by_name[area.name] = replace(peaks_by_name.get(area.name, new_peak), fell=now)
     return tuple(
         peak
         for name, peak in sorted(peaks_by_name.items())
-        if peak.entries >= FEWEST_LOST
+        if peak.entries >= MIN_LOST_ENTRIES
         and entries_after.get(name, 0) < peak.entries
-        and now - peak.fell <= PEAK_LASTS
+        and now - peak.fell <= PEAK_TTL
     )
 
 
-def lost_since(peaks: Iterable[Peak], after: Inventory, percent: int) -> tuple[AreaChange, ...]:
+def losses_since_peaks(peaks: Iterable[Peak], after: Inventory, percent: int) -> tuple[AreaChange, ...]:
     """Return the areas that lost more than `percent` of their peak, over any number of backups."""
     peak_areas = {peak.name: Area(name=peak.name, entries=peak.entries, size=peak.size) for peak in peaks}
-    current_areas = [area for area in _lasting(after).values() if area.name in peak_areas]
-    return _losses(_with_kinds(_changes(peak_areas.values(), current_areas), after), after, percent)
+    current_areas = [area for area in _lasting_areas(after).values() if area.name in peak_areas]
+    return _select_losses(_with_kinds(_diff_areas(peak_areas.values(), current_areas), after), after, percent)
 
 
 def is_loss(change: AreaChange, percent: int) -> bool:
     """Whether the area lost more than `percent` of its entries, and at least `MIN_LOST_ENTRIES`."""
-    return change.lost >= FEWEST_LOST and change.lost * 100 > change.entries_before * percent
+    return change.lost >= MIN_LOST_ENTRIES and change.lost * 100 > change.entries_before * percent
 
 
-def outermost(changes: Iterable[AreaChange]) -> tuple[AreaChange, ...]:
+def outermost_changes(changes: Iterable[AreaChange]) -> tuple[AreaChange, ...]:
     """Sort changes by name, and drop duplicates and those nested inside another changed area."""
     by_name: dict[str, AreaChange] = {}
     for change in sorted(changes, key=lambda change: change.name):
@@ -183,7 +185,7 @@ def outermost(changes: Iterable[AreaChange]) -> tuple[AreaChange, ...]:
     return tuple(by_name.values())
 
 
-def _changes(before: Iterable[Area], after: Iterable[Area]) -> tuple[AreaChange, ...]:
+def _diff_areas(before: Iterable[Area], after: Iterable[Area]) -> tuple[AreaChange, ...]:
     old = {area.name: area for area in before}
     new = {area.name: area for area in after}
     changes = []
@@ -202,15 +204,15 @@ def _changes(before: Iterable[Area], after: Iterable[Area]) -> tuple[AreaChange,
     return tuple(changes)
 
 
-def _losses(changes: Iterable[AreaChange], after: Inventory, percent: int) -> tuple[AreaChange, ...]:
+def _select_losses(changes: Iterable[AreaChange], after: Inventory, percent: int) -> tuple[AreaChange, ...]:
     """Return the outermost changes of lasting areas that count as a loss."""
     # Areas beyond the limit are counted as "other", so their absence is not a loss.
     names = [area.name for area in after.areas if area.name != OTHER]
-    upper_bound = f"{max(names)}/~" if len(after.areas) > AREA_LIMIT else "~"
-    return outermost(
+    upper_bound = f"{max(names)}/~" if len(after.areas) > MAX_AREAS else "~"
+    return outermost_changes(
         change
         for change in changes
-        if change.name.startswith(LASTING) and change.name < upper_bound and is_loss(change, percent)
+        if change.name.startswith(LASTING_PREFIXES) and change.name < upper_bound and is_loss(change, percent)
     )
 
 
@@ -224,35 +226,35 @@ def _with_kinds(changes: Iterable[AreaChange], *inventories: Inventory) -> tuple
     return tuple(replace(change, kind=kinds.get(change.name, "")) for change in changes)
 
 
-def _all(inventory: Inventory) -> dict[str, Area]:
+def _areas_and_parts(inventory: Inventory) -> dict[str, Area]:
     return {area.name: area for area in (*inventory.areas, *(inventory.parts or ()))}
 
 
-def _lasting(inventory: Inventory) -> dict[str, Area]:
+def _lasting_areas(inventory: Inventory) -> dict[str, Area]:
     """Return the areas and parts with user data, by name, with their transient entries subtracted."""
-    areas = _all(inventory)
+    areas = _areas_and_parts(inventory)
     empty = Area(name="", entries=0, size=0)
     return {
-        name: _less(area, areas.get(f"{name}/{PASSING}", empty))
+        name: _subtract(area, areas.get(f"{name}/{TRANSIENT}", empty))
         for name, area in areas.items()
-        if name.startswith(LASTING) and not name.endswith(f"/{PASSING}")
+        if name.startswith(LASTING_PREFIXES) and not name.endswith(f"/{TRANSIENT}")
     }
 
 
-def _lasting_before(before: Inventory, after: Inventory) -> dict[str, Area]:
+def _lasting_areas_before(before: Inventory, after: Inventory) -> dict[str, Area]:
     """Return the lasting areas of `before`, adjusted to be comparable with those of `after`.
 
     An inventory without kinds recognises few transient entries, so entries that may be transient are
     subtracted.
     """
-    old = _lasting(before)
+    old = _lasting_areas(before)
     if before.kinds is not None or after.kinds is None:
         return old
-    old_totals = _all(before)
-    new = _lasting(after)
-    for name in _expiring(after) & old.keys():
+    old_totals = _areas_and_parts(before)
+    new = _lasting_areas(after)
+    for name in _mounts_with_expiry(after) & old.keys():
         kind = after.kinds[name]
-        known_transient = old_totals.get(f"{name}/{PASSING}")
+        known_transient = old_totals.get(f"{name}/{TRANSIENT}")
         entries_after = new[name].entries if name in new else 0
         maybe_transient = 0 if kind == APPROLE else old[name].entries - entries_after
         if kind == PKI and known_transient:
@@ -266,14 +268,18 @@ def _lasting_before(before: Inventory, after: Inventory) -> dict[str, Area]:
     return old
 
 
-def _less(area: Area, part: Area) -> Area:
+def _subtract(area: Area, part: Area) -> Area:
     return replace(area, entries=area.entries - part.entries, size=area.size - part.size)
 
 
-def _expiring(inventory: Inventory) -> set[str]:
+def _mounts_with_expiry(inventory: Inventory) -> set[str]:
     """Return the names of the mounts whose kind is certain to have entries that expire."""
     kinds = (inventory.kinds or {}).items()
-    return {name for name, kind in kinds if kind in KINDS and KINDS[kind].passing and kind != DYNAMIC}
+    return {
+        name
+        for name, kind in kinds
+        if kind in MOUNT_KINDS and MOUNT_KINDS[kind].transient and kind != DYNAMIC
+    }
 
 
 def _is_empty_cubbyhole(name: str, before: Inventory, after: Inventory) -> bool:
@@ -291,10 +297,10 @@ def _is_empty_cubbyhole(name: str, before: Inventory, after: Inventory) -> bool:
     ]
     if cubbyholes:
         return name in cubbyholes
-    return not _lasting(before)[name].entries
+    return not _lasting_areas(before)[name].entries
 
 
-def _values_at_least(before: Inventory, after: Inventory) -> Iterator[AreaChange]:
+def _estimate_lost_values(before: Inventory, after: Inventory) -> Iterator[AreaChange]:
     """Yield a lower bound of the values that each KV 2 engine lost since an inventory without parts.
 
     Deleting a secret removes its name and its values, so at least half of the lost entries were values.

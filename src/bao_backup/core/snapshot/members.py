@@ -16,11 +16,11 @@ from bao_backup.core.bounds import decode_json
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Server, SnapshotMeta
 from bao_backup.core.snapshot.inventory import InventoryReader
-from bao_backup.core.snapshot.tar import READING
+from bao_backup.core.snapshot.tar import READING_ARCHIVE
 
 META, STATE, SUMS, SEALED = MEMBERS = ("meta.json", "state.bin", "SHA256SUMS", "SHA256SUMS.sealed")
 #: The size limits of members in memory. The server itself reads at most 8 KiB of each.
-LIMITS = {META: 1 << 20, SUMS: 64 << 10, SEALED: 64 << 10}
+MAX_MEMBER_BYTES = {META: 1 << 20, SUMS: 64 << 10, SEALED: 64 << 10}
 SUMS_LINE = re.compile(rb"([0-9a-f]{64})  ([ -~]{1,100})")
 SUFFRAGES = {0: "Voter", 1: "Nonvoter", 2: "Staging"}
 
@@ -68,9 +68,9 @@ class SnapshotMembers:
     """
 
     def __init__(
-        self, inventory: InventoryReader, on_state: OnState | None = None, *, counted: bool = True
+        self, inventory: InventoryReader, on_state: OnState | None = None, *, with_inventory: bool = True
     ) -> None:
-        self._counted = counted
+        self._with_inventory = with_inventory
         self.inventory = inventory
         self._on_state = on_state
         self.digests: dict[str, str] = {}
@@ -84,27 +84,29 @@ class SnapshotMembers:
         """Start a member. Raises ArchiveError if it is not the next one, or too large."""
         expected = MEMBERS[len(self.digests)] if len(self.digests) < len(MEMBERS) else None
         if name not in MEMBERS:
-            raise ArchiveError(READING, f"the archive contains an unexpected file: {name!r}")
+            raise ArchiveError(READING_ARCHIVE, f"the archive contains an unexpected file: {name!r}")
         if name in self.digests:
-            raise ArchiveError(READING, f"the archive has {name} twice")
+            raise ArchiveError(READING_ARCHIVE, f"the archive has {name} twice")
         if name != expected:
-            raise ArchiveError(READING, f"the archive has {name} where {expected} belongs")
+            raise ArchiveError(READING_ARCHIVE, f"the archive has {name} where {expected} belongs")
         if name == STATE and self.meta and size != self.meta.size:
             why = (
                 f"meta.json says that state.bin has {self.meta.size:,} bytes, but the tar header says "
                 f"{size:,}"
             )
-            raise ArchiveError(READING, why)
-        if name in LIMITS and not 0 < size <= LIMITS[name]:
-            raise ArchiveError(READING, f"{name} has {size:,} bytes, not 1 to {LIMITS[name]:,}")
+            raise ArchiveError(READING_ARCHIVE, why)
+        if name in MAX_MEMBER_BYTES and not 0 < size <= MAX_MEMBER_BYTES[name]:
+            raise ArchiveError(
+                READING_ARCHIVE, f"{name} has {size:,} bytes, not 1 to {MAX_MEMBER_BYTES[name]:,}"
+            )
         self._name = name
         self._digest = hashlib.sha256()
 
-    def take(self, piece: bytes) -> None:
+    def feed(self, piece: bytes) -> None:
         """Hash the piece. Pass it on if it belongs to `state.bin`, and buffer it otherwise."""
         self._digest.update(piece)
         if self._name == STATE:
-            if self._counted:
+            if self._with_inventory:
                 self.inventory.feed(piece)
             if self._on_state is not None:
                 self._on_state(piece)
@@ -117,9 +119,9 @@ class SnapshotMembers:
         body = bytes(self._body)
         self._body.clear()
         if self._name == META:
-            self.meta = read_meta(body)
+            self.meta = parse_meta(body)
         elif self._name == SUMS:
-            check_sums(read_sums(body), self.digests)
+            check_sums(parse_sums(body), self.digests)
         elif self._name == SEALED:
             self.sealed_sums = body
 
@@ -127,15 +129,15 @@ class SnapshotMembers:
         """Raise ArchiveError if members are missing."""
         for name in MEMBERS:
             if name not in self.digests:
-                raise ArchiveError(READING, f"the archive has no {name}")
+                raise ArchiveError(READING_ARCHIVE, f"the archive has no {name}")
 
 
-def read_meta(body: bytes) -> SnapshotMeta:
+def parse_meta(body: bytes) -> SnapshotMeta:
     """Decode `meta.json`, and check the types of the known fields."""
     try:
         meta = decode_json(body, RaftMeta)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise ArchiveError(READING, f"meta.json is invalid: {error}") from error
+        raise ArchiveError(READING_ARCHIVE, f"meta.json is invalid: {error}") from error
     return SnapshotMeta(
         id=meta.id,
         index=meta.index,
@@ -154,19 +156,19 @@ def read_meta(body: bytes) -> SnapshotMeta:
     )
 
 
-def read_sums(body: bytes) -> dict[str, str]:
+def parse_sums(body: bytes) -> dict[str, str]:
     """Parse `SHA256SUMS` into digests by name. Each line is a digest, two spaces, a name and a newline."""
     *lines, rest = body.split(b"\n")
     sums: dict[str, str] = {}
     if rest:
-        raise ArchiveError(READING, "SHA256SUMS does not end with a newline")
+        raise ArchiveError(READING_ARCHIVE, "SHA256SUMS does not end with a newline")
     for line in lines:
         match = SUMS_LINE.fullmatch(line)
         if not match:
-            raise ArchiveError(READING, "SHA256SUMS has a malformed line")
+            raise ArchiveError(READING_ARCHIVE, "SHA256SUMS has a malformed line")
         digest, name = match[1].decode(), match[2].decode()
         if name in sums:
-            raise ArchiveError(READING, f"SHA256SUMS lists {name} twice")
+            raise ArchiveError(READING_ARCHIVE, f"SHA256SUMS lists {name} twice")
         sums[name] = digest
     return sums
 
@@ -175,9 +177,9 @@ def check_sums(sums: dict[str, str], digests: dict[str, str]) -> None:
     """Compare the listed digests with the computed ones. Only meta.json and state.bin may be listed."""
     for name in sums:
         if name not in {META, STATE}:
-            raise ArchiveError(READING, f"SHA256SUMS lists an unexpected file: {name!r}")
+            raise ArchiveError(READING_ARCHIVE, f"SHA256SUMS lists an unexpected file: {name!r}")
     for name in (META, STATE):
         if name not in sums:
-            raise ArchiveError(READING, f"SHA256SUMS has no line for {name}")
+            raise ArchiveError(READING_ARCHIVE, f"SHA256SUMS has no line for {name}")
         if sums[name] != digests[name]:
-            raise ArchiveError(READING, f"SHA-256 of {name} differs from SHA256SUMS")
+            raise ArchiveError(READING_ARCHIVE, f"SHA-256 of {name} differs from SHA256SUMS")

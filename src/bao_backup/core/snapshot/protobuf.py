@@ -11,7 +11,7 @@ _VARINT = 0
 _FIXED64 = 1
 _BYTES = 2
 _FIXED32 = 5
-_LONGEST_VARINT = 10
+_MAX_VARINT_BYTES = 10
 
 
 class NotProtobufError(ValueError):
@@ -71,7 +71,7 @@ def _read_varint(data: bytes, position: int) -> tuple[int, int]:
     if position < len(data) and data[position] < 128:  # fast path: most varints are one byte
         return data[position], position + 1
     number = 0
-    for index, byte in enumerate(data[position : position + _LONGEST_VARINT]):
+    for index, byte in enumerate(data[position : position + _MAX_VARINT_BYTES]):
         number |= (byte & 127) << (7 * index)
         if byte < 128:
             return number, position + index + 1

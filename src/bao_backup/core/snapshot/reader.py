@@ -23,26 +23,26 @@ from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedEr
 from bao_backup.core.snapshot.contents import Contents, SnapshotMeta
 from bao_backup.core.snapshot.inventory import InventoryReader, OnKey
 from bao_backup.core.snapshot.members import OnState, SnapshotMembers
-from bao_backup.core.snapshot.tar import READING, TarReader
+from bao_backup.core.snapshot.tar import READING_ARCHIVE, TarReader
 
 GZIP_MAGIC = b"\x1f\x8b"
-GZIP = 31
+GZIP_WBITS = 31
 #: The input size for callers that buffer the output of each step, or that need only the beginning.
-INPUT_SIZE = 32 << 10
+SMALL_STEP_BYTES = 32 << 10
 #: The maximum input of one decompression step. Its output usually fits into twice as many bytes.
-STEP = 256 << 10
+STEP_BYTES = 256 << 10
 #: A gzip header without flags, and a first block that is stored (RFC 1951, 3.2.3): OpenBao 2.6 and later.
 #: Only these go to ISA-L, which accepts wrong flags and Huffman codes that zlib refuses
 #: (docs/decisions/0005-where-the-time-goes.md).
-UNCOMPRESSED = re.compile(rb"\x1f\x8b\x08\x00.{6}[\x00\x01]", re.DOTALL)
-BEGINNING_SIZE = 11
+UNCOMPRESSED_GZIP_PATTERN = re.compile(rb"\x1f\x8b\x08\x00.{6}[\x00\x01]", re.DOTALL)
+SNIFF_BYTES = 11
 #: A gzip header can contain a name of any length, so its size is limited.
-HEADER_LIMIT = 1 << 20
+MAX_GZIP_HEADER_BYTES = 1 << 20
 #: Encrypted values do not compress, so a real archive unpacks to a few times its size. Deflate reaches 1,032
 #: times: a small object in the bucket would keep a run busy for hours.
-UNPACKED_RATIO = 100
+MAX_COMPRESSION_RATIO = 100
 #: Bytes that may be decompressed before the ratio limit applies.
-UNPACKED_FREELY = 64 << 20
+RATIO_EXEMPT_BYTES = 64 << 20
 
 
 class Digest(Protocol):
@@ -75,16 +75,16 @@ class ArchiveReader:
         *,
         on_key: OnKey | None = None,
         on_state: OnState | None = None,
-        counted: bool = True,
+        with_inventory: bool = True,
         digest: Digest | None = None,
     ) -> None:
         self.size = 0
         self._digest = digest or hashlib.sha256()
-        self._gzip: zlib._Decompress | igzip_lib.IgzipDecompressor = zlib.decompressobj(GZIP)
-        self._members = SnapshotMembers(InventoryReader(on_key), on_state, counted=counted)
+        self._gzip: zlib._Decompress | igzip_lib.IgzipDecompressor = zlib.decompressobj(GZIP_WBITS)
+        self._members = SnapshotMembers(InventoryReader(on_key), on_state, with_inventory=with_inventory)
         self._tar = TarReader(self._members)
-        self._first = b""
-        self._unpacked = 0
+        self._first_bytes = b""
+        self._decompressed_size = 0
         self._failure: ArchiveError | None = None
 
     @property
@@ -114,7 +114,7 @@ class ArchiveReader:
 
     def feed(self, chunk: bytes) -> None:
         """Add the next bytes. Raises ArchiveError at the first error, and for every later call."""
-        for _ in self.feed_in_steps(chunk, STEP):
+        for _ in self.feed_in_steps(chunk, STEP_BYTES):
             pass
 
     def feed_in_steps(self, chunk: bytes, step: int) -> Iterator[None]:
@@ -132,7 +132,9 @@ class ArchiveReader:
         if self._failure:
             raise self._failure
         if not self._gzip.eof or not self._members.meta:
-            raise ArchiveTruncatedError(READING, f"the archive ends after {self.size:,} bytes, {self._place}")
+            raise ArchiveTruncatedError(
+                READING_ARCHIVE, f"the archive ends after {self.size:,} bytes, {self._location}"
+            )
         return Contents(
             size=self.size,
             sha256=self.sha256,
@@ -142,64 +144,69 @@ class ArchiveReader:
         )
 
     @property
-    def _place(self) -> str:
-        if not self._unpacked:
+    def _location(self) -> str:
+        if not self._decompressed_size:
             return "inside the gzip header"
-        return "before the end of its gzip stream" if self._tar.ended else self._tar.place
+        return "before the end of its gzip stream" if self._tar.ended else self._tar.location
 
     def _feed(self, chunk: bytes, step: int) -> Iterator[None]:
         self.size += len(chunk)
         self._digest.update(chunk)
-        earlier_bytes = self._first
-        if len(earlier_bytes) < BEGINNING_SIZE:
-            self._first += chunk[: BEGINNING_SIZE - len(earlier_bytes)]
-            if not GZIP_MAGIC.startswith(self._first[: len(GZIP_MAGIC)]):
-                raise ArchiveError(READING, "the data is not gzip")
-            if UNCOMPRESSED.match(self._first):
+        earlier_bytes = self._first_bytes
+        if len(earlier_bytes) < SNIFF_BYTES:
+            self._first_bytes += chunk[: SNIFF_BYTES - len(earlier_bytes)]
+            if not GZIP_MAGIC.startswith(self._first_bytes[: len(GZIP_MAGIC)]):
+                raise ArchiveError(READING_ARCHIVE, "the data is not gzip")
+            if UNCOMPRESSED_GZIP_PATTERN.match(self._first_bytes):
                 self._gzip = igzip_lib.IgzipDecompressor(igzip_lib.DECOMP_GZIP)
                 chunk = earlier_bytes + chunk
         view = memoryview(chunk)
         for start in range(0, len(chunk), step):
             if self._gzip.eof:
-                raise ArchiveError(READING, "there is extra data after the gzip stream")
-            yield from self._unpack(view[start : start + step], 2 * step)
-        if not self._unpacked and self.size > HEADER_LIMIT:
-            raise ArchiveError(READING, f"nothing can be unpacked from the first {HEADER_LIMIT:,} bytes")
+                raise ArchiveError(READING_ARCHIVE, "there is extra data after the gzip stream")
+            yield from self._decompress(view[start : start + step], 2 * step)
+        if not self._decompressed_size and self.size > MAX_GZIP_HEADER_BYTES:
+            raise ArchiveError(
+                READING_ARCHIVE, f"nothing can be unpacked from the first {MAX_GZIP_HEADER_BYTES:,} bytes"
+            )
 
-    def _unpack(self, packed: memoryview | bytes, limit: int) -> Iterator[None]:
+    def _decompress(self, compressed: memoryview | bytes, limit: int) -> Iterator[None]:
         has_more_output = True
         while has_more_output:
             try:
-                data = self._gzip.decompress(packed, limit)
+                data = self._gzip.decompress(compressed, limit)
             except (zlib.error, igzip_lib.error) as error:  # type: ignore[misc]  # its stub is wrong
                 why = f"the gzip stream is corrupt within its first {self.size:,} bytes"
-                raise ArchiveError(READING, why, details=str(error)) from error
-            self._unpacked += len(data)
-            if self._unpacked > UNPACKED_FREELY + UNPACKED_RATIO * self.size:
-                why = f"the archive unpacks to more than {UNPACKED_RATIO} times its size, unlike a snapshot"
-                raise ArchiveError(READING, why)
+                raise ArchiveError(READING_ARCHIVE, why, details=str(error)) from error
+            self._decompressed_size += len(data)
+            if self._decompressed_size > RATIO_EXEMPT_BYTES + MAX_COMPRESSION_RATIO * self.size:
+                why = (
+                    "the archive unpacks to more than "
+                    f"{MAX_COMPRESSION_RATIO} times its size, unlike a snapshot"
+                )
+                raise ArchiveError(READING_ARCHIVE, why)
             self._tar.feed(data)
             yield
             has_more_output = len(data) == limit and not self._gzip.eof
-            packed = getattr(self._gzip, "unconsumed_tail", b"")  # ISA-L buffers the rest itself
+            compressed = getattr(self._gzip, "unconsumed_tail", b"")  # ISA-L buffers the rest itself
         if self._gzip.unused_data:
-            raise ArchiveError(READING, "there is extra data after the gzip stream")
+            raise ArchiveError(READING_ARCHIVE, "there is extra data after the gzip stream")
         if self._gzip.eof:
             self._tar.finish()
 
 
-def read_beginning(chunks: Iterator[bytes]) -> tuple[list[bytes], SnapshotMeta | None]:
+def peek_meta(chunks: Iterator[bytes]) -> tuple[list[bytes], SnapshotMeta | None]:
     """Read chunks until `meta.json` is parsed, and return the consumed chunks and the metadata.
 
     The metadata is None if the stream is not an archive.
     """
-    reader = ArchiveReader(counted=False)
+    reader = ArchiveReader(with_inventory=False)
     consumed = []
     for chunk in chunks:
         consumed.append(chunk)
-        for start in range(0, len(chunk), INPUT_SIZE):
+        for start in range(0, len(chunk), SMALL_STEP_BYTES):
             try:
-                reader.feed(chunk[start : start + INPUT_SIZE])
+                reader.feed(chunk[start : start + SMALL_STEP_BYTES])
             except ArchiveError:
                 return consumed, reader.meta
             if reader.meta is not None:

@@ -20,10 +20,10 @@ from bao_backup.core.values import Value
 
 #: Up to this many changed records, or a tenth of the backup if that is more, are attributed to clients. More
 #: suggest another backup.
-FEW_CHANGES = 20
+MAX_CLIENT_CHANGES = 20
 
 #: The prefixes of server-managed records, in every namespace.
-OWN_RECORDS = (
+SERVER_MANAGED_PREFIXES = (
     b"core/leader/",
     b"core/cluster/feature-flags",
     b"core/lock",
@@ -48,7 +48,7 @@ _MOUNT = rb"(?:logical|auth)/[^/]+/"
 _CUBBYHOLE = rb"(?:[0-9A-Za-z]{24}|h?[0-9a-f]{40}|h?[0-9a-f]{64})/"
 _UUID = rb"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 #: Server-managed records in a mount. The patterns are strict: a KV 1 engine may have folders of these names.
-_OWN_IN_MOUNT = (
+_SERVER_MANAGED_IN_MOUNT = (
     _CUBBYHOLE,  # also a wrapped response
     rb"wal/%b$" % _UUID,  # unfinished changes in other systems
     rb"(?:secret_id|accessor)(?:_local)?/[0-9a-f]{64}",  # AppRole
@@ -61,9 +61,14 @@ _OWN_IN_MOUNT = (
     rb"(?:unified-)?crls/(?:%b|config$)" % _UUID,
     rb"config/auto-tidy-last-run$",
 )
-_OWN = re.compile(
+_SERVER_MANAGED_PATTERN = re.compile(
     rb"%b(?:%b|%b(?:%b))"
-    % (_NAMESPACE, b"|".join(map(re.escape, OWN_RECORDS)), _MOUNT, b"|".join(_OWN_IN_MOUNT))
+    % (
+        _NAMESPACE,
+        b"|".join(map(re.escape, SERVER_MANAGED_PREFIXES)),
+        _MOUNT,
+        b"|".join(_SERVER_MANAGED_IN_MOUNT),
+    )
 )
 
 
@@ -124,35 +129,35 @@ class RecordComparison(Value, frozen=True, kw_only=True):
         if not self.with_before:
             return DataOrigin.UNKNOWN
         if self.backup_witnesses_held or self.backup_differences < self.before_differences:
-            return DataOrigin.BACKUP if self.related and not self.much_changed else DataOrigin.UNKNOWN
+            return DataOrigin.BACKUP if self.is_related and not self.has_many_changes else DataOrigin.UNKNOWN
         return DataOrigin.UNKNOWN if self.before_differences else DataOrigin.BEFORE
 
     @property
-    def related(self) -> bool:
+    def is_related(self) -> bool:
         """Whether the server's data comes from the backup's cluster, and has most of the backup's keys."""
         return self.backup_encrypted_held > 0 and 2 * self.backup_lost < self.backup
 
     @property
-    def much_changed(self) -> bool:
+    def has_many_changes(self) -> bool:
         """Whether more than a few records were overwritten, or deleted without a replacement.
 
         A versioned secret drops its oldest record for each new one.
         """
         added = self.backup_differences - self.backup_missing
-        return self.backup_missing - min(self.backup_lost, added) > max(FEW_CHANGES, self.backup // 10)
+        return self.backup_missing - min(self.backup_lost, added) > max(MAX_CLIENT_CHANGES, self.backup // 10)
 
     @property
-    def why_unknown(self) -> str:
+    def unknown_origin_reason(self) -> str:
         """A message that explains why the origin is unknown."""
         if self.before_witnesses_held:
             return (
                 "it has records of both the backup and the previous data, like a backup taken between the two"
             )
-        if not self.related:
+        if not self.is_related:
             return "it has few or none of the backup's records"
         if not self.with_before:
             return "without the previous data to compare, a difference may be older or newer than the restore"
-        if self.much_changed:
+        if self.has_many_changes:
             return "so much differs that the data may come from another backup"
         return "every record that distinguished the backup from the previous data has changed since"
 
@@ -161,22 +166,22 @@ class RecordComparison(Value, frozen=True, kw_only=True):
 
         The pre-restore data is only mentioned if records of the backup are missing for no known reason.
         """
-        summary = f"{self.backup_held:,} of the {_records(self.backup)} of the backup"
+        summary = f"{self.backup_held:,} of the {_format_record_count(self.backup)} of the backup"
         if self.origin is DataOrigin.BACKUP and not self.backup_missing:
             changed_count = self.backup - self.backup_held
             if not changed_count:
                 return "all records of the backup"
-            changed_count = "one" if changed_count == 1 else f"{changed_count:,}"
-            return f"{summary}; the server itself changed the other {changed_count}"
+            count_text = "one" if changed_count == 1 else f"{changed_count:,}"
+            return f"{summary}; the server itself changed the other {count_text}"
         if not self.with_before:
-            return f"{summary}, and {_records(self.backup_differences)} that differ"
+            return f"{summary}, and {_format_record_count(self.backup_differences)} that differ"
         if not self.before_witnesses:
             return summary
         held = f"{self.before_witnesses_held:,}" if self.before_witnesses_held else "none"
         return f"{summary}, and {held} of the {self.before_witnesses:,} that only the previous data has"
 
     @property
-    def doubt(self) -> str:
+    def caveat(self) -> str:
         """A warning that the data may differ from the backup's. Empty if no record is missing."""
         if not self.backup_missing:
             return ""
@@ -187,7 +192,7 @@ class RecordComparison(Value, frozen=True, kw_only=True):
         )
 
 
-def _records(count: int) -> str:
+def _format_record_count(count: int) -> str:
     return f"{count:,} record" if count == 1 else f"{count:,} records"
 
 
@@ -204,7 +209,7 @@ def compare_records(
     Errors from the streams propagate.
     """
     tally = _Tally(with_before=before is not None)
-    for row in _merge(iter(server), iter(backup), iter(before or ())):
+    for row in _merge_by_key(iter(server), iter(backup), iter(before or ())):
         tally.count(*row)
     return tally.finish()
 
@@ -223,11 +228,11 @@ class _Tally:
     def count(self, server: Record | None, backup: Record | None, before: Record | None) -> None:
         """Count one key. Each argument is that side's record, or None if it does not have the key."""
         record = server or backup or before
-        matches_backup = _same(server, backup)
-        matches_before = _same(server, before)
+        matches_backup = _same_value(server, backup)
+        matches_before = _same_value(server, before)
         # Most records are equal on all sides, so their key need not be classified.
         differs = not matches_backup or (self._with_before and not matches_before)
-        server_managed = differs and record is not None and is_own_record(record.key)
+        server_managed = differs and record is not None and is_server_managed(record.key)
         self._backup += backup is not None
         self._held += backup is not None and matches_backup
         self._encrypted_held += backup is not None and matches_backup and backup.encrypted
@@ -244,7 +249,7 @@ class _Tally:
             return
         if not matches_before and not server_managed:
             self._before_differences += (server or before) is not None
-        if not _same(backup, before):
+        if not _same_value(backup, before):
             _count_witness(self._backup_witnesses, backup, held=matches_backup)
             _count_witness(self._before_witnesses, before, held=matches_before)
 
@@ -276,11 +281,15 @@ def _count_witness(counts: list[int], record: Record | None, *, held: bool) -> N
         counts[1] += held
 
 
-def _same(one: Record | None, other: Record | None) -> bool:
-    return one is not None and other is not None and (one.size, one.digest) == (other.size, other.digest)
+def _same_value(first: Record | None, second: Record | None) -> bool:
+    return (
+        first is not None
+        and second is not None
+        and (first.size, first.digest) == (second.size, second.digest)
+    )
 
 
-def _merge(
+def _merge_by_key(
     server: Iterator[Record], backup: Iterator[Record], before: Iterator[Record]
 ) -> Iterator[tuple[Record | None, Record | None, Record | None]]:
     """Yield the three records of each key, in key order; None where a stream does not have the key."""
@@ -295,12 +304,12 @@ def _merge(
         yield row[0], row[1], row[2]
 
 
-def is_own_record(key: bytes) -> bool:
+def is_server_managed(key: bytes) -> bool:
     """Whether a server may write or delete this record by itself."""
-    return _OWN.match(key) is not None
+    return _SERVER_MANAGED_PATTERN.match(key) is not None
 
 
-_IN_MOUNT = re.compile(_NAMESPACE + _MOUNT + rb"(.+)", re.DOTALL)
+_PATH_IN_MOUNT = re.compile(_NAMESPACE + _MOUNT + rb"(.+)", re.DOTALL)
 #: Paths that a server deletes by itself within minutes of becoming active: expired entries, and those that an
 #: upgrade moves. Broader than `_SERVER_MANAGED_IN_MOUNT`, since a lost lasting record fails a drill.
 _DELETED_BY_SERVER = re.compile(
@@ -315,5 +324,5 @@ _DELETED_BY_SERVER = re.compile(
 
 def is_lasting_record(key: bytes) -> bool:
     """Whether the record belongs to a secrets engine or auth method, and stays until a user deletes it."""
-    match = _IN_MOUNT.match(key)
+    match = _PATH_IN_MOUNT.match(key)
     return match is not None and _DELETED_BY_SERVER.match(match[1]) is None

@@ -12,22 +12,22 @@ loop, because a function call for each record would double the time.
 from __future__ import annotations
 
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.snapshot.tar import READING
+from bao_backup.core.snapshot.tar import READING_ARCHIVE
 
 #: The longest key in bbolt, the server's storage.
-KEY_LIMIT = 32768
+MAX_KEY_BYTES = 32768
 #: The longest record that servers read.
-RECORD_LIMIT = (1 << 31) - 1
+MAX_RECORD_BYTES = (1 << 31) - 1
 KEY_TAG = 0x0A
 VALUE_TAG = 0x12
 TERM_SIZE = 4
 #: Term, version, nonce and tag: the size of an encrypted empty value.
-ENCRYPTED_SIZE = 33
+MIN_ENCRYPTED_SIZE = 33
 
 
-def not_a_record() -> ArchiveError:
+def invalid_record_error() -> ArchiveError:
     """Return the error for bytes that are not a record."""
-    return ArchiveError(READING, "state.bin has data that is not a record")
+    return ArchiveError(READING_ARCHIVE, "state.bin has data that is not a record")
 
 
 def read_varint(data: bytes, position: int) -> tuple[int, int]:
@@ -40,15 +40,15 @@ def read_varint(data: bytes, position: int) -> tuple[int, int]:
         byte = data[position]
         position += 1
         number |= (byte & 127) << shift
-        if byte < 128 and number <= RECORD_LIMIT:
+        if byte < 128 and number <= MAX_RECORD_BYTES:
             return number, position
-    raise not_a_record()
+    raise invalid_record_error()
 
 
-def is_encrypted(data: bytes, value: int, length: int) -> bool:
+def is_encrypted(data: bytes, start: int, length: int) -> bool:
     """Whether the value that begins at `start` has the format of barrier ciphertext.
 
     Few values do not (seal-wrapped keys, locks). A non-zero first byte identifies them: a term above 2^24
     would need a rotation every minute for thirty years.
     """
-    return length >= ENCRYPTED_SIZE and data[value] == 0 and data[value + TERM_SIZE] in {1, 2}
+    return length >= MIN_ENCRYPTED_SIZE and data[start] == 0 and data[start + TERM_SIZE] in {1, 2}

@@ -13,24 +13,24 @@ from typing import NamedTuple
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.record_format import (
-    KEY_LIMIT,
     KEY_TAG,
+    MAX_KEY_BYTES,
     TERM_SIZE,
     VALUE_TAG,
+    invalid_record_error,
     is_encrypted,
-    not_a_record,
     read_varint,
 )
-from bao_backup.core.snapshot.tar import READING
+from bao_backup.core.snapshot.tar import READING_ARCHIVE
 
 #: How many compressed bytes are read at a time. The records of up to twice as many are held in memory.
-STEP = 128 << 10
+STEP_BYTES = 128 << 10
 #: The size of the BLAKE2b digests in bytes.
 DIGEST_SIZE = 16
 #: A value up to this size serves as its own digest: comparing it is much faster than hashing it.
-SMALL = 512 << 10
+MAX_UNHASHED_BYTES = 512 << 10
 #: Length, tag and length, each varint at most five bytes, and the longest key.
-_HEAD_LIMIT = KEY_LIMIT + 32
+_MAX_HEADER_BYTES = MAX_KEY_BYTES + 32
 
 
 class Record(NamedTuple):
@@ -71,10 +71,10 @@ def read_records(chunks: Iterable[bytes]) -> Iterator[Record]:
     Raises ArchiveError for an invalid archive, and for invalid or unsorted records.
     """
     parser = RecordParser()
-    archive = ArchiveReader(on_state=parser.feed, counted=False, digest=_NoDigest())
+    archive = ArchiveReader(on_state=parser.feed, with_inventory=False, digest=_NoDigest())
     for chunk in chunks:
-        for _ in archive.feed_in_steps(chunk, STEP):
-            yield from parser.take()
+        for _ in archive.feed_in_steps(chunk, STEP_BYTES):
+            yield from parser.drain()
     archive.finish()
     parser.finish()
 
@@ -85,53 +85,53 @@ class RecordParser:
     def __init__(self) -> None:
         self._ready: list[Record] = []
         #: The beginning of a record whose header is incomplete.
-        self._held = b""
-        self._key = self._last = b""
+        self._buffer = b""
+        self._key = self._previous_key = b""
         self._size = 0
         #: Bytes of the current value that are still to come.
-        self._left = 0
+        self._remaining = 0
         self._digest: _SmallValue | hashlib.blake2b = _SmallValue()
         self._encrypted = False
 
     def feed(self, data: bytes) -> None:
         """Add the next bytes. Raises ArchiveError for invalid or unsorted records."""
         position = 0
-        if self._left:
-            position = min(self._left, len(data))
+        if self._remaining:
+            position = min(self._remaining, len(data))
             self._digest.update(data[:position])
-            self._left -= position
-            if self._left:
+            self._remaining -= position
+            if self._remaining:
                 return
-            self._complete()
-        if self._held:
-            data = self._held + data[position:]
+            self._finish_record()
+        if self._buffer:
+            data = self._buffer + data[position:]
             position = 0
-            self._held = b""
+            self._buffer = b""
         while position < len(data):
-            value_start = self._read_head(data, position)
+            value_start = self._read_header(data, position)
             if value_start is None:
-                self._held = bytes(data[position:])
-                if len(self._held) > _HEAD_LIMIT:
-                    raise not_a_record()
+                self._buffer = bytes(data[position:])
+                if len(self._buffer) > _MAX_HEADER_BYTES:
+                    raise invalid_record_error()
                 return
-            value = data[value_start : value_start + self._left]
+            value = data[value_start : value_start + self._remaining]
             self._digest.update(value)
-            self._left -= len(value)
+            self._remaining -= len(value)
             position = value_start + len(value)
-            if not self._left:
-                self._complete()
+            if not self._remaining:
+                self._finish_record()
 
-    def take(self) -> list[Record]:
+    def drain(self) -> list[Record]:
         """Return the records that were completed since the last call."""
         ready, self._ready = self._ready, []
         return ready
 
     def finish(self) -> None:
         """Raise ArchiveError if the last record is incomplete."""
-        if self._left or self._held:
-            raise ArchiveError(READING, "state.bin ends inside a record")
+        if self._remaining or self._buffer:
+            raise ArchiveError(READING_ARCHIVE, "state.bin ends inside a record")
 
-    def _read_head(self, data: bytes, start: int) -> int | None:
+    def _read_header(self, data: bytes, start: int) -> int | None:
         """Parse the lengths and the key of the record at `start`, and return where its value begins.
 
         Returns None if more bytes are needed.
@@ -140,33 +140,35 @@ class RecordParser:
             length, position = read_varint(data, start)
             record_end = position + length
             if data[position] != KEY_TAG:
-                raise not_a_record()
+                raise invalid_record_error()
             key_size, key_start = read_varint(data, position + 1)
             key_end = key_start + key_size
-            if not 0 < key_size <= KEY_LIMIT or key_end > record_end:
-                raise not_a_record()
+            if not 0 < key_size <= MAX_KEY_BYTES or key_end > record_end:
+                raise invalid_record_error()
             if len(data) < key_end:
                 return None
             size = 0
             value_start = key_end
             if key_end < record_end:
                 if data[key_end] != VALUE_TAG:
-                    raise not_a_record()
+                    raise invalid_record_error()
                 size, value_start = read_varint(data, key_end + 1)
                 if value_start + size != record_end:
-                    raise not_a_record()
+                    raise invalid_record_error()
                 if len(data) < value_start + min(size, TERM_SIZE + 1):
                     return None
             self._key = data[key_start:key_end]
         except IndexError:
             return None
-        self._size = self._left = size
-        self._digest = _SmallValue() if size <= SMALL else hashlib.blake2b(digest_size=DIGEST_SIZE)
+        self._size = self._remaining = size
+        self._digest = (
+            _SmallValue() if size <= MAX_UNHASHED_BYTES else hashlib.blake2b(digest_size=DIGEST_SIZE)
+        )
         self._encrypted = is_encrypted(data, value_start, size)
         return value_start
 
-    def _complete(self) -> None:
-        if self._key <= self._last:
-            raise ArchiveError(READING, "the records are not sorted by key")
-        self._last = self._key
+    def _finish_record(self) -> None:
+        if self._key <= self._previous_key:
+            raise ArchiveError(READING_ARCHIVE, "the records are not sorted by key")
+        self._previous_key = self._key
         self._ready.append(Record(self._key, self._size, self._digest.digest(), self._encrypted))

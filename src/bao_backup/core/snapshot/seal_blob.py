@@ -11,10 +11,10 @@ from bao_backup.core.snapshot.protobuf import NotProtobufError, bytes_field, num
 from bao_backup.core.values import Value
 
 #: Vault writes this, then 4 bytes with the length of the message, before a value for several seals.
-MULTIPLE_HEADER = b"multiwrapvalue:1"
+MULTI_SEAL_HEADER = b"multiwrapvalue:1"
 _LENGTH_SIZE = 4
 #: Key ids are shown to users, so one that is longer or not printable is dropped.
-_KEY_ID_LIMIT = 1024
+_MAX_KEY_ID_LENGTH = 1024
 
 
 class SealBlob(Value, frozen=True, kw_only=True):
@@ -32,10 +32,10 @@ class SealBlob(Value, frozen=True, kw_only=True):
 def read_seal_blobs(value: bytes) -> tuple[SealBlob, ...]:
     """Parse the blobs in a stored value, one for each seal that can open it. Empty if there is none."""
     try:
-        if not value.startswith(MULTIPLE_HEADER):
+        if not value.startswith(MULTI_SEAL_HEADER):
             blob = _read_blob(value)
             return (blob,) if blob else ()
-        fields = read_message(value[len(MULTIPLE_HEADER) + _LENGTH_SIZE :])
+        fields = read_message(value[len(MULTI_SEAL_HEADER) + _LENGTH_SIZE :])
         blobs = (_read_blob(slot) for slot in fields.get(2, []) if isinstance(slot, bytes))
         return tuple(blob for blob in blobs if blob)
     except NotProtobufError:
@@ -51,10 +51,12 @@ def _read_blob(data: bytes) -> SealBlob | None:
         return None
     key_info = read_message(bytes_field(fields, 5))
     return SealBlob(
-        ciphertext=ciphertext, key_id=_name(bytes_field(key_info, 3)), wrapped_key=bytes_field(key_info, 5)
+        ciphertext=ciphertext,
+        key_id=_decode_key_id(bytes_field(key_info, 3)),
+        wrapped_key=bytes_field(key_info, 5),
     )
 
 
-def _name(raw: bytes) -> str:
+def _decode_key_id(raw: bytes) -> str:
     name = raw.decode("utf-8", "replace")
-    return name if len(name) <= _KEY_ID_LIMIT and name.isprintable() else ""
+    return name if len(name) <= _MAX_KEY_ID_LENGTH and name.isprintable() else ""

@@ -12,26 +12,26 @@ from typing import Protocol
 
 from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
 
-READING = "read the snapshot archive"
-BLOCK = 512
-ZEROS = bytes(BLOCK)
+READING_ARCHIVE = "read the snapshot archive"
+BLOCK_SIZE = 512
+ZERO_BLOCK = bytes(BLOCK_SIZE)
 #: Go writes a few dozen bytes.
-PAX_LIMIT = 16 << 10
+MAX_PAX_BYTES = 16 << 10
 #: The trailer is zeros: two blocks are required; some writers pad to 10 KiB.
-END_LIMIT = 1 << 20
+MAX_TRAILER_BYTES = 1 << 20
 SIZE_LIMIT = 1 << 63
 #: PAX keywords that change neither a member's name nor its content.
-HARMLESS = frozenset({"mtime", "atime", "ctime", "uid", "gid", "uname", "gname"})
+IGNORED_PAX_KEYWORDS = frozenset({"mtime", "atime", "ctime", "uid", "gid", "uname", "gname"})
 
 
-class Members(Protocol):
+class MemberHandler(Protocol):
     """Receives the members of an archive. Each method may raise ArchiveError."""
 
     def begin(self, name: str, size: int) -> None:
         """Start a regular file."""
         ...
 
-    def take(self, piece: bytes) -> None:
+    def feed(self, piece: bytes) -> None:
         """Receive the next bytes of the file."""
         ...
 
@@ -52,18 +52,18 @@ class TarReader:
         ended: whether the two end blocks have been read.
     """
 
-    def __init__(self, members: Members) -> None:
-        self.place = "before the first member"
+    def __init__(self, members: MemberHandler) -> None:
+        self.location = "before the first member"
         self.ended = False
         self._members = members
         self._state: Callable[[bytes, int], int] = self._read_header
-        self._gathered = bytearray()
+        self._buffer = bytearray()
         self._name = ""
-        self._left = 0
+        self._remaining = 0
         self._padding = 0
         self._pax_size: int | None = None
         self._after_pax = False
-        self._zeros = 0
+        self._trailer_size = 0
 
     def feed(self, data: bytes) -> None:
         """Add the next bytes."""
@@ -75,34 +75,34 @@ class TarReader:
         """End the stream. Raises ArchiveTruncatedError if the end blocks are missing."""
         if not self.ended:
             raise ArchiveTruncatedError(
-                READING, f"the gzip stream is complete, but the tar ends {self.place}"
+                READING_ARCHIVE, f"the gzip stream is complete, but the tar ends {self.location}"
             )
-        if self._zeros % BLOCK:
-            raise ArchiveError(READING, "the tar does not end at a block boundary")
+        if self._trailer_size % BLOCK_SIZE:
+            raise ArchiveError(READING_ARCHIVE, "the tar does not end at a block boundary")
 
     # Each state reads at least one byte from `position` on, and returns its new position.
 
     def _read_header(self, data: bytes, position: int) -> int:
-        position = self._gather(data, position, BLOCK)
-        if len(self._gathered) == BLOCK:
-            block = bytes(self._gathered)
-            self._gathered.clear()
-            if block == ZEROS:
-                self._begin_end()
+        position = self._fill_buffer(data, position, BLOCK_SIZE)
+        if len(self._buffer) == BLOCK_SIZE:
+            block = bytes(self._buffer)
+            self._buffer.clear()
+            if block == ZERO_BLOCK:
+                self._begin_trailer()
             else:
                 self._begin_member(block)
         return position
 
-    def _begin_end(self) -> None:
+    def _begin_trailer(self) -> None:
         if self._after_pax:
-            raise ArchiveError(READING, "a PAX header has no member after it")
+            raise ArchiveError(READING_ARCHIVE, "a PAX header has no member after it")
         self._members.close()
-        self.place = "inside its end blocks"
-        self._zeros = BLOCK
-        self._state = self._read_end
+        self.location = "inside its end blocks"
+        self._trailer_size = BLOCK_SIZE
+        self._state = self._read_trailer
 
     def _begin_member(self, block: bytes) -> None:
-        check_header(block, self.place)
+        check_header(block, self.location)
         kind = block[156:157]
         size = read_size(block[124:136])
         name = read_name(block)
@@ -110,91 +110,97 @@ class TarReader:
             self._begin_pax(size)
             return
         if kind not in {b"0", b"\0"}:
-            raise ArchiveError(READING, f"{name!r} is not a regular file (type {kind!r})")
+            raise ArchiveError(READING_ARCHIVE, f"{name!r} is not a regular file (type {kind!r})")
         if self._pax_size is not None:
             size = self._pax_size
         self._pax_size = None
         self._after_pax = False
         self._name = name
         self._members.begin(name, size)
-        self.place = f"inside {name}"
-        self._left = size
-        self._padding = -size % BLOCK
+        self.location = f"inside {name}"
+        self._remaining = size
+        self._padding = -size % BLOCK_SIZE
         self._state = self._read_body
         if not size:
             self._end_body()
 
     def _begin_pax(self, size: int) -> None:
         if self._after_pax:
-            raise ArchiveError(READING, "two PAX headers follow each other")
-        if not 0 < size <= PAX_LIMIT:
-            raise ArchiveError(READING, f"a PAX header is {size:,} bytes, not 1 to {PAX_LIMIT:,}")
+            raise ArchiveError(READING_ARCHIVE, "two PAX headers follow each other")
+        if not 0 < size <= MAX_PAX_BYTES:
+            raise ArchiveError(READING_ARCHIVE, f"a PAX header is {size:,} bytes, not 1 to {MAX_PAX_BYTES:,}")
         self._after_pax = True
-        self._left = size
-        self._padding = -size % BLOCK
+        self._remaining = size
+        self._padding = -size % BLOCK_SIZE
         self._state = self._read_pax
 
     def _read_pax(self, data: bytes, position: int) -> int:
-        position = self._gather(data, position, self._left)
-        if len(self._gathered) == self._left:
-            self._pax_size = read_pax_size(bytes(self._gathered))
-            self._gathered.clear()
+        position = self._fill_buffer(data, position, self._remaining)
+        if len(self._buffer) == self._remaining:
+            self._pax_size = read_pax_size(bytes(self._buffer))
+            self._buffer.clear()
             self._state = self._read_padding if self._padding else self._read_header
         return position
 
     def _read_body(self, data: bytes, position: int) -> int:
-        piece = data if not position and len(data) <= self._left else data[position : position + self._left]
-        self._members.take(piece)
-        self._left -= len(piece)
-        if not self._left:
+        piece = (
+            data
+            if not position and len(data) <= self._remaining
+            else data[position : position + self._remaining]
+        )
+        self._members.feed(piece)
+        self._remaining -= len(piece)
+        if not self._remaining:
             self._end_body()
         return position + len(piece)
 
     def _end_body(self) -> None:
-        self.place = f"after {self._name}"
+        self.location = f"after {self._name}"
         self._members.end()
         self._state = self._read_padding if self._padding else self._read_header
 
     def _read_padding(self, data: bytes, position: int) -> int:
         piece = data[position : position + self._padding]
         if any(piece):
-            raise ArchiveError(READING, f"the padding {self.place} is not zeros")
+            raise ArchiveError(READING_ARCHIVE, f"the padding {self.location} is not zeros")
         self._padding -= len(piece)
         if not self._padding:
             self._state = self._read_header
         return position + len(piece)
 
-    def _read_end(self, data: bytes, position: int) -> int:
+    def _read_trailer(self, data: bytes, position: int) -> int:
         count = len(data) - position
         if data.count(0, position) != count:
-            raise ArchiveError(READING, "the tar has data after its end block")
-        self._zeros += count
-        if self._zeros > END_LIMIT:
-            raise ArchiveError(READING, f"more than {END_LIMIT:,} zeros follow the last member")
-        self.ended = self._zeros >= 2 * BLOCK
+            raise ArchiveError(READING_ARCHIVE, "the tar has data after its end block")
+        self._trailer_size += count
+        if self._trailer_size > MAX_TRAILER_BYTES:
+            raise ArchiveError(
+                READING_ARCHIVE, f"more than {MAX_TRAILER_BYTES:,} zeros follow the last member"
+            )
+        self.ended = self._trailer_size >= 2 * BLOCK_SIZE
         return len(data)
 
-    def _gather(self, data: bytes, position: int, size: int) -> int:
+    def _fill_buffer(self, data: bytes, position: int, size: int) -> int:
         """Buffer bytes from `position` on until the buffer has `size` bytes. Return the new position."""
-        piece = data[position : position + size - len(self._gathered)]
-        self._gathered += piece
+        piece = data[position : position + size - len(self._buffer)]
+        self._buffer += piece
         return position + len(piece)
 
 
-def check_header(block: bytes, place: str) -> None:
+def check_header(block: bytes, location: str) -> None:
     """Raise ArchiveError for a header with a wrong checksum or format."""
     checksum = read_octal(block[148:156])
     if checksum != sum(block) - sum(block[148:156]) + 8 * ord(" "):
-        raise ArchiveError(READING, f"the tar header {place} has a wrong checksum")
+        raise ArchiveError(READING_ARCHIVE, f"the tar header {location} has a wrong checksum")
     if block[257:265] not in {b"ustar\x0000", b"ustar  \x00"}:
-        raise ArchiveError(READING, f"the tar header {place} is not in ustar format")
+        raise ArchiveError(READING_ARCHIVE, f"the tar header {location} is not in ustar format")
 
 
 def read_name(block: bytes) -> str:
     """Return the member's name. The header's prefix field must be empty, as no member needs it."""
     name, _, rest = block[:100].partition(b"\0")
     if any(rest) or any(block[345:]):
-        raise ArchiveError(READING, "a tar header has bytes where zeros belong")
+        raise ArchiveError(READING_ARCHIVE, "a tar header has bytes where zeros belong")
     return name.decode("ascii", "backslashreplace")
 
 
@@ -208,7 +214,7 @@ def read_size(field: bytes) -> int:
     """Parse a member's size: octal, or GNU's big-endian binary with the highest bit set."""
     size = int.from_bytes(field, "big") - (0x80 << 88) if field[0] & 0x80 else read_octal(field)
     if size is None or size >= SIZE_LIMIT:
-        raise ArchiveError(READING, "a tar header has an invalid size")
+        raise ArchiveError(READING_ARCHIVE, "a tar header has an invalid size")
     return size
 
 
@@ -218,16 +224,16 @@ def read_pax_size(body: bytes) -> int | None:
     while body:
         length, _, _ = body[:6].partition(b" ")
         if not length.isdigit() or not len(length) + 3 <= int(length) <= len(body):
-            raise ArchiveError(READING, "a PAX header has a record with a wrong length")
+            raise ArchiveError(READING_ARCHIVE, "a PAX header has a record with a wrong length")
         record, body = body[: int(length)], body[int(length) :]
         keyword, equals, value = record[len(length) + 1 : -1].partition(b"=")
         name = keyword.decode("ascii", "backslashreplace")
         if record[-1:] != b"\n" or not equals:
-            raise ArchiveError(READING, "a PAX header has a record that is not KEYWORD=VALUE")
+            raise ArchiveError(READING_ARCHIVE, "a PAX header has a record that is not KEYWORD=VALUE")
         if name == "size":
             if size is not None or not value.isdigit() or len(value) > 19 or int(value) >= SIZE_LIMIT:
-                raise ArchiveError(READING, "a PAX header has an invalid size")
+                raise ArchiveError(READING_ARCHIVE, "a PAX header has an invalid size")
             size = int(value)
-        elif name not in HARMLESS:
-            raise ArchiveError(READING, f"a PAX header sets {name[:40]!r}, which no snapshot needs")
+        elif name not in IGNORED_PAX_KEYWORDS:
+            raise ArchiveError(READING_ARCHIVE, f"a PAX header sets {name[:40]!r}, which no snapshot needs")
     return size

@@ -12,17 +12,19 @@ from typing import NamedTuple
 
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.members import MEMBERS, STATE
-from bao_backup.core.snapshot.reader import GZIP, GZIP_MAGIC
-from bao_backup.core.snapshot.tar import BLOCK, ZEROS, check_header, read_size
+from bao_backup.core.snapshot.reader import GZIP_MAGIC, GZIP_WBITS
+from bao_backup.core.snapshot.tar import BLOCK_SIZE, ZERO_BLOCK, check_header, read_size
 
 #: How many bytes of a file, and of each layer inside it, are inspected.
 HEAD_SIZE = 1 << 20
-_DEEPEST = 6
-_STEP = 256
+_MAX_DEPTH = 6
+_STEP_BYTES = 256
 #: Consul's state begins with this header in MessagePack (`agent/consul/fsm/snapshot.go`).
-_CONSUL = b"\x81\xa9LastIndex"
+_CONSUL_MAGIC = b"\x81\xa9LastIndex"
 #: Names of files that scripts store next to a snapshot.
-SIDECAR = re.compile(r"\.(json|ya?ml|hcl|txt|log|md5|sha\d*(sum)?|sig|sh)$|(^|/)\.[^/]*$|/$", re.IGNORECASE)
+SIDECAR_PATTERN = re.compile(
+    r"\.(json|ya?ml|hcl|txt|log|md5|sha\d*(sum)?|sig|sh)$|(^|/)\.[^/]*$|/$", re.IGNORECASE
+)
 _PAX_PATH = re.compile(rb"^\d+ path=(.*)$", re.MULTILINE)
 _ZIP_ENTRY = re.compile(rb"PK\x03\x04.{22}(..)..", re.DOTALL)
 _BASE64 = re.compile(rb"[A-Za-z0-9+/]{16}[A-Za-z0-9+/=\r\n]*")
@@ -59,7 +61,7 @@ _OPENPGP = (
     rb"|(?:\x84.|\x85..|\xc1.|\xc1[\xc0-\xdf].)[\x03\x06]"
 )
 #: Formats whose content is not inspected.
-_OPAQUE = (
+_OPAQUE_FORMATS = (
     (rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18", Layer("zstd", "zstd -dc")),
     (rb"\xfd7zXZ\x00", Layer("xz", "xz -dc")),
     (rb"BZh[1-9]", Layer("bzip2", "bzip2 -dc")),
@@ -76,15 +78,15 @@ _OPAQUE = (
 
 def find_wrapping(head: bytes) -> Wrapping:
     """Detect the wrapping of data that begins with `head`. Empty for a plain snapshot or unknown data."""
-    return _look(head, _DEEPEST) or Wrapping()
+    return _detect(head, _MAX_DEPTH) or Wrapping()
 
 
 def unpack_command(layers: tuple[Layer, ...], file: str) -> str:
     """Return the shell command that unpacks `file` into `unpacked_name(file)`."""
     first, *rest = layers
-    steps = [f"{first.command} {'' if first.takes_file else '< '}{_quoted(file)}"]
+    steps = [f"{first.command} {'' if first.takes_file else '< '}{_quote_file(file)}"]
     steps += (layer.command for layer in rest)
-    return f"{' | '.join(steps)} > {_quoted(unpacked_name(file))}"
+    return f"{' | '.join(steps)} > {_quote_file(unpacked_name(file))}"
 
 
 def unpacked_name(file: str) -> str:
@@ -92,29 +94,37 @@ def unpacked_name(file: str) -> str:
     return f"{file.rpartition('/')[2]}.unpacked"
 
 
-def _quoted(file: str) -> str:
+def _quote_file(file: str) -> str:
     return shlex.quote(f"./{file}" if file.startswith("-") else file)
 
 
-def _look(data: bytes, depth: int) -> Wrapping | None:
+def _detect(data: bytes, depth: int) -> Wrapping | None:
     """Detect up to `depth` layers. Returns None if the data is neither a snapshot nor a known wrapping."""
     if not depth:
         return None
     if data.startswith(GZIP_MAGIC):
-        return _look_into_gzip(data, depth)
-    if members := list(_members(data)):
-        return _look_into_tar(members, depth, whole=data.endswith(2 * ZEROS))
+        return _detect_in_gzip(data, depth)
+    if members := list(_tar_members(data)):
+        return _detect_in_tar(members, depth, is_complete=data.endswith(2 * ZERO_BLOCK))
     if _ZIP_ENTRY.match(data):
-        return Wrapping((Layer("zip", f"unzip -p /dev/stdin {_zip_member(data)}".rstrip(), streams=False),))
+        return Wrapping(
+            (Layer("zip", f"unzip -p /dev/stdin {_find_zip_member(data)}".rstrip(), streams=False),)
+        )
     if _BASE64.fullmatch(data):
         text = data.translate(None, b"\r\n=")
-        inside = _look(binascii.a2b_base64(text[: len(text) // 4 * 4]), depth - 1)
-        inside = _around(Layer("base64", "base64 -d"), inside)
-        return _around(Layer("Windows line endings", "tr -d '\\r'"), inside) if b"\r" in data else inside
-    return next((Wrapping((layer,)) for magic, layer in _OPAQUE if re.match(magic, data, re.DOTALL)), None)
+        inside = _detect(binascii.a2b_base64(text[: len(text) // 4 * 4]), depth - 1)
+        inside = _add_outer_layer(Layer("base64", "base64 -d"), inside)
+        return (
+            _add_outer_layer(Layer("Windows line endings", "tr -d '\\r'"), inside)
+            if b"\r" in data
+            else inside
+        )
+    return next(
+        (Wrapping((layer,)) for magic, layer in _OPAQUE_FORMATS if re.match(magic, data, re.DOTALL)), None
+    )
 
 
-def _around(layer: Layer, inside: Wrapping | None) -> Wrapping | None:
+def _add_outer_layer(layer: Layer, inside: Wrapping | None) -> Wrapping | None:
     if inside is None:
         return None
     if inside.layers and not inside.layers[0].streams:
@@ -122,22 +132,22 @@ def _around(layer: Layer, inside: Wrapping | None) -> Wrapping | None:
     return inside._replace(layers=(layer, *inside.layers))
 
 
-def _look_into_gzip(data: bytes, depth: int) -> Wrapping | None:
+def _detect_in_gzip(data: bytes, depth: int) -> Wrapping | None:
     inner = bytearray()
-    gzip = zlib.decompressobj(GZIP)
+    gzip = zlib.decompressobj(GZIP_WBITS)
     with suppress(zlib.error):  # the output before the damage still shows the format
-        for start in range(0, len(data), _STEP):
-            inner += gzip.decompress(data[start : start + _STEP])
+        for start in range(0, len(data), _STEP_BYTES):
+            inner += gzip.decompress(data[start : start + _STEP_BYTES])
             if gzip.eof or len(inner) >= HEAD_SIZE:
                 break
-    members = list(_members(bytes(inner)))
-    if members and _in_order(members):
+    members = list(_tar_members(bytes(inner)))
+    if members and _has_snapshot_order(members):
         return Wrapping(consul=_is_consul(members))
-    return _around(Layer("gzip", "gzip -dc"), _look(bytes(inner), depth - 1))
+    return _add_outer_layer(Layer("gzip", "gzip -dc"), _detect(bytes(inner), depth - 1))
 
 
-def _look_into_tar(members: list[Member], depth: int, *, whole: bool) -> Wrapping:
-    if _in_order(members):
+def _detect_in_tar(members: list[Member], depth: int, *, is_complete: bool) -> Wrapping:
+    if _has_snapshot_order(members):
         return Wrapping((Layer("tar without gzip", "gzip -c"),), _is_consul(members))
     for name, body in members:
         folder, _, basename = name.rpartition("/")
@@ -146,26 +156,26 @@ def _look_into_tar(members: list[Member], depth: int, *, whole: bool) -> Wrappin
             command = f'(d=$(mktemp -d) && tar -xf - -C "$d" && {pack} && rm -r "$d")'
             return Wrapping((Layer("tar, with the snapshot's files in another order", command),))
         layer = Layer("tar", f"tar -xOf - -- {shlex.quote(name)}")
-        inside = _around(layer, _look(body, depth - 1))
+        inside = _add_outer_layer(layer, _detect(body, depth - 1))
         if inside and not inside.unrelated:
             return inside
-    if whole:
+    if is_complete:
         return Wrapping(unrelated=True)
     return Wrapping((Layer("tar (tar -t lists the names)", "tar -xOf - SNAPSHOT_NAME"),))
 
 
-def _members(data: bytes) -> Iterator[Member]:
+def _tar_members(data: bytes) -> Iterator[Member]:
     """Yield the files of a tar that begin within `data`. Yields nothing if it is not a tar."""
     start = 0
     long_name = b""
     with suppress(ArchiveError):
-        while len(header := data[start : start + BLOCK]) == BLOCK:
+        while len(header := data[start : start + BLOCK_SIZE]) == BLOCK_SIZE:
             check_header(header, "")
-            start += BLOCK
+            start += BLOCK_SIZE
             size = read_size(header[124:136])
             kind = header[156:157]
             body = data[start : start + size]
-            start += size + -size % BLOCK
+            start += size + -size % BLOCK_SIZE
             if kind == b"L":  # GNU: the name of the next member
                 long_name = body
             elif kind == b"x":
@@ -179,7 +189,7 @@ def _members(data: bytes) -> Iterator[Member]:
                     yield name.partition(b"\0")[0].decode(errors="replace"), body
 
 
-def _in_order(members: list[Member]) -> bool:
+def _has_snapshot_order(members: list[Member]) -> bool:
     """Whether the members start in a snapshot's order. Later deviations count as damage, not wrapping."""
     names = tuple(name for name, _ in members)
     starts_like_snapshot = names[:2] == MEMBERS[:2][: len(names)]
@@ -188,13 +198,13 @@ def _in_order(members: list[Member]) -> bool:
 
 
 def _is_consul(members: list[Member]) -> bool:
-    return dict(members).get(STATE, b"").startswith(_CONSUL)
+    return dict(members).get(STATE, b"").startswith(_CONSUL_MAGIC)
 
 
-def _zip_member(data: bytes) -> str:
+def _find_zip_member(data: bytes) -> str:
     """Return the shell-quoted name of the first zip member that may be a snapshot, or ""."""
     for entry in _ZIP_ENTRY.finditer(data):
         name = data[entry.end() : entry.end() + int.from_bytes(entry[1], "little")].decode(errors="replace")
-        if not SIDECAR.search(name):
+        if not SIDECAR_PATTERN.search(name):
             return shlex.quote(name)
     return ""

@@ -19,7 +19,7 @@ Record = tuple[bytes, bytes]
 #: A collection that can be iterated twice, or a function that returns a new iterator each time.
 Records = Iterable[Record] | Callable[[], Iterator[Record]]
 
-BLOCK = 512
+BLOCK_SIZE = 512
 OCTAL_LIMIT = 8**11
 SUFFRAGES = ("Voter", "Nonvoter", "Staging")
 WRITE_SIZE = 1 << 20
@@ -51,7 +51,7 @@ def build_archive(
     """
     compressor = zlib.compressobj(level, zlib.DEFLATED, 31)
     tar = build_tar(records, index, term, servers, sealed, mtime, configuration_index)
-    for block in in_blocks(tar):
+    for block in coalesce(tar):
         if compressed := compressor.compress(block):
             yield compressed
     yield compressor.flush()
@@ -67,7 +67,7 @@ def build_tar(
     configuration_index: int = 1,
 ) -> Iterator[bytes]:
     """Stream the uncompressed tar of an archive. See `build_archive` for the arguments."""
-    size = sum(len(head) + len(value) for head, value in encode(records))
+    size = sum(len(head) + len(value) for head, value in encode_records(records))
     meta = build_meta(
         size=size, index=index, term=term, servers=servers, configuration_index=configuration_index
     )
@@ -75,17 +75,17 @@ def build_tar(
 
     yield tar_header("state.bin", size, mtime)
     digest = hashlib.sha256()
-    for head, value in encode(records):
+    for head, value in encode_records(records):
         digest.update(head)
         digest.update(value)
         yield head
         yield value
-    yield bytes(-size % BLOCK)
+    yield bytes(-size % BLOCK_SIZE)
 
     sums = build_sums({"meta.json": hashlib.sha256(meta).hexdigest(), "state.bin": digest.hexdigest()})
     yield from tar_member("SHA256SUMS", sums, mtime)
     yield from tar_member("SHA256SUMS.sealed", sealed(sums) if callable(sealed) else sealed, mtime)
-    yield bytes(2 * BLOCK)
+    yield bytes(2 * BLOCK_SIZE)
 
 
 def build_meta(
@@ -114,7 +114,7 @@ def build_sums(digests: dict[str, str]) -> bytes:
     return "".join(f"{digest}  {name}\n" for name, digest in digests.items()).encode()
 
 
-def encode(records: Records) -> Iterator[Record]:
+def encode_records(records: Records) -> Iterator[Record]:
     """Yield each record as its encoded header and its value, which is not copied."""
     for key, value in records() if callable(records) else records:
         inner = b"\x0a" + varint(len(key)) + key
@@ -137,7 +137,7 @@ def tar_member(name: str, body: bytes, mtime: int = 0) -> Iterator[bytes]:
     """Yield the header, body and padding of a tar member."""
     yield tar_header(name, len(body), mtime)
     yield body
-    yield bytes(-len(body) % BLOCK)
+    yield bytes(-len(body) % BLOCK_SIZE)
 
 
 def tar_header(name: str, size: int, mtime: int = 0) -> bytes:
@@ -146,7 +146,7 @@ def tar_header(name: str, size: int, mtime: int = 0) -> bytes:
         return ustar_block(name, size, mtime, mode=0o600, kind=b"0")
     body = pax_record("size", str(size))
     pax = ustar_block(f"PaxHeaders.0/{name}", len(body), 0, mode=0, kind=b"x")
-    padding = bytes(-len(body) % BLOCK)
+    padding = bytes(-len(body) % BLOCK_SIZE)
     return pax + body + padding + ustar_block(name, 0, mtime, mode=0o600, kind=b"0")
 
 
@@ -173,7 +173,7 @@ def ustar_block(name: str, size: int, mtime: int, *, mode: int, kind: bytes) -> 
             b"ustar\x0000".ljust(72, b"\0"),
             bytes(16) if kind == b"x" else b"%07o\0" % 0 * 2,  # Go leaves out a PAX header's device
         )
-    ).ljust(BLOCK, b"\0")
+    ).ljust(BLOCK_SIZE, b"\0")
     return with_checksum(block)
 
 
@@ -183,7 +183,7 @@ def with_checksum(block: bytes) -> bytes:
     return block[:148] + b"%06o\0 " % total + block[156:]
 
 
-def in_blocks(pieces: Iterable[bytes]) -> Iterator[bytes]:
+def coalesce(pieces: Iterable[bytes]) -> Iterator[bytes]:
     """Join small pieces, since copying is cheaper than a call to zlib for each."""
     buffer: list[bytes] = []
     size = 0

@@ -8,17 +8,19 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from bao_backup.core.assignments import Assignment, UnclearLineError, read_assignments
+from bao_backup.core.assignments import Assignment, UnclearLineError, parse_assignments
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import KNOWN_CREDENTIALS
 
 #: The entry under which a file's endpoint is returned with its credentials. No variable can have this name.
-NAMES_ENDPOINT = "the file's endpoint"
+ENDPOINT_ENTRY = "the file's endpoint"
 
-_FORMS = "use NAME=VALUE lines, an AWS credentials file, or a folder with one file for each credential"
-_SECTION = re.compile(r"\[\s*(?:profile\s+)?([^\]]+?)\s*\](?:\s*[#;].*)?")
-_ENDPOINTS = ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "ENDPOINT_URL")
-_NAMES = {name.upper(): name for name in KNOWN_CREDENTIALS} | dict.fromkeys(_ENDPOINTS, NAMES_ENDPOINT)
+_FORMAT_HINT = "use NAME=VALUE lines, an AWS credentials file, or a folder with one file for each credential"
+_SECTION_PATTERN = re.compile(r"\[\s*(?:profile\s+)?([^\]]+?)\s*\](?:\s*[#;].*)?")
+_ENDPOINT_VARIABLES = ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "ENDPOINT_URL")
+_NAMES_BY_UPPERCASE = {name.upper(): name for name in KNOWN_CREDENTIALS} | dict.fromkeys(
+    _ENDPOINT_VARIABLES, ENDPOINT_ENTRY
+)
 
 #: A line number, and an assignment on that line.
 _Line = tuple[int, Assignment]
@@ -34,7 +36,7 @@ def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
     """
     if text.lstrip().startswith("{"):
         if not re.search(r'"type"\s*:', text):
-            raise ConfigurationError(doing, "the file is JSON, but not a Google Cloud key", hint=_FORMS)
+            raise ConfigurationError(doing, "the file is JSON, but not a Google Cloud key", hint=_FORMAT_HINT)
         return {"credentials.json": text}
     if csv_match := re.fullmatch(r"Access key ID,Secret access key\n([^,\n]+),([^,\n]+)", text.strip()):
         return {"accessKeyId": csv_match[1], "secretAccessKey": csv_match[2]}
@@ -42,36 +44,36 @@ def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
     section = ""
     for number, raw_line in enumerate(text.split("\n"), 1):
         line = raw_line.strip()
-        if header := _SECTION.fullmatch(line):
+        if header := _SECTION_PATTERN.fullmatch(line):
             section = header[1]
             sections.setdefault(section, [])
         elif not line.startswith(("#", ";")):
-            assignments = _assignments(line, number, doing, in_profile=bool(section))
+            assignments = _parse_line(line, number, doing, in_profile=bool(section))
             if assignments:
                 sections.setdefault(section, []).extend((number, assignment) for assignment in assignments)
     if set(sections) <= {""}:
-        return _values_of(sections.get("", ()), doing)
-    lines = sections[_choose(profile, [name for name in sections if name], doing)]
+        return _collect_credentials(sections.get("", ()), doing)
+    lines = sections[_choose_profile(profile, [name for name in sections if name], doing)]
     if any(assignment.name == "role_arn" for _, assignment in lines):
         hint = "remove --credentials, and set AWS_PROFILE to the profile"
         raise ConfigurationError(
             doing, "the profile assumes a role, but only static keys are supported in this file", hint=hint
         )
-    return _values_of([*sections.get("", ()), *lines], doing)
+    return _collect_credentials([*sections.get("", ()), *lines], doing)
 
 
-def _assignments(line: str, number: int, doing: str, *, in_profile: bool) -> list[Assignment]:
+def _parse_line(line: str, number: int, doing: str, *, in_profile: bool) -> list[Assignment]:
     """Return the assignments on a line. A malformed line is an error only if it mentions a credential."""
     try:
-        return read_assignments(line, in_profile=in_profile)
+        return parse_assignments(line, in_profile=in_profile)
     except UnclearLineError as error:
-        if not any(name in line.upper() for name in _NAMES):
+        if not any(name in line.upper() for name in _NAMES_BY_UPPERCASE):
             return []
-        hint = f"put the value in single quotes, on one line; {_FORMS}"
+        hint = f"put the value in single quotes, on one line; {_FORMAT_HINT}"
         raise ConfigurationError(doing, str(error).format(line=f"line {number}"), hint=hint) from None
 
 
-def _choose(profile: str, names: list[str], doing: str) -> str:
+def _choose_profile(profile: str, names: list[str], doing: str) -> str:
     """Return the requested profile, or by default the only one or `default`. Raises ConfigurationError."""
     wanted = profile or (names[0] if len(names) == 1 else "default")
     if wanted not in names:
@@ -80,14 +82,14 @@ def _choose(profile: str, names: list[str], doing: str) -> str:
     return wanted
 
 
-def _values_of(lines: Iterable[_Line], doing: str) -> dict[str, str]:
+def _collect_credentials(lines: Iterable[_Line], doing: str) -> dict[str, str]:
     """Return the credentials that the lines assign, rejecting shell expansions and conflicting values."""
     values: dict[str, str] = {}
     for number, (variable, value, has_expansion) in lines:
-        name = _NAMES.get(variable.upper())
+        name = _NAMES_BY_UPPERCASE.get(variable.upper())
         if name is None:
             continue
-        if name == NAMES_ENDPOINT:
+        if name == ENDPOINT_ENTRY:
             values[name] = values.get(name) or value
             continue
         if has_expansion:

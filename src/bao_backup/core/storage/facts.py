@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.core.values import Value
 
 
@@ -19,8 +19,8 @@ class UnknownFact(StrEnum):
 
 #: A lifecycle rule may be limited to objects with this tag and value. `pin` changes the value.
 EXPIRY_TAG = "bao-backup-expires"
-EXPIRES = "true"
-PINNED = "pinned"
+EXPIRY_TAG_EXPIRES = "true"
+EXPIRY_TAG_PINNED = "pinned"
 
 
 class SparedPins(StrEnum):
@@ -48,17 +48,17 @@ class ExpiryRule(Value, frozen=True, kw_only=True):
     archive: str = ""
     spares: SparedPins = SparedPins.NONE
 
-    def concerns(self, beginning: str) -> bool:
+    def applies_to(self, prefix: str) -> bool:
         """Return whether the rule may apply to objects with this prefix."""
-        return beginning.startswith(self.prefix) or self.prefix.startswith(beginning)
+        return prefix.startswith(self.prefix) or self.prefix.startswith(prefix)
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """A human-readable description of the rule."""
         subject = f"the rule {self.id}" if self.id else "a rule"
         objects = "some objects" if self.conditional else "objects"
         action = f"moves {objects} to {self.archive}" if self.archive else f"removes {objects}"
-        when = f"starting on {self.date}" if self.date else f"after {count_in_words(self.days, 'day')}"
+        when = f"starting on {self.date}" if self.date else f"after {format_count(self.days, 'day')}"
         return f"{subject} {action} {when}"
 
 

@@ -9,9 +9,9 @@ from bao_backup.core.storage.settings import check_prefix
 from bao_backup.core.values import Value
 
 #: The content of a probe: an explanation for anyone who finds one.
-PROBE = b"Written by bao-backup check, which removes it again. It may be deleted at any time.\n"
+PROBE_CONTENT = b"Written by bao-backup check, which removes it again. It may be deleted at any time.\n"
 
-_PROBE = re.compile(r"\.bao-backup-check-[0-9a-f]{8}(?:-stream)?")
+_PROBE_NAME_PATTERN = re.compile(r"\.bao-backup-check-[0-9a-f]{8}(?:-stream)?")
 
 
 class Stored(Value, frozen=True, kw_only=True):
@@ -40,4 +40,4 @@ def probe_keys(prefix: str, number: int) -> tuple[str, str]:
 def is_probe(key: str, prefix: str) -> bool:
     """Return whether `key` names a probe directly in the folder `prefix`."""
     folder, _, name = key.rpartition("/")
-    return folder == prefix and _PROBE.fullmatch(name) is not None
+    return folder == prefix and _PROBE_NAME_PATTERN.fullmatch(name) is not None

@@ -17,13 +17,13 @@ class RateLimit:
         self._rate = rate
         self._burst = burst
         #: The bytes available as of `_updated_at`. Negative when the bucket is overdrawn.
-        self._left = float(burst)
-        self._at: float | None = None
+        self._available = float(burst)
+        self._updated_at: float | None = None
 
-    def wait_for(self, size: int, now: float) -> float:
+    def reserve(self, size: int, now: float) -> float:
         """Take `size` bytes from the bucket, and return the seconds to wait before sending them."""
-        if self._at is not None:
-            self._left = min(self._burst, self._left + (now - self._at) * self._rate)
-        self._at = now
-        self._left -= size
-        return max(0.0, -self._left / self._rate)
+        if self._updated_at is not None:
+            self._available = min(self._burst, self._available + (now - self._updated_at) * self._rate)
+        self._updated_at = now
+        self._available -= size
+        return max(0.0, -self._available / self._rate)

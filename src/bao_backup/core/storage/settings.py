@@ -23,10 +23,10 @@ MAX_KEY_BYTES = 1024
 MAX_SEGMENT_BYTES = 255
 
 #: Seconds without progress after which an upload counts as abandoned and may be removed.
-DEAD_AFTER = 24 * 3600.0
+ABANDONED_AFTER_SECONDS = 24 * 3600.0
 
 #: The variable that allows using a user's own cloud login. Interactive commands set it.
-USER_LOGIN = "BAO_BACKUP_CLOUD_LOGIN"
+USER_LOGIN_VARIABLE = "BAO_BACKUP_CLOUD_LOGIN"
 
 #: A credential's canonical name -> all of its accepted spellings.
 CREDENTIAL_NAMES: Mapping[str, tuple[str, ...]] = {
@@ -38,7 +38,7 @@ KNOWN_CREDENTIALS = frozenset(name for names in CREDENTIAL_NAMES.values() for na
 
 #: The minimum bandwidth, in bytes per second. With less, the largest part would take more than a day, and the
 #: upload would count as abandoned.
-LEAST_BANDWIDTH = 64 * 1024
+MIN_BANDWIDTH = 64 * 1024
 
 
 class CredentialFiles(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -50,7 +50,7 @@ class CredentialFiles(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     role_token: str = ""
 
 
-def find_credentials(given: Mapping[str, str]) -> dict[str, str]:
+def find_credentials(source: Mapping[str, str]) -> dict[str, str]:
     """Return the credentials in a Secret's files or in an environment, under their canonical names.
 
     Values are stripped of whitespace, since files often end with a newline. Empty values are ignored.
@@ -60,7 +60,7 @@ def find_credentials(given: Mapping[str, str]) -> dict[str, str]:
     """
     credentials: dict[str, str] = {}
     for name, spellings in CREDENTIAL_NAMES.items():
-        values = [(spelling, given[spelling].strip()) for spelling in spellings if spelling in given]
+        values = [(spelling, source[spelling].strip()) for spelling in spellings if spelling in source]
         values = [(spelling, value) for spelling, value in values if value]
         if not values:
             continue
@@ -83,7 +83,7 @@ def check_key(key: str) -> str:
     Raises:
         ConfigurationError: the key is empty, absolute, leaves the folder, or has control characters.
     """
-    why = _fault_of(key)
+    why = _find_key_problem(key)
     if why:
         raise ConfigurationError(
             f"use the object key {key!r}",
@@ -93,12 +93,12 @@ def check_key(key: str) -> str:
     return key
 
 
-def check_kept(key: str, refuses: str) -> str:
+def check_key_unaltered(key: str, altered_key_pattern: str) -> str:
     """Validate a key like `check_key`, and also reject one that the store would alter.
 
     `altered_key_pattern` comes from the store's `StoreTraits`.
     """
-    if refuses and re.search(refuses, key):
+    if altered_key_pattern and re.search(altered_key_pattern, key):
         raise ConfigurationError(
             f"use the object key {key!r}",
             "this store would alter the key",
@@ -113,7 +113,7 @@ def check_prefix(prefix: str) -> str:
     return check_key(stripped) if stripped else ""
 
 
-def _fault_of(key: str) -> str:
+def _find_key_problem(key: str) -> str:
     """Return why a key is invalid, or "" if it is valid."""
     if not key:
         return "the key is empty"

@@ -12,22 +12,22 @@ from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.names import (
-    KINDS_BY_NAME,
+    EXPLICIT_ONLY_KINDS,
     attestation_key,
     is_encrypted,
-    named_statements,
+    parse_attestation_keys,
     plain_key,
 )
 from bao_backup.core.catalog.selection import Selection, newest_good
 from bao_backup.core.retention.holds import PINNED
 from bao_backup.core.retention.plan import plan_retention
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 
 #: An RSA key has hundreds of characters, and a result has little room for warnings. An age key fits.
-_MAX_SHOWN = 62
+_MAX_RECIPIENT_CHARS = 62
 
 
 def missing_copies(
@@ -38,7 +38,7 @@ def missing_copies(
     return tuple(backup for backup in backups if backup.good and plain_key(backup.key) not in copied_keys)
 
 
-def to_decrypt(
+def keys_to_decrypt(
     missing: Iterable[StoredBackup], copies: Iterable[StoredBackup], *, repairs_primary: bool
 ) -> frozenset[str]:
     """Return the keys of the encrypted backups that must be decrypted for a target without recipients.
@@ -58,7 +58,7 @@ def to_decrypt(
     return frozenset(backup.key for backup in missing if is_encrypted(backup.key) and was_plain(backup))
 
 
-def among_plain(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
+def as_copies_in_plain_target(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
     """Flag a fallback's encrypted backups as `relayed`, as they count in a target without recipients.
 
     This applies even to signed ones. They say nothing about that target's encryption, and a backup that needs
@@ -93,10 +93,10 @@ def offered_by_fallback(
     """
     protected_keys = set() if signed else {plain_key(copy.key) for copy in copies if not copy.relayed}
     offered = (
-        _as_offered(backup)
+        _strip_fallback_state(backup)
         for backup in backups
         if backup.taken_by_fallback
-        and backup.kind not in KINDS_BY_NAME
+        and backup.kind not in EXPLICIT_ONLY_KINDS
         and plain_key(backup.key) not in protected_keys
     )
     return as_copies(offered, signed=signed)
@@ -114,9 +114,9 @@ def wanted_copies(
     A later backup may have caught up with a fork's index, so only the marked one shows the fork. All
     sequences are newest first.
     """
-    wanted = selection.of(backups)
+    wanted = selection.apply(backups)
     if policy is not None:
-        wanted = kept_there(wanted, copies, policy, now)
+        wanted = kept_by_target(wanted, copies, policy, now)
     if not wanted or not copies:
         return wanted
     wanted_keys = {backup.key for backup in wanted}
@@ -130,7 +130,7 @@ def wanted_copies(
     )
 
 
-def kept_there(
+def kept_by_target(
     wanted: Sequence[StoredBackup], copies: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime
 ) -> tuple[StoredBackup, ...]:
     """Filter out the backups whose copies the destination's policy would delete immediately."""
@@ -145,16 +145,16 @@ def kept_there(
     return tuple(backup for backup in wanted if backup.key not in dropped)
 
 
-def _as_offered(backup: StoredBackup) -> StoredBackup:
+def _strip_fallback_state(backup: StoredBackup) -> StoredBackup:
     """Return the backup without its holds, and with only the attestations of its signature and pins."""
-    names = named_statements(backup.attestations, {AttestationKind.TAKEN, PINNED})
+    names = parse_attestation_keys(backup.attestations, {AttestationKind.TAKEN, PINNED})
     attestations = tuple(attestation_key(*name) for name in names)
     return replace(
         backup, attestations=attestations, unknown=(), pinned_until=None, shrunk=False, forked=False
     )
 
 
-def describe_other_recipients(
+def describe_recipient_mismatches(
     wanted: Sequence[str], copies: Mapping[str, Collection[str]], location: str
 ) -> Iterator[str]:
     """Yield warnings about encrypted copies that a recipient of their target cannot decrypt.
@@ -168,16 +168,18 @@ def describe_other_recipients(
     for recipient in wanted:
         if keys := tuple(key for key, actual in copies.items() if actual and recipient not in actual):
             recipients_by_unreadable_keys.setdefault(keys, []).append(recipient)
-    total = count_in_words(len(copies), "encrypted backup")
+    total = format_count(len(copies), "encrypted backup")
     for keys, recipients in recipients_by_unreadable_keys.items():
         yield (
-            f"{_name(recipients)} cannot decrypt {len(keys)} of {total} in {location}, such as {max(keys)}:"
+            f"{_format_recipients(recipients)} cannot decrypt "
+            f"{len(keys)} of {total} in {location}, such as {max(keys)}:"
             " encrypted backups are copied without re-encryption. Keep the earlier identities;"
             " bao-backup show KEY lists the recipients"
         )
     if unknown := [key for key, actual in copies.items() if not actual]:
         yield (
-            f"cannot tell whether {_name(wanted)} can decrypt {len(unknown)} of {total} in {location},"
+            f"cannot tell whether {_format_recipients(wanted)} "
+            f"can decrypt {len(unknown)} of {total} in {location},"
             f" such as {max(unknown)}: no readable receipt names the recipients. Keep the earlier identities"
         )
 
@@ -190,10 +192,10 @@ def describe_plain_copies(
     `backups` are the originals, and `copies` what the target held before. Both are newest first.
     """
     count = sum(not is_encrypted(key) for key in copied)
-    newest = max((*newest_good(backups), *newest_good(copies)), key=age_order, default=None)
+    newest = max((*newest_good(backups), *newest_good(copies)), key=age_sort_key, default=None)
     if count and newest is not None and is_encrypted(newest.key):
         yield (
-            f"{count_in_words(count, 'older backup')} went to {location} in plaintext, although the newest"
+            f"{format_count(count, 'older backup')} went to {location} in plaintext, although the newest"
             " one is encrypted: that target has no recipients. Set recipients to encrypt such copies"
         )
 
@@ -209,14 +211,14 @@ def describe_encrypted_copies(
     ]
     if keys:
         yield (
-            f"{location} has no recipients, but has {count_in_words(len(keys), 'encrypted backup')} from a"
+            f"{location} has no recipients, but has {format_count(len(keys), 'encrypted backup')} from a"
             f" fallback target, such as {max(keys)}: only the fallback's identities can decrypt these copies"
         )
 
 
-def _name(recipients: Sequence[str]) -> str:
+def _format_recipients(recipients: Sequence[str]) -> str:
     """Format the first recipient, abbreviated if it is long, and the number of others."""
     first = recipients[0]
-    shown = first if len(first) <= _MAX_SHOWN else f"{first.partition(' ')[0]} ...{first[-24:]}"
+    shown = first if len(first) <= _MAX_RECIPIENT_CHARS else f"{first.partition(' ')[0]} ...{first[-24:]}"
     more = len(recipients) - 1
-    return f"{shown} and {count_in_words(more, 'other recipient')}" if more else shown
+    return f"{shown} and {format_count(more, 'other recipient')}" if more else shown

@@ -13,11 +13,11 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.text import time_in_words
+from bao_backup.core.text import format_time
 from bao_backup.core.values import Moment, Value
 
 #: A deliberate deletion looks the same as an accident, so a loss is forgotten after this time.
-LOSS_COUNTS_FOR = timedelta(days=7)
+LOSS_ALERT_PERIOD = timedelta(days=7)
 
 
 class Holdings(Value, frozen=True, kw_only=True):
@@ -43,18 +43,18 @@ class KnownHoldings(Value, frozen=True, kw_only=True):
     #: When a run found that all backups were gone.
     lost_at: Moment | None = None
 
-    def describe_loss(self, unnamed: str = "the primary target") -> str:
+    def describe_loss(self, default_name: str = "the primary target") -> str:
         """Describe the loss. `default_name` is used for a target without a name."""
-        target_name = f"the target {self.target}" if self.target else unnamed
-        return f"{target_name} held backups up to {time_in_words(self.newest)}, and all of them are gone"
+        target_name = f"the target {self.target}" if self.target else default_name
+        return f"{target_name} held backups up to {format_time(self.newest)}, and all of them are gone"
 
 
-def is_primary_emptied(known: Sequence[KnownHoldings]) -> bool:
+def is_primary_emptied(holdings: Sequence[KnownHoldings]) -> bool:
     """Whether the primary target has lost its earlier backups."""
-    return any(entry.lost_at and not entry.target for entry in known)
+    return any(entry.lost_at and not entry.target for entry in holdings)
 
 
-def holdings_of(
+def summarize_holdings(
     location: str, prefix: str, backups: Sequence[StoredBackup], *, was_empty: bool, by_slot: bool = False
 ) -> Holdings:
     """Summarize a target's listing as the time range of its backups.
@@ -72,24 +72,35 @@ def holdings_of(
     )
 
 
-def follow_holdings(
-    known: Sequence[KnownHoldings], target: str, seen: Holdings | None, now: datetime, *, after_failure: bool
+def update_known_holdings(
+    saved: Sequence[KnownHoldings],
+    target: str,
+    observed: Holdings | None,
+    now: datetime,
+    *,
+    after_failure: bool,
 ) -> tuple[KnownHoldings, ...]:
     """Return the saved holdings, updated with what a run observed in `target`. A loss sets `lost_at`.
 
     `after_failure` means that the previous run failed. A user may then have recreated the folder and taken a
     manual backup, so the target is no longer empty.
     """
-    if seen is None:
-        return tuple(known)
-    previous = next((old for old in known if (old.target, old.folder) == (target, seen.folder)), None)
-    updated = KnownHoldings(target=target, folder=seen.folder, newest=seen.newest) if seen.newest else None
-    if previous is not None and (seen.was_empty or seen.oldest is None or seen.oldest > previous.newest):
-        if previous.lost_at is None and (seen.was_empty or after_failure):
+    if observed is None:
+        return tuple(saved)
+    previous = next((old for old in saved if (old.target, old.folder) == (target, observed.folder)), None)
+    updated = (
+        KnownHoldings(target=target, folder=observed.folder, newest=observed.newest)
+        if observed.newest
+        else None
+    )
+    if previous is not None and (
+        observed.was_empty or observed.oldest is None or observed.oldest > previous.newest
+    ):
+        if previous.lost_at is None and (observed.was_empty or after_failure):
             updated = replace(previous, lost_at=now.replace(microsecond=0))
-        elif previous.lost_at is not None and abs(now - previous.lost_at) < LOSS_COUNTS_FOR:
+        elif previous.lost_at is not None and abs(now - previous.lost_at) < LOSS_ALERT_PERIOD:
             updated = previous
-    entries = [entry for entry in known if entry.target != target]
+    entries = [entry for entry in saved if entry.target != target]
     if updated:
         entries.append(updated)
     return tuple(sorted(entries, key=lambda entry: entry.target))

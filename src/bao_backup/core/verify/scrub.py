@@ -7,32 +7,32 @@ from datetime import datetime, timedelta
 from types import MappingProxyType
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.values import Value
 
-DEFAULT_EVERY_DAYS = 30
+DEFAULT_SCRUB_INTERVAL_DAYS = 30
 #: The reason reported when an objective requires a verification, but the scrub finds no backup to read.
 NOTHING_READ = "NothingToRead"
 #: A backup is due this long before its interval ends, so that a daily scrub meets the interval.
-_EARLY = timedelta(days=1)
+_DUE_MARGIN = timedelta(days=1)
 
 
 class ScrubPolicy(Value, frozen=True, kw_only=True):
     """How often to verify each backup, and how many bytes one scrub may read."""
 
-    every_days: int = DEFAULT_EVERY_DAYS
+    every_days: int = DEFAULT_SCRUB_INTERVAL_DAYS
     #: In bytes; 0: no limit.
     max_bytes: int = 0
 
 
-class ReadingGoal(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class VerifyObjective(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """`objectives.maxVerifyAge` for a scrub, with the schedule of the scrubs if the document has one."""
 
     max_age: timedelta
     schedule: str = ""
     time_zone: str = "UTC"
 
-    def needs_reading(self, last: datetime | None, now: datetime, after_next: datetime | None) -> bool:
+    def needs_verification(self, last: datetime | None, now: datetime, after_next: datetime | None) -> bool:
         """Whether this scrub must verify a backup, so that the objective holds even if the next one fails.
 
         `last` is the time of the last verification, and `after_next` that of the second scrub from now. Each
@@ -64,14 +64,14 @@ class ScrubPlan(Value, frozen=True, kw_only=True):
     stored: int = 0
 
 
-def fits(backup: StoredBackup, spent: int, max_bytes: int) -> bool:
+def fits_budget(backup: StoredBackup, spent_bytes: int, max_bytes: int) -> bool:
     """Whether the backup fits into the remaining byte budget. The first backup always does."""
-    if not spent or not max_bytes:
+    if not spent_bytes or not max_bytes:
         return True
-    return spent + backup.size <= max_bytes
+    return spent_bytes + backup.size <= max_bytes
 
 
-def last_read(backup: StoredBackup, now: datetime) -> datetime:
+def last_verified_time(backup: StoredBackup, now: datetime) -> datetime:
     """Return when the backup was last verified, or else when it was uploaded."""
     return max((time for time in backup.verified if time <= now), default=backup.modified)
 
@@ -80,7 +80,7 @@ def plan_scrub(
     backups: Iterable[StoredBackup],
     policy: ScrubPolicy,
     now: datetime,
-    known: Mapping[str, datetime] = MappingProxyType({}),
+    confirmed_times: Mapping[str, datetime] = MappingProxyType({}),
     *,
     at_least_one: bool = False,
 ) -> ScrubPlan:
@@ -95,20 +95,22 @@ def plan_scrub(
     any.
     """
     backups = tuple(backups)
-    verified_at = {backup.key: known.get(backup.key, last_read(backup, now)) for backup in backups}
+    verified_at = {
+        backup.key: confirmed_times.get(backup.key, last_verified_time(backup, now)) for backup in backups
+    }
     interval = timedelta(days=policy.every_days)
     due = [
         backup
         for backup in backups
         if backup.lost
         or backup.damaged
-        or (backup.proven and now - verified_at[backup.key] >= interval - _EARLY)
+        or (backup.proven and now - verified_at[backup.key] >= interval - _DUE_MARGIN)
     ]
     readable = [backup for backup in backups if backup.good and not backup.archived]
     if at_least_one and readable and not any(backup.good and not backup.archived for backup in due):
         unverified = [backup for backup in readable if not backup.verified]
         if unverified:
-            due.append(max(unverified, key=age_order))
+            due.append(max(unverified, key=age_sort_key))
         else:
             due.append(min(readable, key=lambda backup: verified_at[backup.key]))
     due.sort(key=lambda backup: (not backup.lost, backup.damaged, verified_at[backup.key], backup.key))
@@ -117,7 +119,7 @@ def plan_scrub(
     chosen_count = 0
     chosen_bytes = 0
     for backup in due:
-        if not fits(backup, chosen_bytes, policy.max_bytes):
+        if not fits_budget(backup, chosen_bytes, policy.max_bytes):
             break
         chosen_bytes += backup.size
         chosen_count += 1

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from bao_backup.core.barrier.key_encoding import decode_key_text
 from bao_backup.core.errors.keys import KeysUnusableError
-from bao_backup.user_input import read_bytes, unreadable
+from bao_backup.user_input import read_bytes, unreadable_file_error
 
 
 def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
@@ -30,5 +30,5 @@ def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
         # A mounted Secret has a second copy of each file in a hidden folder.
         files = sorted(file for file in path.iterdir() if not file.name.startswith(".") and file.is_file())
     except OSError as error:
-        raise unreadable(path, f"read the {subject} in {path}", error) from error
+        raise unreadable_file_error(path, f"read the {subject} in {path}", error) from error
     return {file.name: read_bytes(file, f"read the {subject} in {file}") for file in files}

@@ -11,16 +11,16 @@ from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
 from bao_backup.adapters.system import keep_freed_memory, keep_memory_private
 from bao_backup.core.attestations.opened import KeyCheck
 from bao_backup.core.barrier.aes_gcm import AesGcm
-from bao_backup.core.barrier.key_encoding import read_static_key
+from bao_backup.core.barrier.key_encoding import parse_static_key
 from bao_backup.core.barrier.seal_key import (
     AnySealKey,
     EnvelopeSealKey,
     LocalSealKey,
-    check_confidential,
     parse_transit_url,
+    require_secure_address,
 )
 from bao_backup.core.barrier.sealed import SealedBarrier
-from bao_backup.core.barrier.shamir import check_whole_keys
+from bao_backup.core.barrier.shamir import summarize_auto_seal_keys
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import (
     KeysRefusedError,
@@ -28,10 +28,10 @@ from bao_backup.core.errors.keys import (
     SealUnsupportedError,
 )
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.executor.keys.shares import GivenShares
+from bao_backup.executor.keys.shares import ShareProvider
 from bao_backup.flows.barrier.unseal import Unsealed, check_namespaces, unseal
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.verify.reader import unless_damaged
+from bao_backup.flows.verify.reader import verify_on_error
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports import SealKey
 from bao_backup.terminal.output import print_message
@@ -39,17 +39,17 @@ from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.user_input import read_bytes, read_text
 
 #: The size of the largest blocks that are repeatedly allocated and freed.
-KEPT_BLOCK = 4 << 20
+MAX_REUSED_BLOCK_BYTES = 4 << 20
 SHAMIR = "shamir"
 #: Seals whose key only a server with such a seal can use.
-UNSUPPORTED = {
+UNSUPPORTED_SEALS = {
     "pkcs11": "a PKCS#11 device",
     "kmip": "a KMIP server",
     "alicloudkms": "Alibaba Cloud KMS",
     "ocikms": "Oracle Cloud KMS",
 }
 #: A flipped bit at the beginning of a backup can cause any of these.
-_MAY_BE_DAMAGE = (KeysRefusedError, KeysUnusableError, SealUnsupportedError)
+_POSSIBLE_DAMAGE_ERRORS = (KeysRefusedError, KeysUnusableError, SealUnsupportedError)
 
 
 @dataclass(frozen=True)
@@ -97,16 +97,16 @@ class KeySource:
         Raises KeysUnusableError, SealUnsupportedError, ExtraMissingError, and the errors of
         `flows.barrier.unseal`.
         """
-        unseal_backup = opener or self.opener(stop, reporter)
+        unseal_backup = opener or self.create_opener(stop, reporter)
         opened = []
         for source in sources:
             opened.append(unseal_backup(source))
-            _warn_of_faults(source, opened[-1].key_checks, warn or partial(_print_warning, reporter))
+            _warn_of_bad_keys(source, opened[-1].key_checks, warn or partial(_print_warning, reporter))
         check_namespaces(sources, opened, dict.fromkeys(f"{path}/" for path, _ in self.namespaces))
         return opened
 
-    def opener(
-        self, stop: Cancellation, reporter: ScopedReporter, *, ask_again: bool = True
+    def create_opener(
+        self, stop: Cancellation, reporter: ScopedReporter, *, reprompt: bool = True
     ) -> Callable[[SnapshotSource], Unsealed]:
         """Return a function that unseals a backup, and reads the keys only once for all its calls.
 
@@ -114,56 +114,58 @@ class KeySource:
         typed ones do not open a backup.
         """
         keep_memory_private()
-        keep_freed_memory(KEPT_BLOCK)
+        keep_freed_memory(MAX_REUSED_BLOCK_BYTES)
         aes = load_aes_gcm()
-        root_shares = GivenShares(self.unseal_keys, "", aes, stop, reporter)
-        namespace_shares: dict[str, GivenShares] = {}
+        root_shares = ShareProvider(self.unseal_keys, "", aes, stop, reporter)
+        namespace_shares: dict[str, ShareProvider] = {}
         for path, _ in self.namespaces:
             locations = [location for namespace, location in self.namespaces if namespace == path]
-            namespace_shares[f"{path}/"] = GivenShares(locations, f"{path}/", aes, stop, reporter)
-        auto_seal_keys = cache(partial(self._find_whole_keys, aes))
+            namespace_shares[f"{path}/"] = ShareProvider(locations, f"{path}/", aes, stop, reporter)
+        auto_seal_keys = cache(partial(self._load_auto_seal_keys, aes))
         rejected_blobs: set[bytes] = set()
 
         def unseal_backup(source: SnapshotSource) -> Unsealed:
             checks: list[KeyCheck] = []
             tried_blobs: list[bytes] = []
 
-            def find_key(shares: GivenShares, barrier: SealedBarrier) -> SealKey | None:
+            def find_key(shares: ShareProvider, barrier: SealedBarrier) -> SealKey | None:
                 tried_blobs.append(barrier.seal_blob)
                 if shares is root_shares and not self.unseal_keys:
-                    return _any_of(auto_seal_keys(_seal_of(barrier).type), checks, barrier)
-                return _find_shared_key(shares, checks, barrier, ask_again=ask_again)
+                    return _combine_auto_seal_keys(
+                        auto_seal_keys(_require_supported_seal(barrier).type), checks, barrier
+                    )
+                return _find_shamir_key(shares, checks, barrier, reprompt=reprompt)
 
             finders = {path: partial(find_key, shares) for path, shares in namespace_shares.items()}
             try:
                 unsealed = unseal(source, partial(find_key, root_shares), aes, finders)
-            except _MAY_BE_DAMAGE:
+            except _POSSIBLE_DAMAGE_ERRORS:
                 if tried_blobs and tried_blobs[-1] in rejected_blobs:
                     raise  # another backup has the same seal blob, so it is not damaged
                 rejected_blobs.update(tried_blobs[-1:])
-                with unless_damaged(source, *_MAY_BE_DAMAGE):
+                with verify_on_error(source, *_POSSIBLE_DAMAGE_ERRORS):
                     raise
             unsealed.key_checks = tuple(checks)
-            unsealed.shares = root_shares.needed
+            unsealed.shares = root_shares.quorum
             return unsealed
 
         return unseal_backup
 
-    def _find_whole_keys(self, aes: AesGcm, seal_type: str) -> list[SealKey]:
+    def _load_auto_seal_keys(self, aes: AesGcm, seal_type: str) -> list[SealKey]:
         """Load the KMS, static or transit keys. Raises KeysUnusableError if the seal is of another type."""
         if self.kms:
-            return [self._find_key_service(seal_type, key, aes) for key in self.kms]
+            return [self._load_kms_key(seal_type, key, aes) for key in self.kms]
         if self.static_key:
-            _check_seal(seal_type, "static", "--static-key")
+            _require_seal_type(seal_type, "static", "--static-key")
             static_keys = (
-                read_static_key(read_bytes(file, f"read the static key in {file}"))
+                parse_static_key(read_bytes(file, f"read the static key in {file}"))
                 for file in self.static_key
             )
             return [LocalSealKey([key], aes) for key in static_keys]
-        _check_seal(seal_type, "transit", "--transit")
-        return [self._find_transit_key(url) for url in self.transit]
+        _require_seal_type(seal_type, "transit", "--transit")
+        return [self._load_transit_key(url) for url in self.transit]
 
-    def _find_transit_key(self, url: str) -> SealKey:
+    def _load_transit_key(self, url: str) -> SealKey:
         from bao_backup.adapters.openbao.transit import TransitSealKey
 
         if self.transit_token is None:
@@ -172,7 +174,7 @@ class KeySource:
         token = read_text(self.transit_token, f"read the transit token in {self.transit_token}").strip()
         return TransitSealKey(parse_transit_url(url), token, str(self.transit_ca or ""))
 
-    def _find_key_service(self, seal_type: str, key: str, aes: AesGcm) -> SealKey:
+    def _load_kms_key(self, seal_type: str, key: str, aes: AesGcm) -> SealKey:
         from bao_backup.adapters.keys.key_services import KEY_SERVICES
 
         if seal_type not in KEY_SERVICES:
@@ -180,24 +182,26 @@ class KeySource:
             raise KeysUnusableError(
                 "open the backup's seal", why, hint="use the key option that matches the backup's seal"
             )
-        endpoint = check_confidential(self.kms_endpoint) if self.kms_endpoint else ""
+        endpoint = require_secure_address(self.kms_endpoint) if self.kms_endpoint else ""
         return EnvelopeSealKey(KEY_SERVICES[seal_type](key, endpoint), aes)
 
 
-def _any_of(keys: Sequence[SealKey], checks: list[KeyCheck], barrier: SealedBarrier) -> SealKey:
+def _combine_auto_seal_keys(
+    keys: Sequence[SealKey], checks: list[KeyCheck], barrier: SealedBarrier
+) -> SealKey:
     """Return a key that tries all `keys`. If there are several, append their results to `checks`."""
     if len(keys) > 1:
-        checks.append(check_whole_keys([key.decrypt(barrier.blobs) is not None for key in keys]))
+        checks.append(summarize_auto_seal_keys([key.decrypt(barrier.blobs) is not None for key in keys]))
     return AnySealKey([key.decrypt for key in keys])
 
 
-def _find_shared_key(
-    shares: GivenShares, checks: list[KeyCheck], barrier: SealedBarrier, *, ask_again: bool
+def _find_shamir_key(
+    shares: ShareProvider, checks: list[KeyCheck], barrier: SealedBarrier, *, reprompt: bool
 ) -> SealKey | None:
     """Return the key of a Shamir seal, and append the shares' results to `checks`. None for wrong shares."""
-    seal = _seal_of(barrier)
-    _check_seal(seal.type, SHAMIR, "--namespace-keys" if barrier.prefix else "--unseal-keys")
-    result = shares.open(seal, barrier.blobs, ask_again=ask_again)
+    seal = _require_supported_seal(barrier)
+    _require_seal_type(seal.type, SHAMIR, "--namespace-keys" if barrier.prefix else "--unseal-keys")
+    result = shares.open_seal(seal, barrier.blobs, reprompt=reprompt)
     if result is None:
         return None
     seal_key, check = result
@@ -205,18 +209,21 @@ def _find_shared_key(
     return seal_key
 
 
-def _seal_of(barrier: SealedBarrier) -> Seal:
+def _require_supported_seal(barrier: SealedBarrier) -> Seal:
     seal = barrier.seal
     if seal is None:
         raise KeysUnusableError("determine the backup's seal type", "the backup has no seal configuration")
-    if seal.type in UNSUPPORTED:
+    if seal.type in UNSUPPORTED_SEALS:
         raise SealUnsupportedError(
-            "open the backup's seal", f"the seal's key is in {UNSUPPORTED[seal.type]}, which is not supported"
+            "open the backup's seal",
+            f"the seal's key is in {UNSUPPORTED_SEALS[seal.type]}, which is not supported",
         )
     return seal
 
 
-def _warn_of_faults(source: SnapshotSource, checks: Sequence[KeyCheck], warn: Callable[[str], None]) -> None:
+def _warn_of_bad_keys(
+    source: SnapshotSource, checks: Sequence[KeyCheck], warn: Callable[[str], None]
+) -> None:
     for check in checks:
         if check.faults:
             namespace_prefix = f"the namespace {check.namespace} of " if check.namespace else ""
@@ -224,11 +231,11 @@ def _warn_of_faults(source: SnapshotSource, checks: Sequence[KeyCheck], warn: Ca
 
 
 def _print_warning(reporter: ScopedReporter, warning: str) -> None:
-    with reporter.aside():
+    with reporter.hide_progress():
         print_message(f"warning: {warning}")
 
 
-def _check_seal(seal_type: str, expected: str, option: str) -> None:
+def _require_seal_type(seal_type: str, expected: str, option: str) -> None:
     if seal_type != expected:
         why = f"the backup's seal is of type {seal_type}, but {option} is for {expected}"
         raise KeysUnusableError(

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.auth_methods import find_method
+from bao_backup.adapters.openbao.secrets.auth_methods import find_auth_method
 from bao_backup.adapters.openbao.secrets.identities import (
     IDENTITY,
     Binder,
@@ -17,17 +17,22 @@ from bao_backup.adapters.openbao.secrets.identities import (
     find_live_mount,
     mfa_item,
 )
-from bao_backup.adapters.openbao.secrets.kinds.mount_config import setting_of
+from bao_backup.adapters.openbao.secrets.kinds.mount_config import mount_config_part
 from bao_backup.adapters.openbao.secrets.quotas import QuotaFolder
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.barrier.mounts import POLICIES, Mount, MountCollector
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
-from bao_backup.core.secrets.bindings import Method, deleted_limits, describe, plan_bindings
+from bao_backup.core.secrets.bindings import (
+    RestoredAuthMethod,
+    binding_warnings,
+    deleted_restricting_policies,
+    plan_bindings,
+)
 from bao_backup.core.secrets.identities import MfaRule
 from bao_backup.core.secrets.item import Item, Stage
-from bao_backup.core.secrets.kv import read_data
-from bao_backup.core.secrets.mount_requests import lockout_item, mount_call
+from bao_backup.core.secrets.kv import parse_json_object
+from bao_backup.core.secrets.mount_requests import lockout_item, mount_api_path
 from bao_backup.core.secrets.plan import Presence
 from bao_backup.core.secrets.quotas import QUOTAS, Quota
 from bao_backup.core.secrets.roles import (
@@ -35,24 +40,24 @@ from bao_backup.core.secrets.roles import (
     CERT,
     ROLE_FOLDERS,
     ROLE_ID,
-    kind_of,
-    place_of_roles,
-    policies_of,
+    canonical_auth_type,
+    resolve_role_location,
+    role_policies,
     select_role,
 )
-from bao_backup.core.text import count_in_words
-from bao_backup.executor.secrets.branches import Backup, Branch, OpenEngine, Selection
-from bao_backup.flows.secrets.bindings import Ties, read_quotas, read_ties
+from bao_backup.core.text import format_count
+from bao_backup.executor.secrets.branches import Branch, OpenBackup, OpenEngine, PathSelection
+from bao_backup.flows.secrets.bindings import StoredBindings, read_bindings, read_quotas
 from bao_backup.ports.secrets import Destination
 
-_OR_ACCEPT = "or accept the risk with --allow-lost-restrictions"
-_AS_WARNED = f"as the warnings explain; fix that, {_OR_ACCEPT}"
-_WITHHELD = f"logins would lose restrictions, {_AS_WARNED}"
+_ACCEPT_RISK_HINT = "or accept the risk with --allow-lost-restrictions"
+_SEE_WARNINGS_HINT = f"as the warnings explain; fix that, {_ACCEPT_RISK_HINT}"
+_WITHHELD_REASON = f"logins would lose restrictions, {_SEE_WARNINGS_HINT}"
 #: The maximum number of paths in the warning about templates.
 _MAX_TEMPLATES = 20
 
 
-class TieOptions(NamedTuple):
+class BindingOptions(NamedTuple):
     """The options of `secrets restore` that affect bindings."""
 
     enable: bool
@@ -60,7 +65,7 @@ class TieOptions(NamedTuple):
     allow_lost_restrictions: bool
 
 
-class TiePlanner:
+class BindingPlanner:
     """Gathers the aliases, MFA rules and quotas for the mounts of one request.
 
     Attributes:
@@ -71,7 +76,11 @@ class TiePlanner:
     """
 
     def __init__(
-        self, session: Session, backup: Backup, mounts: Callable[[], MountCollector], options: TieOptions
+        self,
+        session: Session,
+        backup: OpenBackup,
+        mounts: Callable[[], MountCollector],
+        options: BindingOptions,
     ) -> None:
         self._session = session
         self._backup = backup
@@ -79,10 +88,10 @@ class TiePlanner:
         self._options = options
         self._items: list[Item] = []
         #: One rule may be for several methods: its namespace and the rule -> those methods.
-        self._mfa_rules: dict[tuple[str, MfaRule], list[Method]] = {}
+        self._mfa_rules: dict[tuple[str, MfaRule], list[RestoredAuthMethod]] = {}
         self.folders: dict[str, Destination] = {}
         self.restores_policies = False
-        self.unrestricted = ""
+        self.lost_restrictions = ""
         self._directories: dict[tuple[str, str], ServerDirectory] = {}
 
     def items(self) -> Iterator[Item]:
@@ -94,13 +103,13 @@ class TiePlanner:
     def add_engine(self, mount: Mount) -> None:
         """Add the quotas of an engine if it is missing or was recreated since the backup."""
         if find_live_mount(self._session, mount.namespace, mount.full_path).accessor != mount.accessor:
-            self.add_quotas(mount.full_path, needs=(mount_call(mount),))
+            self.add_quotas(mount.full_path, needs=(mount_api_path(mount),))
 
     def add_quotas(self, scope: str, needs: tuple[str, ...] = ()) -> None:
         """Add the quotas on a mount or a namespace, and warn about those that are not restored."""
         folder = QuotaFolder(self._session)
         for item in (quota.item for quota in self._quotas if quota.scope == scope):
-            why = folder.why_not_restorable(item)
+            why = folder.unrestorable_reason(item)
             if self._options.enable and not why:
                 self.folders[QUOTAS] = folder
                 self._items.append(replace(item, needs=needs))
@@ -108,40 +117,42 @@ class TiePlanner:
                 why = why or "--enable restores it"
                 self._warn(f"{item.note} ({item.name}) is not restored: {why}")
 
-    def add_method(self, mount: Mount, roles: Sequence[Item] = (), target: Mount | None = None) -> list[Item]:
+    def add_auth_method(
+        self, mount: Mount, roles: Sequence[Item] = (), target: Mount | None = None
+    ) -> list[Item]:
         """Add the items that refer to an auth method's old accessor. Return `roles`, which depend on them.
 
         Roles are withheld if their logins would lose restrictions. `target` is the mount that receives the
         roles, if it differs from the backup's.
         """
         target = target or mount
-        roles = [self._guard_policies(role, mount, target) for role in roles]
+        roles = [self._withhold_if_policy_missing(role, mount, target) for role in roles]
         live = find_live_mount(self._session, target.namespace, target.full_path)
         if live.accessor == mount.accessor:
             return [*roles]
         role_fields = [role.data for role in roles if role.stage == Stage.ITEM]
-        method = Method(
+        method = RestoredAuthMethod(
             target.full_path,
             live.type or mount.type,
             mount.accessor,
             live.accessor,
             local=live.local,
-            mismatch=self._mismatch(OpenEngine(self._backup, mount), target),
+            mismatch=self._trust_mismatch(OpenEngine(self._backup, mount), target),
             policies={"default"}.union(*(role.get("token_policies") or () for role in role_fields)),
             role_ids={role.get(ROLE_ID, "") for role in role_fields} if mount.type == APPROLE else None,
-            backed_up={other.accessor for other in self._mounts().auth_mounts},
+            backup_accessors={other.accessor for other in self._mounts().auth_mounts},
         )
-        withheld, needs = self._bind(mount, target.namespace, method)
-        self._warn_of_leftovers(mount, method)
+        withheld, needs = self._add_bindings(mount, target.namespace, method)
+        self._warn_about_templates_and_lockout(mount, method)
         if target.full_path == mount.full_path:
-            self.add_quotas(mount.full_path, needs=(mount_call(mount),))
+            self.add_quotas(mount.full_path, needs=(mount_api_path(mount),))
         else:
             for item in (quota.item for quota in self._quotas if quota.scope == mount.full_path):
                 self._warn(f"{item.note} ({item.name}) does not apply to {target.full_path}")
         if self._options.allow_lost_restrictions:
             return [*roles]
-        if withheld and not self.unrestricted:
-            self.unrestricted = f"logins at {method.path} have lost restrictions, {_AS_WARNED}"
+        if withheld and not self.lost_restrictions:
+            self.lost_restrictions = f"logins at {method.path} have lost restrictions, {_SEE_WARNINGS_HINT}"
         return [
             replace(role, withheld=withheld or role.withheld, needs=(*role.needs, *needs))
             if role.stage == Stage.ITEM
@@ -149,27 +160,27 @@ class TiePlanner:
             for role in roles
         ]
 
-    def guard_roles(self, mount: Mount, selection: Selection, branch: Branch) -> Branch:
+    def guard_roles(self, mount: Mount, selection: PathSelection, branch: Branch) -> Branch:
         """Apply `add_auth_method` to a branch of roles, and return the guarded branch."""
         target = mount
         if selection.into:
             role = select_role(mount, selection.name, recursive=selection.recursive)
-            location = place_of_roles(mount, role, selection.into, selection.namespace)
-            path = find_method(self._session, location, kind_of(mount.type)).path
+            location = resolve_role_location(mount, role, selection.into, selection.namespace)
+            path = find_auth_method(self._session, location, canonical_auth_type(mount.type)).path
             target = replace(mount, namespace=location.namespace, path=path.removeprefix(location.namespace))
-        roles = self.add_method(mount, [*branch.items], target)
+        roles = self.add_auth_method(mount, [*branch.items], target)
         if self.restores_policies:
-            roles = [_after_policies(role, mount.namespace) for role in roles]
+            roles = [_with_policy_dependencies(role, mount.namespace) for role in roles]
         return Branch(roles, branch.destination)
 
     def applies_by_identity(self, namespace: str, policy: str) -> bool:
         """Return whether an entity or group may have the policy, so that it can apply to any role's login."""
-        stored = self._ties.identities[namespace]
+        stored = self._stored_bindings.identities[namespace]
         return bool(stored.unreadable) or policy in stored.attached_policies
 
     @cached_property
-    def _ties(self) -> Ties:
-        return read_ties(self._backup.source, self._backup.unsealed.keyrings, self._mounts())
+    def _stored_bindings(self) -> StoredBindings:
+        return read_bindings(self._backup.source, self._backup.unsealed.keyrings, self._mounts())
 
     @cached_property
     def _quotas(self) -> list[Quota]:
@@ -182,35 +193,39 @@ class TiePlanner:
             self._directories[key] = ServerDirectory(
                 self._session,
                 namespace,
-                self._ties.identities[mount.namespace],
+                self._stored_bindings.identities[mount.namespace],
                 restores=self.restores_policies,
                 overwrites=self._options.overwrite,
             )
         return self._directories[key]
 
-    def _guard_policies(self, role: Item, mount: Mount, target: Mount) -> Item:
+    def _withhold_if_policy_missing(self, role: Item, mount: Mount, target: Mount) -> Item:
         """Withhold a role that would grant more than in the backup, because one of its policies is gone."""
         if role.stage != Stage.ITEM or self.restores_policies:
             return role
-        deleted = deleted_limits(policies_of(role.data) or (), self._directory(mount, target.namespace))
+        deleted = deleted_restricting_policies(
+            role_policies(role.data) or (), self._directory(mount, target.namespace)
+        )
         if not deleted:
             return role
         paths = ", ".join(target.namespace + POLICIES + name for name in deleted)
         loss = f"its users could log in without the restrictions of {paths}, which the server lacks"
         if self._options.allow_lost_restrictions:
             return replace(role, note="; ".join(filter(None, (role.note, loss))))
-        return replace(role, withheld=f"{loss}; restore that first, {_OR_ACCEPT}")
+        return replace(role, withheld=f"{loss}; restore that first, {_ACCEPT_RISK_HINT}")
 
-    def _bind(self, mount: Mount, namespace: str, method: Method) -> tuple[str, list[str]]:
+    def _add_bindings(
+        self, mount: Mount, namespace: str, method: RestoredAuthMethod
+    ) -> tuple[str, list[str]]:
         """Add a method's bindings. Return why its roles are withheld (or ""), and the paths they need."""
-        live_identities = self._directory(mount, namespace).survey()
-        bindings = plan_bindings(method, self._ties.identities[mount.namespace], live_identities)
-        for warning in describe(method, bindings):
+        live_identities = self._directory(mount, namespace).read_identities()
+        bindings = plan_bindings(method, self._stored_bindings.identities[mount.namespace], live_identities)
+        for warning in binding_warnings(method, bindings):
             self._warn(warning)
         if bindings.aliases or bindings.mfa_rules:
             self.folders.setdefault(namespace + IDENTITY, Binder(self._session, namespace))
         # An alias gives its entity's policies to whoever the configuration trusts, so that comes first.
-        needs = (mount_call(mount), f"{method.path}config")
+        needs = (mount_api_path(mount), f"{method.path}config")
         blocks = not self._options.allow_lost_restrictions
         self._items += (
             replace(alias_item(namespace, method, alias), needs=needs, guards=method.path, blocks=blocks)
@@ -219,38 +234,38 @@ class TiePlanner:
         for rule in bindings.mfa_rules:
             self._mfa_rules.setdefault((namespace, rule), []).append(method)
         rule_paths = [mfa_item(namespace, [method], rule).name for rule in bindings.mfa_rules]
-        withheld = _WITHHELD if bindings.losses else ""
+        withheld = _WITHHELD_REASON if bindings.losses else ""
         return withheld, rule_paths
 
-    def _mismatch(self, stored: OpenEngine, target: Mount) -> str:
+    def _trust_mismatch(self, stored: OpenEngine, target: Mount) -> str:
         """Return why the server's method may trust other users than the backup's, even after the restore."""
         if self._session.is_absent(target.full_path):
             return ""
         try:
-            return self._other_configuration(stored, target) or self._other_certificates(stored, target)
+            return self._config_mismatch(stored, target) or self._certificate_mismatch(stored, target)
         except SecretNotWrittenError as error:
             return f"its configuration cannot be compared: {error.why}"
 
-    def _other_configuration(self, stored: OpenEngine, target: Mount) -> str:
+    def _config_mismatch(self, stored: OpenEngine, target: Mount) -> str:
         """Return how the method's configuration will differ from the backup's after the restore, or ""."""
         enable = self._options.enable
-        config_part = setting_of(self._session, target)
+        config_part = mount_config_part(self._session, target)
         if config_part is None:
             if target.type in ROLE_FOLDERS or not any(name.startswith("config") for name in stored.names()):
                 return ""
             unconfigured = enable and self._session.read(f"{target.full_path}config") is None
             return "" if unconfigured else f"the configuration of a {target.type} method cannot be compared"
         for item in config_part.load(stored, None):
-            if item.absent:
-                return f"its configuration cannot be compared: {item.absent}"
-            comparison = config_part.look(item)
+            if item.absent_reason:
+                return f"its configuration cannot be compared: {item.absent_reason}"
+            comparison = config_part.compare(item)
             if comparison.presence is Presence.MISSING and not enable:
                 return "the method lacks the backup's configuration, which --enable restores"
             if comparison.presence is Presence.DIFFERENT and not (enable and self._options.overwrite):
                 return f"the method has a different configuration ({comparison.note})"
         return ""
 
-    def _other_certificates(self, stored: OpenEngine, target: Mount) -> str:
+    def _certificate_mismatch(self, stored: OpenEngine, target: Mount) -> str:
         """Return a message if a cert method trusts a certificate that the backup does not, else "".
 
         Such a method keeps its trusted CAs in its roles, and any of them can issue any name.
@@ -258,7 +273,8 @@ class TiePlanner:
         if target.type != CERT:
             return ""
         trusted = {
-            (read_data(text) or {}).get("Certificate", "").strip() for _, text in stored.records("cert/")
+            (parse_json_object(text) or {}).get("Certificate", "").strip()
+            for _, text in stored.records("cert/")
         }
         folder = target.full_path + ROLE_FOLDERS[CERT]
         for name in self._session.list(folder):
@@ -266,30 +282,30 @@ class TiePlanner:
                 return f"the method trusts a certificate that it did not trust in the backup ({folder}{name})"
         return ""
 
-    def _warn_of_leftovers(self, mount: Mount, method: Method) -> None:
+    def _warn_about_templates_and_lockout(self, mount: Mount, method: RestoredAuthMethod) -> None:
         old = method.old_accessor
         new = method.accessor or "the new one, which bao auth list shows"
-        if paths := self._ties.templates.get(old):
+        if paths := self._stored_bindings.templates.get(old):
             more = f" and {len(paths) - _MAX_TEMPLATES:,} more" if len(paths) > _MAX_TEMPLATES else ""
             self._warn(
                 f"the backup has templates with the old accessor of {method.path} in "
                 f"{', '.join(paths[:_MAX_TEMPLATES])}{more}: they resolve to nothing for new users, and to "
                 f"old metadata for other users, until you replace {old} with {new}"
             )
-        if not self._options.enable and lockout_item(mount, self._mounts().settings_of(mount)):
+        if not self._options.enable and lockout_item(mount, self._mounts().mount_settings(mount)):
             self._warn(f"the user lockout of {mount.full_path} was tuned, which only --enable restores")
-        if count := self._ties.locked_users[old]:
-            self._warn(f"{method.path}: the lockout of {count_in_words(count, 'user')} is not restored")
+        if count := self._stored_bindings.locked_users[old]:
+            self._warn(f"{method.path}: the lockout of {format_count(count, 'user')} is not restored")
 
     def _warn(self, text: str) -> None:
         self._backup.warn(f"warning: {printable(text)}")
 
 
-def _after_policies(role: Item, namespace: str) -> Item:
+def _with_policy_dependencies(role: Item, namespace: str) -> Item:
     """Make a role depend on all of its policies, since one may deny what the others allow."""
     if role.stage != Stage.ITEM:
         return role
     folder = namespace + POLICIES
-    names = policies_of(role.data)
+    names = role_policies(role.data)
     paths = [folder] if names is None else [folder + name for name in sorted(names)]
     return replace(role, needs=(*role.needs, *paths))

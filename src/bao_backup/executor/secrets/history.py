@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.storage import ObjectNotFoundError
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.run_context import RunContext
@@ -35,21 +35,21 @@ def find_history(  # noqa: PLR0913 - most are named
     the errors of `HistoryFlow.find`.
     """
     if lookup:
-        copies = {entry.current.backup.key: entry for entry in lookup.each_once(selection)}
+        copies = {entry.current.backup.key: entry for entry in lookup.find_all(selection)}
         listed = tuple(entry.current.backup for entry in copies.values())
     else:
         copies = {}
         listed = selected.backups()
-    newest_first = sorted(listed, key=age_order, reverse=True)
-    backups = selection.of(newest_first)
+    newest_first = sorted(listed, key=age_sort_key, reverse=True)
+    backups = selection.apply(newest_first)
     if not backups:
         doing = f"find backups in {selected.store.location}/{selected.prefix}"
         why = (
-            f"none of the {count_in_words(len(newest_first), 'backup')} matches the selection"
+            f"none of the {format_count(len(newest_first), 'backup')} matches the selection"
             if newest_first
             else "there are no backups"
         )
         raise ObjectNotFoundError(doing, why, hint="bao-backup list shows the backups and their times")
-    unseal = keys.opener(context.cancellation, prompts, ask_again=False)
+    unseal = keys.create_opener(context.cancellation, prompts, reprompt=False)
     flow = HistoryFlow(selected.store, selected.recorder, selected.trusted, unseal, context, warn, copies)
     return flow.find(backups, path, values=values)

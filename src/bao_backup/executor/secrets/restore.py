@@ -15,17 +15,17 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.secrets.destinations import find_destination
 from bao_backup.adapters.openbao.secrets.kinds import KINDS
-from bao_backup.adapters.openbao.secrets.kinds.mount_config import setting_of
-from bao_backup.adapters.openbao.secrets.kv import VersionedFolder
+from bao_backup.adapters.openbao.secrets.kinds.mount_config import mount_config_part
+from bao_backup.adapters.openbao.secrets.kv import KvV2Folder
 from bao_backup.adapters.openbao.secrets.mounts import (
-    APART,
-    Enabling,
-    Lockout,
-    Tree,
-    entry_at_server,
+    CONFIG_MARKER,
+    MountCreator,
+    MountTree,
+    UserLockout,
     has_namespace,
+    read_mount_entry,
+    read_mount_type,
     supports_namespaces,
-    type_at_server,
 )
 from bao_backup.adapters.openbao.secrets.policies import PASSWORD_POLICIES, PasswordPolicies
 from bao_backup.adapters.openbao.secrets.session import Session
@@ -36,42 +36,42 @@ from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWritten
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv_plan import EngineConfig
-from bao_backup.core.secrets.location import place_of
+from bao_backup.core.secrets.location import resolve_location
 from bao_backup.core.secrets.mount_requests import (
-    LIFETIMES,
+    TTL_FIELDS,
+    differing_tuning,
     lockout_item,
     mount_item,
     namespace_item,
-    other_tuning,
 )
 from bao_backup.core.secrets.plan import Action, Step
-from bao_backup.core.secrets.roles import AUTH, ROLE_FOLDERS, is_auth, kind_of, names_config
-from bao_backup.core.secrets.stored_items import engine_config
-from bao_backup.core.text import count_in_words
-from bao_backup.executor.secrets.bindings import TieOptions, TiePlanner
+from bao_backup.core.secrets.roles import AUTH, ROLE_FOLDERS, canonical_auth_type, is_auth, is_auth_config
+from bao_backup.core.secrets.stored_items import parse_engine_config
+from bao_backup.core.text import format_count
+from bao_backup.executor.secrets.bindings import BindingOptions, BindingPlanner
 from bao_backup.executor.secrets.branches import (
-    Backup,
     Branch,
+    OpenBackup,
     OpenEngine,
-    Selection,
-    branch_of_kind,
-    branch_of_password_policies,
-    branch_of_roles,
-    branch_of_setting,
+    PathSelection,
+    build_auth_config_branch,
+    build_engine_branch,
+    build_password_policies_branch,
+    build_roles_branch,
     load_part,
 )
 from bao_backup.flows.barrier.entries import raise_if_damaged
 from bao_backup.flows.barrier.unseal import Unsealed
-from bao_backup.flows.secrets.bulk_restore import ManyRestore, pause_of
-from bao_backup.flows.secrets.get import locate, read_mounts
+from bao_backup.flows.secrets.bulk_restore import BulkRestore, create_backoff
+from bao_backup.flows.secrets.get import locate_mount, read_mounts
 from bao_backup.flows.secrets.items import read_item, read_items, unrestored_warnings
-from bao_backup.flows.secrets.single_restore import OneRestore
-from bao_backup.flows.verify.reader import verify_listed
+from bao_backup.flows.secrets.single_restore import SingleRestore
+from bao_backup.flows.verify.reader import verify_after_listing
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports.secrets import Destination
 
 
-class ItemRequest(NamedTuple):
+class SecretsRestoreRequest(NamedTuple):
     """What is restored, and where to. The fields are the options of `secrets restore`."""
 
     path: str
@@ -98,19 +98,19 @@ class RestorePlan:
     warnings: tuple[str, ...] = ()
 
 
-def plan_of(restore: OneRestore | ManyRestore) -> RestorePlan:
+def to_restore_plan(restore: SingleRestore | BulkRestore) -> RestorePlan:
     """Return the plan of a restore in the form that the API exposes."""
     return RestorePlan(restore.counts, restore.steps, (*restore.earlier_warnings, *restore.warnings))
 
 
-class ItemRestore:
+class SecretsRestore:
     """One secrets restore into one running cluster. Close it after the writes.
 
     The constructor finds the leader, so that a wrong address fails before the user types any key. It raises
     ConfigurationError, and the errors of `Session`.
     """
 
-    def __init__(self, request: ItemRequest, access: ServerAccess) -> None:
+    def __init__(self, request: SecretsRestoreRequest, access: ServerAccess) -> None:
         if request.recursive and request.version:
             why = "--version applies to one secret, but --recursive restores the current versions"
             raise ConfigurationError(f"restore {request.path}", why, hint="remove one of the two options")
@@ -130,7 +130,7 @@ class ItemRestore:
 
     def plan(
         self, source: SnapshotSource, unsealed: Unsealed, binary: Path | None, warn: Callable[[str], None]
-    ) -> OneRestore | ManyRestore:
+    ) -> SingleRestore | BulkRestore:
         """Compare the backup with the server, and return the planned restore. Nothing is written.
 
         `binary` is the executable of the scratch server from which roles are read. Raises ConfigurationError,
@@ -149,34 +149,38 @@ class ItemRestore:
 
     def _plan(
         self, source: SnapshotSource, unsealed: Unsealed, binary: Path | None, warn: Callable[[str], None]
-    ) -> OneRestore | ManyRestore:
+    ) -> SingleRestore | BulkRestore:
         """Plan a single restore for one secret or policy, and a bulk restore for anything else."""
         request = self._request
         keyrings = unsealed.keyrings
-        self._session.set_pause(pause_of(source.context))
+        self._session.set_backoff(create_backoff(source.context))
         with ExitStack() as stack:
-            backup = Backup(source, unsealed, binary, stack, warn)
+            backup = OpenBackup(source, unsealed, binary, stack, warn)
             planner = _Planner(self._session, backup, request)
             try:
-                mount, name = locate(source, keyrings, request.namespace, request.path, warn)
+                mount, name = locate_mount(source, keyrings, request.namespace, request.path, warn)
             except SecretNotInBackupError:
                 path = f"{request.namespace}{request.path.strip('/')}".removesuffix("/") + "/"
                 # Only a slash selects the root: an empty path may come from an unset shell variable.
                 top = "" if path == "/" and request.path else path
                 if top not in planner.mounts.namespaces:
                     raise
-                branch = planner.namespace(top)
+                branch = planner.plan_namespace(top)
             else:
                 if _has_secrets(mount) and not (request.recursive or request.enable):
-                    location = place_of(
+                    location = resolve_location(
                         mount, name, recursive=False, into=request.into, namespace=request.namespace
                     )
                     secret, item = read_item(source, keyrings, mount, name, request.version, location.name)
                     destination = find_destination(self._session, location, warn, overwrite=request.overwrite)
-                    return OneRestore(destination, secret, item)
-                branch = planner.enabled(mount, name) if request.enable else planner.existing(mount, name)
+                    return SingleRestore(destination, secret, item)
+                branch = (
+                    planner.plan_with_enable(mount, name)
+                    if request.enable
+                    else planner.plan_existing_mount(mount, name)
+                )
                 path = mount.full_path + name
-            restore = ManyRestore(branch.destination, keyrings.aes, source.context)
+            restore = BulkRestore(branch.destination, keyrings.aes, source.context)
             restore.path = restore.path or path
             restore.incomplete = planner.incomplete
             # As with a secret, requesting one role by name overwrites whatever the server has.
@@ -189,11 +193,11 @@ class ItemRestore:
                 whole_folder=request.recursive,
                 only=only,
                 force=request.overwrite,
-                temporary=backup.temporary,
+                temporary=backup.temporary_settings,
             )
             # Fail even if there is no role to withhold, because the server has them all or the method has
             # users instead.
-            restore.unsafe = restore.unsafe or planner.unrestricted
+            restore.unsafe = restore.unsafe or planner.lost_restrictions
         return restore
 
 
@@ -204,7 +208,7 @@ class _Planner:
         incomplete: why items may be missing from the backup, if that is known.
     """
 
-    def __init__(self, session: Session, backup: Backup, request: ItemRequest) -> None:
+    def __init__(self, session: Session, backup: OpenBackup, request: SecretsRestoreRequest) -> None:
         self._session = session
         self._backup = backup
         self._request = request
@@ -213,8 +217,8 @@ class _Planner:
         #: The items of several mounts, named by full paths, and their destinations.
         self._items: list[Iterable[Item]] = []
         self._folders: dict[str, Destination] = {}
-        options = TieOptions(request.enable, request.overwrite, request.allow_lost_restrictions)
-        self._ties = TiePlanner(session, backup, lambda: self.mounts, options)
+        options = BindingOptions(request.enable, request.overwrite, request.allow_lost_restrictions)
+        self._bindings = BindingPlanner(session, backup, lambda: self.mounts, options)
         self.incomplete = ""
 
     @property
@@ -228,34 +232,36 @@ class _Planner:
         return self._mounts
 
     @property
-    def unrestricted(self) -> str:
+    def lost_restrictions(self) -> str:
         """See `BindingPlanner`."""
-        return self._ties.unrestricted
+        return self._bindings.lost_restrictions
 
-    def branch(self, mount: Mount, name: str, *, may_be_empty: bool = False) -> Branch:
+    def build_branch(self, mount: Mount, name: str, *, may_be_empty: bool = False) -> Branch:
         """Build the branch for a path in a mount, according to the mount's type."""
         request = self._request
         stored = OpenEngine(self._backup, mount)
         doing = f"restore {mount.full_path}{name}"
         enable = request.enable or may_be_empty
-        selection = Selection(name, request.recursive, request.into, request.namespace, enable)
+        selection = PathSelection(name, request.recursive, request.into, request.namespace, enable)
         if mount.tainted and request.recursive:
             self.incomplete = (
                 f"the backup may lack part of {mount.full_path}: the mount was being removed or moved"
             )
             self._backup.warn(f"warning: {self.incomplete}")
         if _has_secrets(mount):
-            return self._secrets(stored, selection)
+            return self._build_secrets_branch(stored, selection)
         if request.version:
             raise ConfigurationError(
                 doing, "only KV secrets have versions", hint="use an older backup instead"
             )
-        if names_config(mount, name):
-            return branch_of_setting(self._session, stored, selection)
+        if is_auth_config(mount, name):
+            return build_auth_config_branch(self._session, stored, selection)
         if mount.type == "system" and f"{mount.path}{name}/".startswith(PASSWORD_POLICIES):
-            return branch_of_password_policies(self._session, stored, selection)
+            return build_password_policies_branch(self._session, stored, selection)
         if is_auth(mount):
-            return self._ties.guard_roles(mount, selection, branch_of_roles(self._session, stored, selection))
+            return self._bindings.guard_roles(
+                mount, selection, build_roles_branch(self._session, stored, selection)
+            )
         if mount.type not in KINDS:
             why = (
                 f"the engine at {mount.path} is of type {mount.type}; only kv, {', '.join(KINDS)} can be "
@@ -265,32 +271,32 @@ class _Planner:
             raise ConfigurationError(
                 doing, why, hint=f"{policies}bao-backup browse can read anything that the API returns"
             )
-        verify_listed(self._backup.source)
-        return branch_of_kind(self._session, stored, KINDS[mount.type], selection)
+        verify_after_listing(self._backup.source)
+        return build_engine_branch(self._session, stored, KINDS[mount.type], selection)
 
-    def existing(self, mount: Mount, name: str) -> Branch:
+    def plan_existing_mount(self, mount: Mount, name: str) -> Branch:
         """Build the branch for a path, plus the bindings of its mount if a user has recreated that."""
-        items, destination = self.branch(mount, name)
+        items, destination = self.build_branch(mount, name)
         if not (name or self._request.into or is_auth(mount) or mount.is_policies):
-            self._ties.add_engine(mount)
-        if not self._ties.folders:
+            self._bindings.add_engine(mount)
+        if not self._bindings.folders:
             return Branch(items, destination)
         folder = destination.path("")
         self._folders[folder] = destination
-        self._items.append(_below(folder, items, folder))
-        return self._tree()
+        self._items.append(_prefix_names(folder, items, folder))
+        return self._combined_branch()
 
-    def enabled(self, mount: Mount, name: str) -> Branch:
+    def plan_with_enable(self, mount: Mount, name: str) -> Branch:
         """Build the branch for a path, plus the items that create its missing namespaces and mount."""
         enclosing = [path for path in self.mounts.namespaces if path and mount.namespace.startswith(path)]
         for path in sorted(enclosing):
             self._add_namespace(path, path)
             if self._session.is_absent(path):
-                self._ties.add_quotas(path)
-        self._add_mount(mount, name, alone=True)
-        return self._tree()
+                self._bindings.add_quotas(path)
+        self._add_mount(mount, name, required=True)
+        return self._combined_branch()
 
-    def namespace(self, top: str) -> Branch:
+    def plan_namespace(self, top: str) -> Branch:
         """Build the branch for everything in the namespace `top` and its descendants. The root is ""."""
         if not self._request.recursive or self._request.into:
             why = "the path is a namespace, which can only be restored as a whole and to its own path"
@@ -305,17 +311,17 @@ class _Planner:
                 skipped.append(path)
         for path in mounts.namespaces:
             if path and path.startswith(top) and not path.startswith(tuple(skipped)):
-                self._ties.add_quotas(path)
-        self._ties.restores_policies = True
+                self._bindings.add_quotas(path)
+        self._bindings.restores_policies = True
         for mount in (*mounts.policy_mounts, *mounts.mounts, *mounts.auth_mounts):
             selected = mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped))
             if selected and mount.type == "system":
                 self._add_password_policies(mount)
-            elif selected and not _is_own(mount):
-                self._add_mount(mount, "", alone=False)
+            elif selected and not _is_built_in(mount):
+                self._add_mount(mount, "", required=False)
         for warning in unrestored_warnings(self._backup.source, self._backup.unsealed.keyrings, mounts, top):
             self._backup.warn(warning)
-        return self._tree()
+        return self._combined_branch()
 
     def _add_namespace(self, path: str, top: str) -> bool:
         """Plan to create a namespace if necessary. Return whether its contents can be restored.
@@ -329,13 +335,13 @@ class _Planner:
         elif not supports_namespaces(self._session, item):
             why = "this server does not support namespaces"
             hint = "restore each of its mounts with --into"
-        elif self._namespace_exists(item, above=path != top and top.startswith(path)):
+        elif self._namespace_exists(item, is_ancestor=path != top and top.startswith(path)):
             return True
         elif path in self._backup.unsealed.namespaces:
             why = "the namespace had its own seal, and is missing on the server"
             hint = "create it with a seal, and unseal it"
         elif self._request.enable:
-            self._add(item, Enabling(self._session, item))
+            self._add_item(item, MountCreator(self._session, item))
             return True
         else:
             why = "the server has no such namespace"
@@ -345,7 +351,7 @@ class _Planner:
         self._leave_out(path, f"{why}; {hint}")
         return False
 
-    def _namespace_exists(self, item: Item, *, above: bool) -> bool:
+    def _namespace_exists(self, item: Item, *, is_ancestor: bool) -> bool:
         """Return whether the namespace of a `namespace_item` exists.
 
         A token from inside a namespace may not query the parent, but then the namespace must exist.
@@ -353,11 +359,11 @@ class _Planner:
         try:
             return has_namespace(self._session, item)
         except SecretNotWrittenError:
-            if above or self._session.read(f"{item.guards}sys/mounts", optional=True):
+            if is_ancestor or self._session.read(f"{item.guards}sys/mounts", optional=True):
                 return True
             raise
 
-    def _add_mount(self, mount: Mount, name: str, *, alone: bool) -> None:
+    def _add_mount(self, mount: Mount, name: str, *, required: bool) -> None:
         """Add a mount, its configuration, its bindings and its items below `name` to the plan.
 
         For `required`, see `_ensure_mount`.
@@ -365,57 +371,63 @@ class _Planner:
         session = self._session
         enable = self._request.enable
         stored = OpenEngine(self._backup, mount)
-        if not (mount.is_policies or _is_own(mount)) and not self._enable(mount, alone=alone):
+        if not (mount.is_policies or _is_built_in(mount)) and not self._ensure_mount(
+            mount, required=required
+        ):
             return
-        has_adapter = kind_of(mount.type) in ROLE_FOLDERS if is_auth(mount) else mount.type in KINDS
+        has_adapter = (
+            canonical_auth_type(mount.type) in ROLE_FOLDERS if is_auth(mount) else mount.type in KINDS
+        )
         is_supported = _has_secrets(mount) or has_adapter
-        if not (is_auth(mount) or mount.is_policies or _is_own(mount)):
-            self._ties.add_engine(mount)
-        if not (is_supported or name or _is_own(mount)) and self._request.recursive:
+        if not (is_auth(mount) or mount.is_policies or _is_built_in(mount)):
+            self._bindings.add_engine(mount)
+        if not (is_supported or name or _is_built_in(mount)) and self._request.recursive:
             if is_auth(mount):
-                self._ties.add_method(mount)
+                self._bindings.add_auth_method(mount)
             if count := sum(1 for _ in stored.names()):
                 why = f"the contents of a {mount.type} mount cannot be restored"
                 self._leave_out(
-                    mount.full_path, f"{count_in_words(count, 'record')}: {why}; set it up again by hand"
+                    mount.full_path, f"{format_count(count, 'record')}: {why}; set it up again by hand"
                 )
             return
-        if enable and not names_config(mount, name) and (config_part := setting_of(session, mount)):
-            self._folders[mount.full_path + APART + config_part.prefix] = config_part
+        if enable and not is_auth_config(mount, name) and (config_part := mount_config_part(session, mount)):
+            self._folders[mount.full_path + CONFIG_MARKER + config_part.prefix] = config_part
             self._items.append(
-                _below(mount.full_path + APART, load_part(stored, config_part), mount.full_path)
+                _prefix_names(
+                    mount.full_path + CONFIG_MARKER, load_part(stored, config_part), mount.full_path
+                )
             )
-        items, destination = self.branch(mount, name, may_be_empty=True)
+        items, destination = self.build_branch(mount, name, may_be_empty=True)
         self._folders[destination.path("")] = destination
         if mount.is_policies:  # a policy may deny what a login's other policies allow
-            blocks = partial(self._ties.applies_by_identity, mount.namespace)
+            blocks = partial(self._bindings.applies_by_identity, mount.namespace)
             items = (replace(item, stage=Stage.RESTRICTION, blocks=blocks(item.name)) for item in items)
         guards = mount.namespace + AUTH if mount.is_policies else mount.full_path
-        self._items.append(_below(destination.path(""), items, guards))
+        self._items.append(_prefix_names(destination.path(""), items, guards))
 
     def _add_password_policies(self, system: Mount) -> None:
         policies = PasswordPolicies(self._session, system.namespace)
         items = load_part(OpenEngine(self._backup, system), policies)
-        if policy_items := [*_below(system.namespace, items, policies.path(""))]:
+        if policy_items := [*_prefix_names(system.namespace, items, policies.path(""))]:
             self._backup.password_policies.update(item.name for item in policy_items)
             self._folders[policies.path("")] = policies
             self._items.append(policy_items)
 
-    def _enable(self, mount: Mount, *, alone: bool) -> bool:
+    def _ensure_mount(self, mount: Mount, *, required: bool) -> bool:
         """Plan to enable a mount if it is missing. Return whether its contents can be restored.
 
         If the server has a mount of another type there, a `required` mount raises SecretNotWrittenError, and
         any other is left out.
         """
         session = self._session
-        server_type = type_at_server(self._session, mount)
+        server_type = read_mount_type(self._session, mount)
         if (
             server_type
-            and kind_of(server_type) != kind_of(mount.type)
+            and canonical_auth_type(server_type) != canonical_auth_type(mount.type)
             and not (mount.is_kv and server_type in KV_TYPES)
         ):
             why = f"the server has a mount of type {server_type} at this path, not {mount.type}"
-            if alone:
+            if required:
                 raise SecretNotWrittenError(
                     f"restore {mount.full_path}", why, hint="move that mount, or use --into"
                 )
@@ -424,29 +436,29 @@ class _Planner:
         if not (server_type or self._request.enable):
             self._leave_out(mount.full_path, "not enabled on the server; use --enable to enable it")
             return False
-        entry = self.mounts.settings_of(mount)
+        entry = self.mounts.mount_settings(mount)
         if not server_type:
             item = mount_item(mount, entry)
-            self._add(item, Enabling(session, item, mount))
+            self._add_item(item, MountCreator(session, item, mount))
         elif self._request.enable:
-            self._warn_of_tuning(mount, mount_item(mount, entry))
+            self._warn_about_tuning(mount, mount_item(mount, entry))
         if self._request.enable and (lockout := lockout_item(mount, entry)):
-            self._add(lockout, Lockout(session, "", lockout.name))
+            self._add_item(lockout, UserLockout(session, "", lockout.name))
         return True
 
-    def _secrets(self, stored: OpenEngine, selection: Selection) -> Branch:
+    def _build_secrets_branch(self, stored: OpenEngine, selection: PathSelection) -> Branch:
         request = self._request
         mount = stored.mount
         name = selection.name
         backup = self._backup
         source = backup.source
         keyrings = backup.unsealed.keyrings
-        location = place_of(
+        location = resolve_location(
             mount, name, recursive=request.recursive, into=request.into, namespace=request.namespace
         )
         destination = find_destination(self._session, location, backup.warn, overwrite=request.overwrite)
-        if isinstance(destination, VersionedFolder) and self._session.is_absent(location.path):
-            config = engine_config(stored.record("config") or b"")
+        if isinstance(destination, KvV2Folder) and self._session.is_absent(location.path):
+            config = parse_engine_config(stored.record("config") or b"")
             destination.config = msgspec.convert(config, EngineConfig) if config else None
         if request.recursive:
             return Branch(
@@ -455,38 +467,38 @@ class _Planner:
         _, item = read_item(source, keyrings, mount, name, request.version, location.name)
         return Branch([item], destination)
 
-    def _warn_of_tuning(self, mount: Mount, item: Item) -> None:
+    def _warn_about_tuning(self, mount: Mount, item: Item) -> None:
         """Warn if an existing mount's tuning differs from the backup's.
 
         TTLs are included only for KV. The branches of other mounts warn about them, even without --enable.
         """
-        changed = other_tuning(item.data, entry_at_server(self._session, mount))
-        if names := [name for name in changed if mount.is_kv or name not in LIFETIMES]:
+        changed = differing_tuning(item.data, read_mount_entry(self._session, mount))
+        if names := [name for name in changed if mount.is_kv or name not in TTL_FIELDS]:
             self._backup.warn(
                 f"warning: {mount.full_path} differs from the backup in {', '.join(names)}; a restore never "
                 "tunes an existing mount"
             )
 
-    def _add(self, item: Item, destination: Destination) -> None:
+    def _add_item(self, item: Item, destination: Destination) -> None:
         self._items.append([item])
         self._folders[item.name] = destination
 
     def _leave_out(self, path: str, why: str) -> None:
-        self._items.append([Item(path, absent=why, left_out=True)])
+        self._items.append([Item(path, absent_reason=why, left_out=True)])
 
-    def _tree(self) -> Branch:
-        tree = Tree(self._session, "", self._folders | self._ties.folders)
-        return Branch(chain(*self._items, self._ties.items()), tree)
+    def _combined_branch(self) -> Branch:
+        tree = MountTree(self._session, "", self._folders | self._bindings.folders)
+        return Branch(chain(*self._items, self._bindings.items()), tree)
 
 
 def _has_secrets(mount: Mount) -> bool:
     return mount.is_kv or mount.is_policies
 
 
-def _is_own(mount: Mount) -> bool:
+def _is_built_in(mount: Mount) -> bool:
     """Return whether the server enables this mount on its own."""
     return mount.is_built_in or mount.type == "token"
 
 
-def _below(folder: str, items: Iterable[Item], guards: str) -> Iterator[Item]:
+def _prefix_names(folder: str, items: Iterable[Item], guards: str) -> Iterator[Item]:
     return (replace(item, name=folder + item.name, guards=guards) for item in items)

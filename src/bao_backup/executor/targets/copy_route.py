@@ -8,25 +8,25 @@ from enum import Enum, auto
 from itertools import chain
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import newest_good
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
 from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError
-from bao_backup.core.targets.copies import missing_copies, to_decrypt
-from bao_backup.core.text import count_in_words
+from bao_backup.core.targets.copies import keys_to_decrypt, missing_copies
+from bao_backup.core.text import format_count
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.verdicts import collect_verdicts
-from bao_backup.flows.retention.copy_continuity import Arrivals
-from bao_backup.flows.retention.release import pass_on_acceptances, pass_on_releases
+from bao_backup.flows.retention.copy_continuity import CopyContinuity
+from bao_backup.flows.retention.release import propagate_acceptances, propagate_releases
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.targets.copy import CopyFlow, missing_statements
+from bao_backup.flows.targets.copy import CopyFlow, missing_attestations
 from bao_backup.flows.targets.recipients import recipient_warnings
-from bao_backup.flows.transfer.pipeline import limited
+from bao_backup.flows.transfer.pipeline import create_throttle
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
 
 
-class Role(Enum):
+class SourceRole(Enum):
     """The role of a route's source, which limits what it may change in the destination."""
 
     #: Everything propagates from it, including `accept` and `unpin`.
@@ -42,7 +42,7 @@ class Route:
     """A source, a destination, and what each of them holds, newest first."""
 
     source: SelectedBackups
-    role: Role
+    role: SourceRole
     destination: OpenTarget
     backups: Sequence[StoredBackup]
     #: Those of `backups` that the destination should have.
@@ -52,11 +52,11 @@ class Route:
     repairs_primary: bool = False
 
     @property
-    def decrypted(self) -> frozenset[str]:
+    def decrypt_keys(self) -> frozenset[str]:
         """The keys of the encrypted backups that the destination gets as plain ones."""
-        if self.destination.target.recipients or self.role is Role.FALLBACK:
+        if self.destination.target.recipients or self.role is SourceRole.FALLBACK:
             return frozenset()
-        return to_decrypt(self.missing, self.copies, repairs_primary=self.repairs_primary)
+        return keys_to_decrypt(self.missing, self.copies, repairs_primary=self.repairs_primary)
 
     @property
     def missing(self) -> tuple[StoredBackup, ...]:
@@ -73,14 +73,14 @@ class RouteOutcome:
     error: BaoBackupError | None
     warnings: tuple[str, ...]
     #: How many of the wanted backups have no copy because they are not good.
-    left_out: int
+    skipped: int
     #: How many were not copied completely, because they are in an archive tier.
     archived: int
     #: How many of `skipped` are damaged or lost.
     broken: int
 
 
-def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
+def execute_route(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
     """Copy the missing backups to the destination. A copy that lost over `percent` of a mount is marked.
 
     A `routine` copy omits the warning that a new recipient cannot decrypt earlier copies, which would repeat
@@ -97,19 +97,21 @@ def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool
     broken = sum(backup.damaged or backup.lost for backup in skipped)
     warnings = []
     if broken:
-        warnings.append(f"skipped: {count_in_words(broken, 'damaged or lost backup')} (see bao-backup list)")
+        warnings.append(f"skipped: {format_count(broken, 'damaged or lost backup')} (see bao-backup list)")
     if len(skipped) > broken:
-        context.reporter.report(describe_left_out(len(skipped)))
-    authority = None if route.role is Role.FALLBACK else source.store
+        context.reporter.report(describe_skipped(len(skipped)))
+    authority = None if route.role is SourceRole.FALLBACK else source.store
     flow = CopyFlow(
         source.store,
         destination.store,
         context._replace(identities=source.identities),
         source.trusted,
-        limited(target.max_bytes_per_second or 0, target.part_size, context.clock, context.cancellation.wait),
+        create_throttle(
+            target.max_bytes_per_second or 0, target.part_size, context.clock, context.cancellation.wait
+        ),
         source.recorder,
         target.recipients,
-        Arrivals(
+        CopyContinuity(
             destination.store,
             source.prefix,
             route.copies,
@@ -118,22 +120,24 @@ def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool
             context.reporter,
             authority,
         ),
-        decrypted=route.decrypted,
+        decrypt_keys=route.decrypt_keys,
     )
     missing = route.missing
     if missing:
         flow.sweep(source.prefix)
-    verdicts, interrupted = collect_verdicts(_verdicts(flow, route))
-    if interrupted is None and route.role is Role.PRIMARY:
-        warnings += _pass_on_releases(route, percent, context)
+    verdicts, interrupted = collect_verdicts(_run_copy_steps(flow, route))
+    if interrupted is None and route.role is SourceRole.PRIMARY:
+        warnings += _propagate_releases(route, percent, context)
     copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
     earlier_copies = () if routine and target.recipients else route.copies
     warnings += recipient_warnings(
         destination.store, target.recipients, route.wanted, earlier_copies, copied, context
     )
-    warnings += _describe_broken_twins(route, copied)
+    warnings += _describe_broken_plain_copies(route, copied)
     attempted = {verified.key for verified in verdicts}
-    error = _explained(interrupted, destination, sum(backup.key not in attempted for backup in missing))
+    error = _interruption_error(
+        interrupted, destination, sum(backup.key not in attempted for backup in missing)
+    )
     # Old backups are archived by design. Without a copy of the newest one, the copy has failed.
     uncopied_newest = {
         backup.key for backup in newest_good(route.wanted) if plain_key(backup.key) not in good_copy_keys
@@ -141,7 +145,7 @@ def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool
     archived = {verified.key for verified in verdicts if verified.reason == ObjectArchivedError.reason}
     archived -= uncopied_newest
     if archived:
-        count = count_in_words(len(archived), "archived backup")
+        count = format_count(len(archived), "archived backup")
         warnings.append(
             f"skipped: {count}, such as {max(archived)}; bao-backup verify KEY prints how to thaw one"
         )
@@ -151,15 +155,15 @@ def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool
 
 def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:
     """List the cluster's backups in a target, newest first. Raises StorageError."""
-    return catalogue(target.store.list(prefix), prefix)
+    return build_catalog(target.store.list(prefix), prefix)
 
 
-def describe_left_out(count: int) -> str:
+def describe_skipped(count: int) -> str:
     """Return the message that `count` unusable backups are not copied."""
-    return f"skipped: {count_in_words(count, 'unusable backup')} (see bao-backup list)"
+    return f"skipped: {format_count(count, 'unusable backup')} (see bao-backup list)"
 
 
-def _describe_broken_twins(route: Route, copied: Sequence[str]) -> Iterator[str]:
+def _describe_broken_plain_copies(route: Route, copied: Sequence[str]) -> Iterator[str]:
     """Yield a warning for each broken plaintext backup that remains next to its new encrypted copy.
 
     A target with recipients gets no plaintext, so the copy cannot replace it.
@@ -174,24 +178,24 @@ def _describe_broken_twins(route: Route, copied: Sequence[str]) -> Iterator[str]
             )
 
 
-def _verdicts(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:
+def _run_copy_steps(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:
     """Copy the backups, and unless the source is a fallback, attestations and damage. Yields verdicts."""
-    if route.role is Role.FALLBACK:
+    if route.role is SourceRole.FALLBACK:
         return flow.copy_all(route.missing)
     return chain(
-        flow.changed(route.wanted, route.copies),
+        flow.find_size_mismatches(route.wanted, route.copies),
         flow.copy_all(route.missing),
         # A pin reaches its copy however old the backup is.
-        flow.copy_statements(missing_statements(route.backups, route.copies), route.copies),
-        flow.copy_damage(route.backups, route.copies),
+        flow.copy_attestations(missing_attestations(route.backups, route.copies), route.copies),
+        flow.propagate_damage(route.backups, route.copies),
     )
 
 
-def _pass_on_releases(route: Route, percent: int, context: RunContext) -> list[str]:
+def _propagate_releases(route: Route, percent: int, context: RunContext) -> list[str]:
     """Repeat `accept` and `unpin` in the destination. Returns warnings."""
     source = route.source
     store = route.destination.store
-    warnings = list(pass_on_releases(source.store, store, route.copies, source.trusted, context))
+    warnings = list(propagate_releases(source.store, store, route.copies, source.trusted, context))
     if any(copy.marked for copy in route.copies):
         # The remaining marks were either written by the destination, or are still in force in the source.
         marked_in_source = {plain_key(backup.key) for backup in route.backups if backup.marked}
@@ -199,17 +203,17 @@ def _pass_on_releases(route: Route, percent: int, context: RunContext) -> list[s
         locally_marked = [
             copy for copy in copies if copy.marked and plain_key(copy.key) not in marked_in_source
         ]
-        warnings += pass_on_acceptances(
+        warnings += propagate_acceptances(
             source.store, store, source.prefix, locally_marked, percent, source.trusted, context
         )
     return list(dict.fromkeys(warnings))
 
 
-def _explained(
-    interrupted: InterruptedRunError | None, destination: OpenTarget, left: int
+def _interruption_error(
+    interrupted: InterruptedRunError | None, destination: OpenTarget, remaining: int
 ) -> BaoBackupError | None:
     """Convert a timeout with backups left to copy into CopiesMissingError. Return anything else as it is."""
-    if not isinstance(interrupted, DeadlineError) or left <= 0:
+    if not isinstance(interrupted, DeadlineError) or remaining <= 0:
         return interrupted
-    why = f"{interrupted.why}, with {count_in_words(left, 'backup')} left to copy"
+    why = f"{interrupted.why}, with {format_count(remaining, 'backup')} left to copy"
     return CopiesMissingError(f"copy to {destination.location}", why)

@@ -9,10 +9,12 @@ from bao_backup.core.documents.recipients import with_recipients
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 
 
-def destination_of(origin: SelectedBackups, into: OpenTarget, spec: BackupSpec | None = None) -> OpenTarget:
+def resolve_destination(
+    origin: SelectedBackups, into: OpenTarget, spec: BackupSpec | None = None
+) -> OpenTarget:
     """Return `into` with the recipients that its backups must be encrypted to.
 
     `spec` is the whole document's, with all its targets.
     """
-    document_targets = [spec.at(name).target for name in spec.target_names] if spec else []
+    document_targets = [spec.for_target(name).target for name in spec.target_names] if spec else []
     return replace(into, target=with_recipients(into.target, origin.target.target, document_targets))

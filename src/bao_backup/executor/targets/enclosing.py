@@ -12,10 +12,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from bao_backup.blocking import within
+from bao_backup.blocking import call_with_timeout
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import is_object_name, receipt_key
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, decode_receipt
+from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, decode_receipt
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -23,10 +23,10 @@ from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.executor.targets.selected import OpenTarget
 from bao_backup.flows.catalog.find import backups_by_folder
-from bao_backup.flows.storage.read import DECODING, read_small
+from bao_backup.flows.storage.read import DECODE_LOCK, read_small
 
 #: How long a folder is probed, in seconds. The work that follows reports a store that does not respond.
-PROBE_SECONDS = 10.0
+PROBE_TIMEOUT_SECONDS = 10.0
 #: How many receipts are tried to learn the path prefix of a folder on a disk.
 _MAX_RECEIPTS = 3
 
@@ -58,7 +58,7 @@ def location_url(target: Target, folder: str) -> str:
     return format_target_url(replace(target, path=path, path_prefix="", require_mount=False))
 
 
-def find_enclosing(opened: OpenTarget) -> EnclosingTarget | None:
+def find_enclosing_target(opened: OpenTarget) -> EnclosingTarget | None:
     """Return the enclosing target, if `opened` is really a cluster's or a namespace's folder.
 
     That is so if it has backups less than two levels deep. Costs one LIST.
@@ -73,14 +73,16 @@ def find_enclosing(opened: OpenTarget) -> EnclosingTarget | None:
         [root] if is_cluster else sorted(folder for folder, depth in depths.items() if depth == 1)
     )
     clusters = {
-        folder: cluster for folder in shallow_folders if (cluster := _cluster_of(opened.target, folder))
+        folder: cluster
+        for folder in shallow_folders
+        if (cluster := _parse_cluster_name(opened.target, folder))
     }
     if not clusters:
         return None
     first = next(iter(clusters))
-    original = target_as_written(opened, first, folders[first])
+    original = infer_original_target(opened, first, folders[first])
     return EnclosingTarget(
-        original or _split(opened.target, first, clusters[first]),
+        original or _target_for_cluster_folder(opened.target, first, clusters[first]),
         tuple(clusters.values()),
         is_cluster,
         confirmed=original is not None,
@@ -88,10 +90,10 @@ def find_enclosing(opened: OpenTarget) -> EnclosingTarget | None:
     )
 
 
-def refuse_cluster_folder(opened: OpenTarget) -> None:
+def check_not_cluster_folder(opened: OpenTarget) -> None:
     """Raise ConfigurationError if a backup would start to nest folders inside a cluster's folder."""
     with suppress(TimeoutError):  # the backup itself reports a store that does not respond
-        enclosing = within(PROBE_SECONDS, lambda: find_enclosing(opened))
+        enclosing = call_with_timeout(PROBE_TIMEOUT_SECONDS, lambda: find_enclosing_target(opened))
         if enclosing and enclosing.is_cluster and enclosing.confirmed and not enclosing.has_nested:
             why = f"this is the folder of the cluster {enclosing.clusters[0]}, not a target"
             raise ConfigurationError(
@@ -99,38 +101,38 @@ def refuse_cluster_folder(opened: OpenTarget) -> None:
             )
 
 
-def target_as_written(opened: OpenTarget, folder: str, backups: Sequence[StoredBackup]) -> Target | None:
+def infer_original_target(opened: OpenTarget, folder: str, backups: Sequence[StoredBackup]) -> Target | None:
     """Infer the target that the backups in this folder were written to. None if that is unknown.
 
     On a disk, only a receipt shows where the target's path ends and its path prefix begins.
     """
     target = opened.target
-    cluster = _cluster_of(target, folder)
+    cluster = _parse_cluster_name(target, folder)
     if target.provider.facts.remote:
-        return _split(target, folder, cluster)
+        return _target_for_cluster_folder(target, folder, cluster)
     for backup in islice((backup for backup in backups if backup.proven), _MAX_RECEIPTS):
         with suppress(StorageError, VerificationError):
-            body = read_small(opened.store, receipt_key(backup.key), MAXIMUM_RECEIPT_SIZE)
-            with DECODING:
+            body = read_small(opened.store, receipt_key(backup.key), MAX_RECEIPT_BYTES)
+            with DECODE_LOCK:
                 receipt = decode_receipt(body, f"{cluster}/{backup.key.rpartition('/')[2]}")
             prefix = receipt.as_written().key.rpartition("/")[0]
             in_place = _full_path(target, folder).endswith(f"/{prefix}")
-            return _split(target, folder, prefix if in_place else cluster)
+            return _target_for_cluster_folder(target, folder, prefix if in_place else cluster)
     return None
 
 
-def _split(target: Target, folder: str, prefix: str) -> Target:
+def _target_for_cluster_folder(target: Target, folder: str, prefix: str) -> Target:
     """Return the target in which `folder` is a cluster's folder.
 
     On a disk, `prefix` is the end of the path that belongs to the keys.
     """
     if target.provider.facts.remote:
-        return replace(target, path_prefix=_above_cluster(folder))
+        return replace(target, path_prefix=_strip_cluster_name(folder))
     path = _full_path(target, folder).removesuffix(f"/{prefix}")
-    return replace(target, path=path or "/", path_prefix=_above_cluster(prefix))
+    return replace(target, path=path or "/", path_prefix=_strip_cluster_name(prefix))
 
 
-def _cluster_of(target: Target, folder: str) -> str:
+def _parse_cluster_name(target: Target, folder: str) -> str:
     """Return the folder's last two segments as NAMESPACE/NAME. Empty if they are not valid names."""
     names = _full_path(target, folder).split("/")[-2:]
     return "/".join(names) if len(names) == 2 and all(map(is_object_name, names)) else ""
@@ -140,7 +142,7 @@ def _full_path(target: Target, folder: str) -> str:
     return folder if target.provider.facts.remote else f"{target.path.rstrip('/')}/{folder}".removesuffix("/")
 
 
-def _above_cluster(prefix: str) -> str:
+def _strip_cluster_name(prefix: str) -> str:
     return "/".join(prefix.split("/")[:-2])
 
 

@@ -17,15 +17,15 @@ from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InternalError, InterruptedRunError
 from bao_backup.core.run.outcome import Result, TargetFailure
-from bao_backup.core.run.result import failed, may_blame_target
+from bao_backup.core.run.result import build_failure_result, may_be_target_failure
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.executor.backup import Ports, RunOutcome, execute_backup
-from bao_backup.executor.runner import run_framed
+from bao_backup.executor.runner import run_with_result
 from bao_backup.flows.backup.run import RetryPolicy
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.fail_fast import open_impatiently
+from bao_backup.flows.transfer.fail_fast import open_fail_fast_store
 from bao_backup.ports import Reporter, Store
-from bao_backup.wiring import store_of, trusted_keys_of
+from bao_backup.wiring import open_run_store, parse_trusted_keys
 
 if TYPE_CHECKING:  # a manager's run reads no document
     from bao_backup.core.resolve.local import CopyRun, SlotRuns
@@ -64,26 +64,28 @@ def run_backups(
 
         if isinstance(loaded, RunSettings):
             return attempt(loaded)
-        return _everywhere(loaded, attempt, context, environment, targets)
+        return _back_up_and_copy(loaded, attempt, context, environment, targets)
 
-    return run_framed(
+    return run_with_result(
         load,
         run,
-        lambda error, started, finished: RunOutcome(failed(error, started=started, finished=finished), error),
+        lambda error, started, finished: RunOutcome(
+            build_failure_result(error, started=started, finished=finished), error
+        ),
         doing="take a backup",
         result_file=result_file,
-        last=True,
+        exits_after=True,
         clock=SystemClock(),
         reporter=reporter,
     )
 
 
 def _open_store(settings: RunSettings, environment: Mapping[str, str]) -> Store:
-    connect = partial(store_of, settings, environment)
-    return open_impatiently(connect, settings.target) if settings.has_fallback else connect()
+    connect = partial(open_run_store, settings, environment)
+    return open_fail_fast_store(connect, settings.target) if settings.has_fallback else connect()
 
 
-def _everywhere(
+def _back_up_and_copy(
     runs: SlotRuns,
     attempt: Callable[[RunSettings], RunOutcome],
     context: RunContext,
@@ -97,13 +99,15 @@ def _everywhere(
     targets.names.extend({**runs.backups, **runs.copies})
     outcomes: dict[str, RunOutcome] = {}
     for name, settings in runs.backups.items():
-        context.cancellation.limit(settings.deadline_seconds)
+        context.cancellation.set_timeout(settings.deadline_seconds)
         outcomes[name] = attempt(settings)
         result, error = outcomes[name]
         targets.results[name] = result
-        if not may_blame_target(result):
+        if not may_be_target_failure(result):
             break
-    failures = [_failure(target, outcome.result) for target, outcome in outcomes.items() if outcome.error]
+    failures = [
+        _target_failure(target, outcome.result) for target, outcome in outcomes.items() if outcome.error
+    ]
     if error is not None:
         primary = outcomes[PRIMARY]
         other_failures = (
@@ -118,10 +122,12 @@ def _everywhere(
     ]
     result = replace(result, target="" if name == PRIMARY else name)
     failed_targets = {failure.name for failure in failures}
-    for target, copied in _copy_all(_with_repeats(runs, targets), name, failed_targets, context, environment):
+    for target, copied in _copy_all(
+        _with_retries_due(runs, targets), name, failed_targets, context, environment
+    ):
         targets.results[target] = copied
         if not copied.succeeded:
-            failures.append(_failure(target, copied))
+            failures.append(_target_failure(target, copied))
             warnings.append(f"the copy to the target {target} failed: {failures[-1].message}")
         warnings += (f"the copy to the target {target}: {warning}" for warning in copied.warnings)
         result = replace(
@@ -135,7 +141,7 @@ def _everywhere(
     )
 
 
-def _with_repeats(runs: SlotRuns, targets: TargetLog) -> SlotRuns:
+def _with_retries_due(runs: SlotRuns, targets: TargetLog) -> SlotRuns:
     """Make each previously failed copy due now: only a copy shows that its target has recovered."""
     to_retry = targets.failed_before() if any(run.schedule for run in runs.copies.values()) else ()
     copies = {
@@ -145,35 +151,41 @@ def _with_repeats(runs: SlotRuns, targets: TargetLog) -> SlotRuns:
 
 
 def _copy_all(
-    runs: SlotRuns, source: str, dead: AbstractSet[str], context: RunContext, environment: Mapping[str, str]
+    runs: SlotRuns,
+    source: str,
+    failed_targets: AbstractSet[str],
+    context: RunContext,
+    environment: Mapping[str, str],
 ) -> Iterator[tuple[str, Result]]:
     """Copy from the target `source`, which has the new backup, to all others that have not failed."""
-    dead = set(dead)
+    failed_targets = set(failed_targets)
     # Fallbacks go first: they pass their backups to the primary target, and a dead one is tried only once.
     for name in sorted(runs.copies, key=lambda name: name not in runs.fallbacks):
-        if name == source or name in dead:
+        if name == source or name in failed_targets:
             continue
         run = runs.copies[name]
-        context.cancellation.limit(run.settings.deadline_seconds)
+        context.cancellation.set_timeout(run.settings.deadline_seconds)
         started = context.clock.now()
         others = {
             other: location
             for other, location in runs.fallbacks.items()
-            if other not in {name, source, *dead}
+            if other not in {name, source, *failed_targets}
         }
-        copy = partial(_copy, run, runs.fallbacks.get(source), others, started, context, environment)
+        copy = partial(_run_copy, run, runs.fallbacks.get(source), others, started, context, environment)
         try:
             result = context.cancellation.wait_for(copy)
         except Exception as error:  # noqa: BLE001 - the backup has succeeded, and the next target waits
             if isinstance(error, InterruptedRunError) and not isinstance(error, DeadlineError):
                 return
-            cause = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("copy", error)
-            result = failed(cause, started=started, finished=context.clock.now())
-            dead.add(name)
+            cause = (
+                error if isinstance(error, BaoBackupError) else InternalError.from_exception("copy", error)
+            )
+            result = build_failure_result(cause, started=started, finished=context.clock.now())
+            failed_targets.add(name)
         yield name, result
 
 
-def _copy(
+def _run_copy(
     run: CopyRun,
     fallback: BackupLocation | None,
     other_fallbacks: Mapping[str, BackupLocation],
@@ -185,26 +197,26 @@ def _copy(
 
     The backups that `other_fallbacks` took are copied, too.
     """
-    from bao_backup.core.resolve.overrides import copies_with
-    from bao_backup.executor.targets.copy_route import Role
+    from bao_backup.core.resolve.overrides import apply_copy_max_age
+    from bao_backup.executor.targets.copy_route import SourceRole
     from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
     from bao_backup.executor.tasks import copy
 
     settings = run.settings
     if fallback is None:
-        source = OpenTarget(store_of(settings, environment), settings.target, settings.credentials)
+        source = OpenTarget(open_run_store(settings, environment), settings.target, settings.credentials)
     else:
-        source = copy.open_one_of_several(fallback, environment)
-    trusted = trusted_keys_of(settings.trusted_keys)
+        source = copy.open_target_fail_fast(fallback, environment)
+    trusted = parse_trusted_keys(settings.trusted_keys)
     selected = SelectedBackups(
         source, settings.namespace, settings.name, settings.retention, trusted, settings.signing_key, settings
     )
-    request = copy.CopyOrder(
+    request = copy.CopyRequest(
         selected,
-        copy.open_second(settings, environment),
-        copies_with(run.spec, Selection(), started),
+        copy.open_copy_destination(settings, environment),
+        apply_copy_max_age(run.spec, Selection(), started),
         settings.secondary,
-        Role.PRIMARY if fallback is None else Role.FALLBACK,
+        SourceRole.PRIMARY if fallback is None else SourceRole.FALLBACK,
         other_fallbacks,
         environment,
         routine=True,
@@ -217,11 +229,11 @@ def _copy(
         and run.schedule.next_after(last_copied) > started
     )
     if is_not_due and planned.handover is None:
-        return copy.result_of(copy.not_due(request, planned), started, context.clock.now())
-    result = copy.result_of(copy.execute(request, planned, context), started, context.clock.now())
+        return copy.build_result(copy.outcome_when_not_due(request, planned), started, context.clock.now())
+    result = copy.build_result(copy.execute(request, planned, context), started, context.clock.now())
     context.reporter.report(result.message)
     return result
 
 
-def _failure(name: str, result: Result) -> TargetFailure:
+def _target_failure(name: str, result: Result) -> TargetFailure:
     return TargetFailure(name=name, reason=result.reason, message=result.message[:512])

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bao_backup.blocking import within
+from bao_backup.blocking import call_with_timeout
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.ports import Store
 
@@ -17,12 +17,12 @@ def describe_nesting(store: Store, settings: RunSettings) -> str:
     if parts[-2:-1] != [settings.namespace]:
         return ""
     # Few runs get here, and the others should not load these modules.
-    from bao_backup.executor.targets.enclosing import PROBE_SECONDS, find_enclosing
+    from bao_backup.executor.targets.enclosing import PROBE_TIMEOUT_SECONDS, find_enclosing_target
     from bao_backup.executor.targets.selected import OpenTarget
 
     opened = OpenTarget(store, target, settings.credentials)
     try:
-        enclosing = within(PROBE_SECONDS, lambda: find_enclosing(opened))
+        enclosing = call_with_timeout(PROBE_TIMEOUT_SECONDS, lambda: find_enclosing_target(opened))
     except TimeoutError:
         return ""
     if enclosing is None or not (enclosing.is_cluster and enclosing.confirmed):

@@ -17,14 +17,14 @@ from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.flows.catalog.find import LATEST
-from bao_backup.flows.catalog.hints import Advice, DocumentAdvice
+from bao_backup.flows.catalog.hints import DocumentLookupHints, LookupHints
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.targets.failover import Copies
-from bao_backup.flows.targets.listings import NamedTarget, Targets
+from bao_backup.flows.targets.failover import FailoverCopies
+from bao_backup.flows.targets.listings import NamedTarget, TargetListings
 from bao_backup.flows.targets.lookup import Lookup
-from bao_backup.flows.verify.source import Recorder
+from bao_backup.flows.verify.source import DamageRecorder
 from bao_backup.ports import Store
-from bao_backup.wiring import credentials_for_commands, signing_key_of, trusted_keys_of
+from bao_backup.wiring import credentials_for_commands, load_signing_key, parse_trusted_keys
 
 #: Seconds to wait for the primary target's response before a fallback takes the safety backup.
 SAFETY_GRACE_SECONDS = 10.0
@@ -36,18 +36,18 @@ class LocatedRestore(NamedTuple):
     #: Its source is the target of the first copy to read.
     settings: RestoreSettings
     #: None if there is no failover: the source alone yields the backup, or the error that explains why not.
-    copies: Copies | None = None
+    copies: FailoverCopies | None = None
     #: The lookup's warnings. The list grows while the copies are read.
     warnings: Sequence[str] = ()
     #: The name of the target for the safety backup, if it differs from the configured one.
     safety_target: str = ""
 
-    def naming_targets(self, result: Result) -> Result:
+    def add_target_names(self, result: Result) -> Result:
         """Return the result with the targets that supplied the backup and took the safety backup."""
         source = self.copies.current.target.name if self.copies else ""
         return replace(result, source_target=source, target=self.safety_target)
 
-    def by_key(self) -> RestoreSettings:
+    def settings_with_key(self) -> RestoreSettings:
         """Return settings that select the found backup by its key, for work that needs no failover."""
         if self.copies is None:
             return self.settings
@@ -57,12 +57,12 @@ class LocatedRestore(NamedTuple):
         )
 
 
-def locate(
+def locate_restore(
     settings: RestoreSettings,
     open_store: Callable[[BackupLocation], Store],
     context: RunContext,
-    advice: Advice,
-    former: str = "",
+    hints: LookupHints,
+    safety_key: str = "",
 ) -> LocatedRestore:
     """Find the backup to restore, and an available target for the safety backup.
 
@@ -73,7 +73,7 @@ def locate(
     primary = settings.source
     if primary is None or not settings.other_sources:
         return LocatedRestore(settings)
-    unmounted = _unmounted(settings)
+    unmounted = _unmounted_targets(settings)
     others = {other.name: other.location for other in settings.other_sources if other.name not in unmounted}
     locations = {PRIMARY: primary} | others
     authoritative = {PRIMARY, *(other.name for other in settings.other_sources if other.fallback)}
@@ -83,9 +83,9 @@ def locate(
             location.target,
             partial(open_store, location),
             name in authoritative,
-            Recorder(
+            DamageRecorder(
                 location.target,
-                partial(signing_key_of, settings),
+                partial(load_signing_key, settings),
                 credentials=credentials_for_commands(location.credentials),
                 target_name=name,
             ),
@@ -93,10 +93,10 @@ def locate(
         for name, location in locations.items()
     ]
     warnings: list[str] = []
-    targets = Targets(named_targets, primary.prefix, context, warn=warnings.append)
-    lookup = Lookup(targets, trusted_keys_of(settings.trusted_keys), advice)
+    targets = TargetListings(named_targets, primary.prefix, context, warn=warnings.append)
+    lookup = Lookup(targets, parse_trusted_keys(settings.trusted_keys), hints)
     try:
-        copies = _find(settings, lookup)
+        copies = _find_copies(settings, lookup)
     except BaoBackupError:
         for warning in warnings:  # there will be no proposal to show them
             context.reporter.report(f"warning: {warning}")
@@ -107,12 +107,12 @@ def locate(
         context.reporter.report(f"the backup is in the target {copies.current.target.name}")
     safety = settings.safety
     safety_target = ""
-    if former:
-        safety_copies = lookup.named(former.removeprefix(f"{primary.prefix}/"))
+    if safety_key:
+        safety_copies = lookup.find_by_name(safety_key.removeprefix(f"{primary.prefix}/"))
         if safety_copies:
             safety = locations[safety_copies.current.target.name]
-    elif safety == primary and not targets.within_grace([PRIMARY], SAFETY_GRACE_SECONDS):
-        fallback = next(targets.as_they_answer(targets.deciding), None)
+    elif safety == primary and not targets.wait_briefly([PRIMARY], SAFETY_GRACE_SECONDS):
+        fallback = next(targets.as_completed(targets.authoritative), None)
         if fallback is not None:
             safety = locations[fallback.name]
             safety_target = fallback.name
@@ -121,27 +121,27 @@ def locate(
 
 
 @contextmanager
-def naming_unmounted(settings: RestoreSettings) -> Iterator[None]:
+def hint_at_unmounted_targets(settings: RestoreSettings) -> Iterator[None]:
     """If the backup is missing or damaged, add the targets that a Job could not search to the hint."""
     try:
         yield
     except (StorageError, ArchiveError, StoredDiffersError) as error:
-        if not (names := _unmounted(settings)):
+        if not (names := _unmounted_targets(settings)):
             raise
         hint = (
             f"{error.hint}; the target {' or '.join(names)} may have the backup, on a volume that this Job "
-            f"does not mount: {DocumentAdvice().read_from(names[0])}"
+            f"does not mount: {DocumentLookupHints().read_from(names[0])}"
         )
         raise type(error)(error.doing, error.why, hint=hint, details=error.details) from error
 
 
-def _unmounted(settings: RestoreSettings) -> list[str]:
+def _unmounted_targets(settings: RestoreSettings) -> list[str]:
     return [
         other.name for other in settings.other_sources if settings.restore and not other.is_mounted_in_job
     ]
 
 
-def _find(settings: RestoreSettings, lookup: Lookup) -> Copies | None:
+def _find_copies(settings: RestoreSettings, lookup: Lookup) -> FailoverCopies | None:
     """Find the backup that the settings select. None if the primary target alone must be searched."""
     choice = settings.choice
     targets = lookup.targets
@@ -149,13 +149,13 @@ def _find(settings: RestoreSettings, lookup: Lookup) -> Copies | None:
         if folder_of(choice.key) not in {"", targets.prefix}:
             return None  # another cluster's backup, or another tool's: the targets' listings do not cover it
         return lookup.find(choice.key.rpartition("/")[2])
-    targets.wait_for(targets.deciding)
-    unavailable = [name for name in targets.deciding if name in targets.silent]
+    targets.wait_for(targets.authoritative)
+    unavailable = [name for name in targets.authoritative if name in targets.errors]
     if unavailable and settings.unattended:
-        error = targets.silent[unavailable[0]]
+        error = targets.errors[unavailable[0]]
         why = f"the target {unavailable[0]} may have a newer backup, but did not respond: {error.why}"
         hint = "name a target with --target-name, or a backup with --key"
-        location_hint = lookup.describe_holder(LATEST, unavailable[0], choice.before)
+        location_hint = lookup.describe_other_location(LATEST, unavailable[0], choice.before)
         raise type(error)(
             "find the newest backup", why, hint="; ".join(filter(None, (hint, location_hint)))
         ) from error

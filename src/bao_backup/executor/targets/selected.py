@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import ClusterBackups, catalogue, catalogue_of_all
+from bao_backup.core.catalog.listing import ClusterBackups, build_catalog, build_cluster_catalogs
 from bao_backup.core.catalog.names import cluster_prefix
-from bao_backup.core.documents.backup_url import fits_target, other_store_error
+from bao_backup.core.documents.backup_url import matches_target, other_store_error
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError
@@ -21,11 +21,11 @@ from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_backup, find_readable
-from bao_backup.flows.storage.long_wait import announcing_wait
-from bao_backup.flows.targets.failover import Copies, Found
+from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_backup, find_backup_or_foreign
+from bao_backup.flows.storage.long_wait import report_long_wait
+from bao_backup.flows.targets.failover import BackupCopy, FailoverCopies
 from bao_backup.flows.targets.listings import ListedTarget
-from bao_backup.flows.verify.source import Recorder
+from bao_backup.flows.verify.source import DamageRecorder
 from bao_backup.ports import Reporter, Store
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import credentials_for_commands
@@ -60,13 +60,13 @@ class OpenTarget:
         """The location for messages, such as "s3://bucket/prefix"."""
         return f"{self.store.location}/{self.path_prefix}".rstrip("/")
 
-    def announcing_listing(self, reporter: Reporter) -> AbstractContextManager[None]:
+    def report_slow_listing(self, reporter: Reporter) -> AbstractContextManager[None]:
         """Report that the command is waiting for this target, if the `with` block takes long."""
-        return announcing_wait(reporter, lambda: f"{self.location} to list the backups")
+        return report_long_wait(reporter, lambda: f"{self.location} to list the backups")
 
     def clusters(self) -> tuple[ClusterBackups, ...]:
         """List every cluster's backups with one LIST. Clusters below a longer path prefix come last."""
-        return catalogue_of_all(self.objects(self.path_prefix), self.path_prefix)
+        return build_cluster_catalogs(self.objects(self.path_prefix), self.path_prefix)
 
 
 @dataclass(frozen=True)
@@ -93,7 +93,7 @@ class SelectedBackups:
     #: If this target was chosen among several: the keys that are damaged in the primary or a fallback one.
     damaged: tuple[str, ...] = ()
     #: The backups that a lookup across targets has already found here, by the requested name.
-    found: Mapping[str, StoredBackup] = field(default_factory=dict)
+    resolved: Mapping[str, StoredBackup] = field(default_factory=dict)
     #: The name of this target among the cluster's.
     target_name: str = PRIMARY
     #: Opens the lookup across all targets, so that errors can name a better one. Returns None for a single
@@ -123,39 +123,39 @@ class SelectedBackups:
         """Return the cluster's backups, newest first, from one LIST. A long wait goes to `reporter`."""
         if self.listed is not None:
             return self.listed
-        with self.target.announcing_listing(reporter) if reporter else nullcontext():
-            return catalogue(self.target.objects(self.prefix), self.prefix)
+        with self.target.report_slow_listing(reporter) if reporter else nullcontext():
+            return build_catalog(self.target.objects(self.prefix), self.prefix)
 
     def find(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
         """Find the backup that `key` names, or "latest". Raises like `flows.catalog.find.find_backup`."""
         return self._find(find_backup, key, reporter or LogReporter())
 
-    def find_readable(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
+    def find_backup_or_foreign(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
         """Find a backup like `find`, or else another tool's snapshot with this key."""
-        return self._find(find_readable, key, reporter or LogReporter())
+        return self._find(find_backup_or_foreign, key, reporter or LogReporter())
 
-    def only_copy(self, backup: StoredBackup) -> Copies:
+    def without_failover(self, backup: StoredBackup) -> FailoverCopies:
         """Wrap a backup of this target as `FailoverCopies` that have no alternative copy."""
-        target = ListedTarget(self.target_name, self.store, (), decides=True, recorder=self.recorder)
-        return Copies(Found(target, backup))
+        target = ListedTarget(self.target_name, self.store, (), authoritative=True, recorder=self.recorder)
+        return FailoverCopies(BackupCopy(target, backup))
 
-    def describe_holder(self, key: str, before: datetime | None = None) -> str:
+    def describe_other_location(self, key: str, before: datetime | None = None) -> str:
         """Return a hint on which other target has `key` (or "latest"), and how to read it. May be empty."""
         lookup = self.lookup()
-        return lookup.describe_holder(key, self.target_name, before) if lookup else ""
+        return lookup.describe_other_location(key, self.target_name, before) if lookup else ""
 
-    def refuse_other_store(self, key: str) -> None:
+    def check_url_matches_store(self, key: str) -> None:
         """Raise ConfigurationError if `key` is the URL of the backup's copy in another store."""
-        if not fits_target(key, self.prefix, self.target.target):
+        if not matches_target(key, self.prefix, self.target.target):
             lookup = self.lookup()
-            hint = lookup.describe_target_of(key) if lookup else ""
+            hint = lookup.hint_for_url(key) if lookup else ""
             raise other_store_error(key, self.prefix, self.target.target, hint)
 
     @property
-    def recorder(self) -> Recorder:
+    def recorder(self) -> DamageRecorder:
         """The settings for marking these backups as damaged."""
         credentials = credentials_for_commands(self.target.credentials)
-        return Recorder(
+        return DamageRecorder(
             self.target.target, lambda: self.signing_key, self.describe_repair, credentials, self.target_name
         )
 
@@ -166,13 +166,13 @@ class SelectedBackups:
 
     def _find(self, find: Callable[..., StoredBackup], key: str, reporter: Reporter) -> StoredBackup:
         """Resolve `key` with `find`. After a StorageError, add another target that has it to the hint."""
-        if key in self.found:
-            return self.found[key]
-        self.refuse_other_store(key)
+        if key in self.resolved:
+            return self.resolved[key]
+        self.check_url_matches_store(key)
         try:
-            with self.target.announcing_listing(reporter):
+            with self.target.report_slow_listing(reporter):
                 return find(self.store, self.prefix, self.backups(), key, self.trusted, reporter)
         except StorageError as error:
-            if location_hint := self.describe_holder(LATEST if key in {OLDEST, RANDOM} else key):
+            if location_hint := self.describe_other_location(LATEST if key in {OLDEST, RANDOM} else key):
                 raise type(error)(error.doing, error.why, hint=f"{error.hint}; {location_hint}") from error
             raise

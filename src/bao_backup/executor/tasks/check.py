@@ -14,24 +14,24 @@ from msgspec.structs import replace
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.check.report import CheckReport
-from bao_backup.core.check.report import result_of as result_of_report
+from bao_backup.core.check.report import report_to_result as result_of_report
 from bao_backup.core.check.storage_checks import StoreExpectations
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed
+from bao_backup.core.run.result import build_failure_result
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.flows.check.run import CheckFlow, CheckOrder
+from bao_backup.flows.check.run import CheckFlow, CheckRequest
 from bao_backup.flows.run_context import RunContext
 from bao_backup.wiring import (
     connect,
-    expiries_of_location,
-    expiry_of_signing_key,
-    identities_in,
-    login_of_location,
-    run_keys_of,
-    store_of_location,
+    describe_store_login,
+    load_identities,
+    load_run_keys,
+    open_store_at,
+    signing_key_expiries,
+    store_credential_expiries,
 )
 
 #: Shorter timeouts than those of a run, in seconds: a check must report problems soon.
@@ -42,14 +42,14 @@ RETRY_TIMEOUT = 5
 class PreparedCheck(NamedTuple):
     """A check that is ready to start: one cluster's folder in a store, and its server."""
 
-    order: CheckOrder
+    request: CheckRequest
     location: BackupLocation
     #: None: no server is named, so only the store is checked.
     bao: ServerAccess | None
     #: The second target. None: there is none, or its credentials are not here.
     copies: BackupLocation | None = None
     #: Whether drills run on this machine. False in a check's Job: drill Jobs have other permissions.
-    drills: bool = False
+    runs_drills: bool = False
     #: The keys that the document trusts.
     trusted: Sequence[PublicKey] = ()
     #: Private keys that must decrypt the target's backups.
@@ -57,26 +57,26 @@ class PreparedCheck(NamedTuple):
     #: The folder with the identities of the drills. Empty: they have none.
     drill_identities: str = ""
 
-    def flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
+    def build_flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
         """Build the check's flow. No request is sent yet.
 
         `environment` holds the store's credentials if the location names no folder. None: this process's.
         """
         bao = self.bao
-        location = _for_probes(self.location)
-        copies = None if self.copies is None else _for_probes(self.copies)
-        store_expiries = expiries_of_location(location.target, location.credentials, environment)
+        location = _probe_location(self.location)
+        copies = None if self.copies is None else _probe_location(self.copies)
+        store_expiries = store_credential_expiries(location.target, location.credentials, environment)
         load_drill_identities = (
-            partial(identities_in, [self.drill_identities]) if self.drill_identities else None
+            partial(load_identities, [self.drill_identities]) if self.drill_identities else None
         )
         return CheckFlow(
-            replace(self.order, expiries=self.order.expiries + store_expiries),
+            replace(self.request, expiries=self.request.expiries + store_expiries),
             connect=None if bao is None else lambda: connect(bao),
-            open_store=lambda: store_of_location(location, environment),
+            open_store=lambda: open_store_at(location, environment),
             context=context._replace(identities=self.identities),
             trusted=self.trusted,
-            open_copies=None if copies is None else lambda: store_of_location(copies, environment),
-            try_isolation=_try_isolation if self.drills else None,
+            open_copies=None if copies is None else lambda: open_store_at(copies, environment),
+            probe_isolation=_try_isolation if self.runs_drills else None,
             drill_identities=load_drill_identities,
         )
 
@@ -94,11 +94,11 @@ def prepare_check(
 
     Raises ConfigurationError if the backups of these runs would not count.
     """
-    signing_key, trusted = (None, ()) if run is None else run_keys_of(run, SystemClock().now())
-    expiries = () if run is None else expiry_of_signing_key(run, signing_key)
+    signing_key, trusted = (None, ()) if run is None else load_run_keys(run, SystemClock().now())
+    expiries = () if run is None else signing_key_expiries(run, signing_key)
     target = location.target
     sse = target.s3.sse if target.s3 else None
-    request = CheckOrder(
+    request = CheckRequest(
         namespace=namespace,
         name=name,
         expected=StoreExpectations(
@@ -108,9 +108,9 @@ def prepare_check(
             locked_by_default=bool(target.s3 and target.s3.object_lock),
             encryption=" with the key ".join(part for part in (sse, target.kms_key) if part),
             deadline_seconds=run.deadline_seconds if run else 0,
-            earlier=run.earlier if run else "",
+            known_backup=run.earlier if run else "",
         ),
-        number=secrets.randbits(32),
+        probe_id=secrets.randbits(32),
         leader_wait=leader_wait,
         method=bao.auth.method if bao is not None else None,
         expiries=expiries,
@@ -123,43 +123,43 @@ def prepare_check(
     )
 
 
-class Checked(NamedTuple):
+class CheckOutcome(NamedTuple):
     """The report of a check. After a signal or the deadline: the partial report, and the error."""
 
     report: CheckReport
     error: InterruptedRunError | None = None
 
 
-def plan(order: PreparedCheck, context: RunContext) -> CheckFlow:
+def plan(prepared: PreparedCheck, context: RunContext) -> CheckFlow:
     """Report who logs in to the store, and return the flow."""
     with suppress(BaoBackupError):  # the check reports it
-        if login := login_of_location(order.location):
+        if login := describe_store_login(prepared.location):
             context.reporter.report(f"store login: {login}")
-    return order.flow(context)
+    return prepared.build_flow(context)
 
 
-def execute(_order: PreparedCheck, flow: CheckFlow, _context: RunContext) -> Checked:
+def execute(_prepared: PreparedCheck, flow: CheckFlow, _context: RunContext) -> CheckOutcome:
     """Run the check."""
     try:
-        return Checked(flow.run())
+        return CheckOutcome(flow.run())
     except InterruptedRunError as error:
-        return Checked(flow.report, error)
+        return CheckOutcome(flow.report, error)
 
 
-def result_of(done: Checked, started: datetime, finished: datetime) -> Result:
+def build_result(outcome: CheckOutcome, started: datetime, finished: datetime) -> Result:
     """Build the result for a manager."""
-    if done.error is not None:
-        return failed(done.error, started=started, finished=finished)
-    return result_of_report(done.report, started=started, finished=finished)
+    if outcome.error is not None:
+        return build_failure_result(outcome.error, started=started, finished=finished)
+    return result_of_report(outcome.report, started=started, finished=finished)
 
 
 def _try_isolation() -> None:
-    from bao_backup.adapters.drill.isolated_server import try_isolation
+    from bao_backup.adapters.drill.isolated_server import probe_isolation
 
-    try_isolation()
+    probe_isolation()
 
 
-def _for_probes(location: BackupLocation) -> BackupLocation:
+def _probe_location(location: BackupLocation) -> BackupLocation:
     """Return the location with short timeouts, and without object lock so that probes can be deleted."""
     target = location.target
     probed = replace(

@@ -11,9 +11,9 @@ from typing import NamedTuple
 import msgspec
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import age_order, count_damaged
-from bao_backup.core.catalog.names import plain_key, short_name
-from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, Selection, encryption_stopped, newest_good
+from bao_backup.core.catalog.listing import age_sort_key, count_damaged
+from bao_backup.core.catalog.names import display_id, plain_key
+from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, Selection, find_encryption_stop, newest_good
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
@@ -21,53 +21,53 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.restore.settings import BackupLocation
-from bao_backup.core.retention.plan import sparing
+from bao_backup.core.retention.plan import spare_backup
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed
+from bao_backup.core.run.result import build_failure_result
 from bao_backup.core.run.settings import RunSettings, SecondaryRules
 from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
 from bao_backup.core.targets.copies import (
-    among_plain,
     as_copies,
+    as_copies_in_plain_target,
     missing_copies,
     offered_by_fallback,
     wanted_copies,
 )
-from bao_backup.core.targets.emptied import Holdings, holdings_of
-from bao_backup.core.text import count_in_words, size_in_words
+from bao_backup.core.targets.emptied import Holdings, summarize_holdings
+from bao_backup.core.text import format_count, format_size
 from bao_backup.executor.targets.copy_route import (
-    Role,
     Route,
     RouteOutcome,
-    copy_along,
-    describe_left_out,
+    SourceRole,
+    describe_skipped,
+    execute_route,
     list_backups,
 )
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks import prune
-from bao_backup.executor.tasks.verdicts import result_of_verdicts
-from bao_backup.flows.backup.write_probe import missing
-from bao_backup.flows.catalog.unmanaged import describe_sharing
+from bao_backup.executor.tasks.verdicts import result_from_verdicts
+from bao_backup.flows.backup.write_probe import backups_missing_error
+from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.targets.copy import is_same_place
-from bao_backup.flows.transfer.fail_fast import open_impatiently
+from bao_backup.flows.targets.copy import is_same_store
+from bao_backup.flows.transfer.fail_fast import open_fail_fast_store
 from bao_backup.flows.verify.verify import VerifiedBackup
-from bao_backup.wiring import store_of_location
+from bao_backup.wiring import open_store_at
 
 
 @dataclass(frozen=True)
-class CopyOrder:
+class CopyRequest:
     """Which backups to copy, and where to."""
 
     selected: SelectedBackups
-    second: OpenTarget
+    destination: OpenTarget
     selection: Selection
     #: The destination's rules. None if they are not known here.
     rules: SecondaryRules | None = None
     #: The role of the main source, which is the target of `selected`.
-    role: Role = Role.PRIMARY
+    role: SourceRole = SourceRole.PRIMARY
     #: Further fallback targets, by name, whose own backups are copied too.
     fallbacks: Mapping[str, BackupLocation] = field(default_factory=dict)
     #: The environment, which may hold the fallbacks' credentials. None: that of the process.
@@ -80,10 +80,10 @@ class CopyOrder:
     @property
     def repairs_primary(self) -> bool:
         """Whether this is a manual copy from a secondary target into the primary one."""
-        return self.role is Role.SECONDARY and self.rules is not None and self.rules.name == PRIMARY
+        return self.role is SourceRole.SECONDARY and self.rules is not None and self.rules.name == PRIMARY
 
     @property
-    def percent(self) -> int:
+    def inventory_drop_percent(self) -> int:
         """The share of its entries that a mount may lose without a mark."""
         settings = self.selected.settings
         return settings.inventory_drop_percent if settings else DEFAULT_DROP_PERCENT
@@ -91,14 +91,14 @@ class CopyOrder:
     @property
     def into_primary(self) -> bool:
         """Whether the selected primary target is also the destination, leaving the fallbacks as sources."""
-        return self.role is Role.PRIMARY and self.rules is not None and self.rules.name == PRIMARY
+        return self.role is SourceRole.PRIMARY and self.rules is not None and self.rules.name == PRIMARY
 
 
-class Source(NamedTuple):
+class CopySource(NamedTuple):
     """A reachable source target, with its backups, newest first."""
 
     selected: SelectedBackups
-    role: Role
+    role: SourceRole
     backups: Sequence[StoredBackup]
 
 
@@ -106,7 +106,7 @@ class Source(NamedTuple):
 class CopyPlan:
     """The sources, and the backups that the destination already has."""
 
-    sources: Sequence[Source]
+    sources: Sequence[CopySource]
     copies: Sequence[StoredBackup]
     #: If the destination is a fallback: the route of its own backups into the primary target.
     handover: Route | None
@@ -124,7 +124,7 @@ class Holds(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Copied:
+class CopyOutcome:
     """What a copy did."""
 
     location: str
@@ -138,7 +138,7 @@ class Copied:
     sources: tuple[str, ...] = ()
     holds: Holds = field(default_factory=Holds)
     #: Whether the first route led the other way, into the primary target.
-    handover: bool = False
+    has_handover: bool = False
     #: How many backups in the destination are recorded as damaged, or lost. None: unknown.
     damaged: int | None = None
     holdings: Holdings | None = None
@@ -149,24 +149,26 @@ class Copied:
         return [verified for route in self.routes for verified in route.verdicts]
 
 
-def open_second(settings: RunSettings | None, environment: Mapping[str, str] | None = None) -> OpenTarget:
+def open_copy_destination(
+    settings: RunSettings | None, environment: Mapping[str, str] | None = None
+) -> OpenTarget:
     """Open the secondary target of these settings. Raises ConfigurationError if there is none."""
     location = settings.copies if settings else None
     if settings is None or location is None:
         hint = "pass --into URL, or set spec.backup.secondaryTargets in the document"
         raise ConfigurationError("copy backups", "there is no secondary target", hint=hint)
     if settings.secondary:
-        return open_one_of_several(location, environment)
-    return OpenTarget(store_of_location(location, environment), location.target, location.credentials)
+        return open_target_fail_fast(location, environment)
+    return OpenTarget(open_store_at(location, environment), location.target, location.credentials)
 
 
-def open_one_of_several(location: BackupLocation, environment: Mapping[str, str] | None) -> OpenTarget:
+def open_target_fail_fast(location: BackupLocation, environment: Mapping[str, str] | None) -> OpenTarget:
     """Open a target that times out early if it does not respond, because other targets are waiting."""
-    store = open_impatiently(partial(store_of_location, location, environment), location.target)
+    store = open_fail_fast_store(partial(open_store_at, location, environment), location.target)
     return OpenTarget(store, location.target, location.credentials)
 
 
-def check_same_keys(selected: SelectedBackups, url: str) -> None:
+def check_same_prefix(selected: SelectedBackups, url: str) -> None:
     """Raise ConfigurationError if the destination URL has a different path prefix from the source."""
     source_prefix = selected.target.path_prefix
     prefix = parse_target_url(url).path_prefix.strip("/")
@@ -176,79 +178,83 @@ def check_same_keys(selected: SelectedBackups, url: str) -> None:
         raise ConfigurationError(f"copy to {url}", why, hint=hint)
 
 
-def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
+def plan(request: CopyRequest, context: RunContext) -> CopyPlan:
     """List all targets. Raises ConfigurationError if source and destination are the same."""
-    selected = order.selected
-    destination = order.second
+    selected = request.selected
+    destination = request.destination
     same_folder = (
         not destination.target.provider.facts.remote and destination.store.location == selected.store.location
     )
-    if (same_folder or order.into_primary) and not (order.into_primary and order.fallbacks):
-        raise _same_place(destination)
-    with destination.announcing_listing(context.reporter):
+    if (same_folder or request.into_primary) and not (request.into_primary and request.fallbacks):
+        raise _same_location_error(destination)
+    with destination.report_slow_listing(context.reporter):
         copies = list_backups(destination, selected.prefix)
-    fallbacks, fallback_errors = _list_fallbacks(order, context)
-    if order.into_primary:
+    fallbacks, fallback_errors = _list_fallbacks(request, context)
+    if request.into_primary:
         return CopyPlan(fallbacks, copies, None, next(iter(fallback_errors.values()), None), ())
     warnings = tuple(
         f"the fallback target {name} is unavailable, so backups only it has were not copied: {error.why}"
         for name, error in fallback_errors.items()
     )
     try:
-        main_source = _list_first(order, copies, context)
+        main_source = _list_main_source(request, copies, context)
     except StorageError as error:
         if not fallbacks:
             raise
         return CopyPlan(fallbacks, copies, None, error, warnings)
     sources = (main_source, *fallbacks)
-    route = _route(
+    route = _plan_route(
         main_source,
         destination,
         copies,
-        order.selection,
+        request.selection,
         None,
         context.clock.now(),
-        repairs_primary=order.repairs_primary,
+        repairs_primary=request.repairs_primary,
     )
-    if route.decrypted and order.role is Role.SECONDARY and not selected.identities:
-        count = count_in_words(len(route.decrypted), "backup")
+    if route.decrypt_keys and request.role is SourceRole.SECONDARY and not selected.identities:
+        count = format_count(len(route.decrypt_keys), "backup")
         why = f"that target is not encrypted, so {count} must be decrypted first; nothing was copied"
-        raise IdentityError(f"copy to {destination.location}", why, hint=order.identity_hint)
-    warnings += tuple(_describe_surprises(order, sources, route))
+        raise IdentityError(f"copy to {destination.location}", why, hint=request.identity_hint)
+    warnings += tuple(_describe_anomalies(request, sources, route))
     return CopyPlan(
-        sources, copies, _handover(order, main_source, copies, context.clock.now()), None, warnings
+        sources, copies, _plan_handover(request, main_source, copies, context.clock.now()), None, warnings
     )
 
 
-def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
+def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> CopyOutcome:
     """Copy the backups that are missing from the destination, and apply its retention."""
-    destination = order.second
-    prefix = order.selected.prefix
-    rules = order.rules
+    destination = request.destination
+    prefix = request.selected.prefix
+    rules = request.rules
     outcomes: list[RouteOutcome] = []
     if planned.handover is not None:
-        outcomes.append(copy_along(planned.handover, order.percent, context, routine=order.routine))
+        outcomes.append(
+            execute_route(planned.handover, request.inventory_drop_percent, context, routine=request.routine)
+        )
     # The destination's retention must not delete backups that have not reached the primary target yet.
     handed_over = not any(
         verdict.exit_code == StorageError.exit_code for outcome in outcomes for verdict in outcome.verdicts
     )
     copies = planned.copies
-    since = order.selection.since
+    since = request.selection.since
     too_old: list[StoredBackup] = []
     for source in planned.sources:
         if any(outcome.error for outcome in outcomes):
             break
         policy = rules.policy if rules else None
-        route = _route(
+        route = _plan_route(
             source,
             destination,
             copies,
-            order.selection,
+            request.selection,
             policy,
             context.clock.now(),
-            repairs_primary=order.repairs_primary,
+            repairs_primary=request.repairs_primary,
         )
-        outcomes.append(copy_along(route, order.percent, context, routine=order.routine))
+        outcomes.append(
+            execute_route(route, request.inventory_drop_percent, context, routine=request.routine)
+        )
         uncopied = missing_copies(route.backups, copies)
         too_old += (backup for backup in uncopied if since is not None and backup.taken < since)
         if not outcomes[-1].error and (route.missing or any(copy.marked for copy in copies)):
@@ -258,30 +264,39 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
         newest_key = next(
             (backup.key for source in planned.sources for backup in newest_good(source.backups)), ""
         )
-        error = _prune(order, rules, copies, newest_key, context)
+        error = _prune_destination(request, rules, copies, newest_key, context)
     warnings = [*planned.warnings, *(warning for outcome in outcomes for warning in outcome.warnings)]
     warnings += _describe_gap(destination, too_old, planned.copies)
-    return Copied(
+    return CopyOutcome(
         location=destination.location,
         routes=outcomes,
         error=error,
-        warnings=(*dict.fromkeys(warnings), *_describe_own_holds(destination, copies, planned.sources)),
+        warnings=(
+            *dict.fromkeys(warnings),
+            *_describe_destination_holds(destination, copies, planned.sources),
+        ),
         too_old=len({plain_key(backup.key) for backup in too_old}),
         sources=tuple(source.selected.target.location for source in planned.sources),
-        holds=_holds_in(destination, copies),
-        handover=planned.handover is not None,
+        holds=_find_holds(destination, copies),
+        has_handover=planned.handover is not None,
         damaged=None if error else count_damaged(copies),
-        holdings=holdings_of(destination.store.location, prefix, copies, was_empty=not planned.copies),
+        holdings=summarize_holdings(destination.store.location, prefix, copies, was_empty=not planned.copies),
     )
 
 
-def not_due(order: CopyOrder, planned: CopyPlan) -> Copied:
+def outcome_when_not_due(request: CopyRequest, planned: CopyPlan) -> CopyOutcome:
     """Return the outcome of a copy that is not due yet. It still reports the destination's holds."""
-    warnings = tuple(_describe_own_holds(order.second, planned.copies, planned.sources))
-    return Copied(order.second.location, (), None, warnings, holds=_holds_in(order.second, planned.copies))
+    warnings = tuple(_describe_destination_holds(request.destination, planned.copies, planned.sources))
+    return CopyOutcome(
+        request.destination.location,
+        (),
+        None,
+        warnings,
+        holds=_find_holds(request.destination, planned.copies),
+    )
 
 
-def _holds_in(target: OpenTarget, backups: Sequence[StoredBackup]) -> Holds:
+def _find_holds(target: OpenTarget, backups: Sequence[StoredBackup]) -> Holds:
     """Describe the `shrunk` and `forked` marks among a target's backups."""
     shrunk = next((backup.key for backup in backups if backup.shrunk), "")
     return Holds(
@@ -289,97 +304,111 @@ def _holds_in(target: OpenTarget, backups: Sequence[StoredBackup]) -> Holds:
     )
 
 
-def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
+def build_result(outcome: CopyOutcome, started: datetime, finished: datetime) -> Result:
     """Build the result for a manager: the run's error, the first failed backup, or the amount copied."""
-    if done.error is not None:
-        result = failed(done.error, started=started, finished=finished, warnings=done.warnings)
+    if outcome.error is not None:
+        result = build_failure_result(
+            outcome.error, started=started, finished=finished, warnings=outcome.warnings
+        )
     else:
-        result = result_of_verdicts(
-            done.verdicts,
+        result = result_from_verdicts(
+            outcome.verdicts,
             reason="BackupsCopied",
-            message=_describe_success(done),
+            message=_describe_success(outcome),
             started=started,
             finished=finished,
-            warnings=done.warnings,
+            warnings=outcome.warnings,
         )
     return msgspec.structs.replace(
         result,
-        **done.holds._asdict(),
-        damaged=done.damaged,
-        left_out=sum(route.broken for route in done.routes),
-        holdings=done.holdings,
+        **outcome.holds._asdict(),
+        damaged=outcome.damaged,
+        left_out=sum(route.broken for route in outcome.routes),
+        holdings=outcome.holdings,
     )
 
 
-def _describe_success(done: Copied) -> str:
-    size = size_in_words(sum(verified.size for verified in done.verdicts))
+def _describe_success(outcome: CopyOutcome) -> str:
+    size = format_size(sum(verified.size for verified in outcome.verdicts))
     gaps = []
-    if left_out := sum(route.left_out for route in done.routes):
-        gaps.append(describe_left_out(left_out))
-    if archived := sum(route.archived for route in done.routes):
-        gaps.append(f"skipped: {count_in_words(archived, 'archived backup')}")
-    if done.too_old:
-        gaps.append(f"skipped: {count_in_words(done.too_old, 'backup')} older than maxAge or --since")
-    copied = f"{count_in_words(len(done.verdicts), 'backup')} copied ({size})"
+    if left_out := sum(route.skipped for route in outcome.routes):
+        gaps.append(describe_skipped(left_out))
+    if archived := sum(route.archived for route in outcome.routes):
+        gaps.append(f"skipped: {format_count(archived, 'archived backup')}")
+    if outcome.too_old:
+        gaps.append(f"skipped: {format_count(outcome.too_old, 'backup')} older than maxAge or --since")
+    copied = f"{format_count(len(outcome.verdicts), 'backup')} copied ({size})"
     if gaps:
-        parts = [f"{copied} to {done.location}", *gaps]
+        parts = [f"{copied} to {outcome.location}", *gaps]
     else:
-        parts = [f"{copied}: {done.location} is up to date with {' and '.join(done.sources)}"]
-    if done.handover:
-        parts.append(f"{len(done.routes[0].verdicts)} of them were copied from there to the primary target")
+        parts = [f"{copied}: {outcome.location} is up to date with {' and '.join(outcome.sources)}"]
+    if outcome.has_handover:
+        parts.append(
+            f"{len(outcome.routes[0].verdicts)} of them were copied from there to the primary target"
+        )
     return "; ".join(parts)
 
 
-def _list_first(order: CopyOrder, copies: Sequence[StoredBackup], context: RunContext) -> Source:
+def _list_main_source(
+    request: CopyRequest, copies: Sequence[StoredBackup], context: RunContext
+) -> CopySource:
     """List the backups of the main source.
 
     Raises StorageError if that fails, or if the source is empty although its mirror has good backups.
     """
-    selected = order.selected
+    selected = request.selected
     backups = selected.backups(context.reporter)
-    if is_same_place(selected.store, order.second.store, backups, copies):
-        raise _same_place(order.second)
-    if not backups and _only_follows(order) and (newest := newest_good(copies)):
-        error = missing(selected.store, selected.prefix, newest[0].key)
-        hint = f"{error.hint}; {order.second.location} has {newest[0].key}"
-        if order.rules is not None:
-            refill = f"bao-backup copy --target-name {order.rules.name} --into {selected.target_name}"
+    if is_same_store(selected.store, request.destination.store, backups, copies):
+        raise _same_location_error(request.destination)
+    if not backups and _destination_is_mirror(request) and (newest := newest_good(copies)):
+        error = backups_missing_error(selected.store, selected.prefix, newest[0].key)
+        hint = f"{error.hint}; {request.destination.location} has {newest[0].key}"
+        if request.rules is not None:
+            refill = f"bao-backup copy --target-name {request.rules.name} --into {selected.target_name}"
             hint += f": if the disk was lost, copy the backups back using the cluster's document: {refill}"
         raise type(error)(error.doing, error.why, hint=hint)
-    return Source(selected, order.role, backups)
+    return CopySource(selected, request.role, backups)
 
 
-def _list_fallbacks(order: CopyOrder, context: RunContext) -> tuple[list[Source], dict[str, BaoBackupError]]:
+def _list_fallbacks(
+    request: CopyRequest, context: RunContext
+) -> tuple[list[CopySource], dict[str, BaoBackupError]]:
     """List the fallback targets. Return the reachable ones, and the errors of the others by name."""
     sources = []
     errors: dict[str, BaoBackupError] = {}
-    for name, location in order.fallbacks.items():
+    for name, location in request.fallbacks.items():
         try:
-            selected = _at(order.selected, open_one_of_several(location, order.environment))
-            sources.append(Source(selected, Role.FALLBACK, selected.backups(context.reporter)))
+            selected = _select_in_target(
+                request.selected, open_target_fail_fast(location, request.environment)
+            )
+            sources.append(CopySource(selected, SourceRole.FALLBACK, selected.backups(context.reporter)))
         except (StorageError, ConfigurationError) as error:
             errors[name] = error
     return sources, errors
 
 
-def _only_follows(order: CopyOrder) -> bool:
+def _destination_is_mirror(request: CopyRequest) -> bool:
     """Whether the destination takes no backups of its own, so the source should have had them all."""
-    return order.role is not Role.FALLBACK and not (order.rules and order.rules.fallback)
+    return request.role is not SourceRole.FALLBACK and not (request.rules and request.rules.fallback)
 
 
-def _handover(order: CopyOrder, first: Source, copies: Sequence[StoredBackup], now: datetime) -> Route | None:
+def _plan_handover(
+    request: CopyRequest, source: CopySource, copies: Sequence[StoredBackup], now: datetime
+) -> Route | None:
     """Plan the copy of a fallback's own backups into the primary target. None if none are missing."""
-    rules = order.rules
-    if order.role is not Role.PRIMARY or rules is None or not rules.fallback:
+    rules = request.rules
+    if request.role is not SourceRole.PRIMARY or rules is None or not rules.fallback:
         return None
-    fallback = Source(_at(first.selected, order.second), Role.FALLBACK, copies)
-    policy = rules.primary_policy or first.selected.retention
-    route = _route(fallback, first.selected.target, first.backups, Selection(), policy, now)
+    fallback = CopySource(
+        _select_in_target(source.selected, request.destination), SourceRole.FALLBACK, copies
+    )
+    policy = rules.primary_policy or source.selected.retention
+    route = _plan_route(fallback, source.selected.target, source.backups, Selection(), policy, now)
     return route if route.missing else None
 
 
-def _route(
-    source: Source,
+def _plan_route(
+    source: CopySource,
     destination: OpenTarget,
     copies: Sequence[StoredBackup],
     selection: Selection,
@@ -390,16 +419,16 @@ def _route(
 ) -> Route:
     """Decide which backups to copy from one source to the destination."""
     signed = bool(source.selected.trusted)
-    if source.role is Role.FALLBACK:
+    if source.role is SourceRole.FALLBACK:
         backups = offered_by_fallback(source.backups, copies, signed=signed)
     else:
         backups = as_copies(source.backups, signed=signed)
-    backups = backups if destination.target.recipients else among_plain(backups)
+    backups = backups if destination.target.recipients else as_copies_in_plain_target(backups)
     wanted = wanted_copies(backups, copies, selection, policy, now)
     return Route(source.selected, source.role, destination, backups, wanted, copies, repairs_primary)
 
 
-def _at(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:
+def _select_in_target(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:
     """Select the same cluster's backups in another target."""
     return SelectedBackups(
         target,
@@ -410,19 +439,23 @@ def _at(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:
     )
 
 
-def _prune(
-    order: CopyOrder, rules: SecondaryRules, copies: Sequence[StoredBackup], newest: str, context: RunContext
+def _prune_destination(
+    request: CopyRequest,
+    rules: SecondaryRules,
+    copies: Sequence[StoredBackup],
+    newest_key: str,
+    context: RunContext,
 ) -> BaoBackupError | None:
     """Apply the destination's retention, considering only its own backups. Return the error, if any.
 
     The copy of `newest_key` is always kept, regardless of the store's timestamps.
     """
-    in_destination = replace(_at(order.selected, order.second), listed=tuple(copies))
-    prune_request = prune.PruneOrder(in_destination, rules.policy)
+    in_destination = replace(_select_in_target(request.selected, request.destination), listed=tuple(copies))
+    prune_request = prune.PruneRequest(in_destination, rules.policy)
     try:
         justified = prune.plan(prune_request, context)
         pruned = prune.execute(
-            prune_request, justified._replace(plan=sparing(justified.plan, newest)), context
+            prune_request, justified._replace(plan=spare_backup(justified.plan, newest_key)), context
         )
     except BaoBackupError as error:
         return error
@@ -431,15 +464,15 @@ def _prune(
     return pruned.error
 
 
-def _describe_surprises(order: CopyOrder, sources: Sequence[Source], route: Route) -> Iterator[str]:
+def _describe_anomalies(request: CopyRequest, sources: Sequence[CopySource], route: Route) -> Iterator[str]:
     """Warn if the destination has a newer backup than the source, or if its encryption stops.
 
     `route` is the route from the main source.
     """
     main_source, *fallbacks = sources
     copies = route.copies
-    decrypted = route.decrypted
-    if _only_follows(order):
+    decrypted = route.decrypt_keys
+    if _destination_is_mirror(request):
         fallback_keys = {
             plain_key(backup.key)
             for source in fallbacks
@@ -450,22 +483,22 @@ def _describe_surprises(order: CopyOrder, sources: Sequence[Source], route: Rout
             copy for copy in copies if not copy.relayed and plain_key(copy.key) not in fallback_keys
         ]
         yield from _describe_newer_copy(
-            main_source.selected, order.second, main_source.backups, direct_copies
+            main_source.selected, request.destination, main_source.backups, direct_copies
         )
     new_plain_copies = (
         ()
-        if order.second.target.recipients
+        if request.destination.target.recipients
         else [backup for backup in route.missing if backup.key not in decrypted]
     )
-    if new_plain_copies and encryption_stopped(
-        sorted((*new_plain_copies, *copies), key=age_order, reverse=True)
+    if new_plain_copies and find_encryption_stop(
+        sorted((*new_plain_copies, *copies), key=age_sort_key, reverse=True)
     ):
-        yield f"in {order.second.location}, {ENCRYPTION_STOPPED}"
+        yield f"in {request.destination.location}, {ENCRYPTION_STOPPED}"
 
 
 def _describe_newer_copy(
     selected: SelectedBackups,
-    second: OpenTarget,
+    destination: OpenTarget,
     backups: Sequence[StoredBackup],
     copies: Sequence[StoredBackup],
 ) -> Iterator[str]:
@@ -481,22 +514,24 @@ def _describe_newer_copy(
             deleted_message = (
                 f"{newest.key} is missing from {selected.store.location}, and retention did not delete it"
             )
-            yield describe_sharing(second.store, (newest, shared_copy)) or deleted_message
+            yield describe_shared_folder(destination.store, (newest, shared_copy)) or deleted_message
 
 
 def _describe_gap(
-    second: OpenTarget, too_old: Sequence[StoredBackup], copies: Sequence[StoredBackup]
+    destination: OpenTarget, too_old: Sequence[StoredBackup], copies: Sequence[StoredBackup]
 ) -> Iterator[str]:
     """Warn of backups that became too old while no copy ran. Older ones were pruned, or never wanted."""
     newest = next((copy.taken for copy in copies if copy.good), None)
     skipped = {plain_key(backup.key) for backup in too_old if newest is not None and backup.taken > newest}
     if skipped:
-        count = count_in_words(len(skipped), "backup")
-        yield f"{second.location} has a gap: maxAge or --since excludes {count} taken after its last copy"
+        count = format_count(len(skipped), "backup")
+        yield (
+            f"{destination.location} has a gap: maxAge or --since excludes {count} taken after its last copy"
+        )
 
 
-def _describe_own_holds(
-    second: OpenTarget, copies: Sequence[StoredBackup], sources: Sequence[Source]
+def _describe_destination_holds(
+    destination: OpenTarget, copies: Sequence[StoredBackup], sources: Sequence[CopySource]
 ) -> Iterator[str]:
     """Warn of the newest mark that only the destination has, since no backup run reports it."""
     marked_in_sources = {
@@ -506,11 +541,15 @@ def _describe_own_holds(
         (copy for copy in copies if copy.marked and plain_key(copy.key) not in marked_in_sources), None
     )
     if marked_copy is not None:
-        description = describe_fork(second.store, [marked_copy]) or describe_loss(second.store, [marked_copy])
-        command = f"bao-backup accept {short_name(marked_copy.key)}"
-        yield f"in {second.location}, {description}; retention there is on hold until you run {command}"
+        description = describe_fork(destination.store, [marked_copy]) or describe_loss(
+            destination.store, [marked_copy]
+        )
+        command = f"bao-backup accept {display_id(marked_copy.key)}"
+        yield f"in {destination.location}, {description}; retention there is on hold until you run {command}"
 
 
-def _same_place(second: OpenTarget) -> ConfigurationError:
+def _same_location_error(destination: OpenTarget) -> ConfigurationError:
     hint = "choose a different bucket or folder"
-    return ConfigurationError(f"copy to {second.location}", "source and destination are the same", hint=hint)
+    return ConfigurationError(
+        f"copy to {destination.location}", "source and destination are the same", hint=hint
+    )

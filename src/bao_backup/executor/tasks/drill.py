@@ -21,10 +21,10 @@ from bao_backup.core.drill.result import DrillResult
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.drill import DrillFailedError
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.executor.attestations import attest_beside
+from bao_backup.executor.attestations import record_attestation
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.flows.drill.resealed_copy import DrillKeys, temporary_files
+from bao_backup.flows.drill.resealed_copy import DrillKeys, translate_file_errors
 from bao_backup.flows.drill.run import Drill
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.damage import record_damage
@@ -35,7 +35,7 @@ from bao_backup.wiring import open_drill_server
 
 
 @dataclass(frozen=True)
-class DrillOrder:
+class DrillRequest:
     """Which backup to drill, and with what."""
 
     #: Opens the backup or the file.
@@ -51,75 +51,77 @@ class DrillOrder:
     terminal: ScopedReporter = field(default_factory=LogReporter)
 
 
-def plan(order: DrillOrder, context: RunContext) -> SnapshotSource:
+def plan(request: DrillRequest, context: RunContext) -> SnapshotSource:
     """Find the backup. Raises ConfigurationError for canaries without keys."""
-    if order.canaries and order.keys is None:
+    if request.canaries and request.keys is None:
         hint = "give --unseal-keys, or the option of the backup's seal"
         raise ConfigurationError("read the canaries", "without keys the server stays sealed", hint=hint)
-    return order.source(context)
+    return request.source(context)
 
 
-def execute(order: DrillOrder, source: SnapshotSource, _context: RunContext) -> DrillResult:
+def execute(request: DrillRequest, source: SnapshotSource, _context: RunContext) -> DrillResult:
     """Run the drill. Only a pass and a DrillFailedError are verdicts, and only these are recorded."""
     stack = ExitStack()
-    with temporary_files():
+    with translate_file_errors():
         scratch = stack.enter_context(tempfile.TemporaryFile(prefix="bao-backup-drill-"))  # noqa: SIM115
-    drill = Drill(source, partial(open_drill_server, order.server_binary), scratch)
+    drill = Drill(source, partial(open_drill_server, request.server_binary), scratch)
     try:
-        result = _carry_out(order, source, drill)
+        result = _run_drill(request, source, drill)
     except DrillFailedError as error:
-        for warning in _attest(order, source, drill, error):
+        for warning in _attest(request, source, drill, error):
             source.context.reporter.report(f"warning: {warning}")
         raise record_damage(source, error) from error
     finally:
         with suppress(OSError):  # on a full disk, closing repeats the error of the last write
             stack.close()
-    warnings = (*result.warnings, *_attest(order, source, drill, result), *drill.clear_damage())
+    warnings = (*result.warnings, *_attest(request, source, drill, result), *drill.clear_damage())
     return replace(result, warnings=warnings)
 
 
-def result_of(done: DrillResult, started: datetime, finished: datetime) -> Result:
+def build_result(drill: DrillResult, started: datetime, finished: datetime) -> Result:
     """Build the result for a manager."""
-    server = f"{done.product} {done.server_version}"
+    server = f"{drill.product} {drill.server_version}"
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="RestoreProven",
-        message=f"{done.key}: {done.level} on {server} in {done.recovery_seconds:.0f} s",
+        message=f"{drill.key}: {drill.level} on {server} in {drill.recovery_seconds:.0f} s",
         exit_code=0,
-        key=done.key,
-        size=done.size,
-        sha256=done.sha256,
+        key=drill.key,
+        size=drill.size,
+        sha256=drill.sha256,
         started=started,
         finished=finished,
-        server_version=done.server_version,
-        recovery_seconds=done.recovery_seconds,
-        warnings=(*done.warnings, *(f"not checked: {subject}" for subject in done.not_checked)),
+        server_version=drill.server_version,
+        recovery_seconds=drill.recovery_seconds,
+        warnings=(*drill.warnings, *(f"not checked: {subject}" for subject in drill.not_checked)),
     )
 
 
-def _carry_out(order: DrillOrder, source: SnapshotSource, drill: Drill) -> DrillResult:
-    if order.keys is None:
-        return drill.without_keys()
+def _run_drill(request: DrillRequest, source: SnapshotSource, drill: Drill) -> DrillResult:
+    if request.keys is None:
+        return drill.run_without_keys()
     warnings: list[str] = []
-    (unsealed,) = order.keys.unseal_all(
-        [source], source.context.cancellation, order.terminal, warnings.append
+    (unsealed,) = request.keys.unseal_all(
+        [source], source.context.cancellation, request.terminal, warnings.append
     )
-    result = drill.with_keys(DrillKeys(unsealed, new_seal), order.canaries)
+    result = drill.run_with_keys(DrillKeys(unsealed, generate_seal), request.canaries)
     return replace(result, warnings=(*warnings, *result.warnings))
 
 
-def new_seal() -> ShamirSeal:
+def generate_seal() -> ShamirSeal:
     """Generate a Shamir seal with a single random key."""
     scheme = ShareScheme(shares=1, threshold=1)
     return ShamirSeal(scheme, secrets.token_bytes(scheme.random_size), load_aes_gcm())
 
 
 def _attest(
-    order: DrillOrder, source: SnapshotSource, drill: Drill, outcome: DrillResult | DrillFailedError
+    request: DrillRequest, source: SnapshotSource, drill: Drill, outcome: DrillResult | DrillFailedError
 ) -> list[str]:
     """Record the drill's outcome next to a stored backup, and return any warnings."""
-    if order.selected is None or drill.contents is None:
+    if request.selected is None or drill.contents is None:
         return []
     key = source.stored.key
-    predicate = drill.statement(outcome)
-    return attest_beside(order.selected, key, AttestationKind.DRILLED, drill.contents.sha256, predicate)
+    predicate = drill.build_attestation(outcome)
+    return record_attestation(
+        request.selected, key, AttestationKind.DRILLED, drill.contents.sha256, predicate
+    )

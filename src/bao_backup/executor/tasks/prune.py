@@ -13,15 +13,15 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.retention.plan import Plan, depends_on_time
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
-from bao_backup.core.run.result import failed
+from bao_backup.core.run.result import build_failure_result
 from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.flows.retention.plan import JustifiedPlan, check_store_clock, justified_plan
-from bao_backup.flows.retention.prune import carry_out
+from bao_backup.flows.retention.plan import JustifiedPlan, build_justified_plan, check_store_clock
+from bao_backup.flows.retention.prune import execute_plan
 from bao_backup.flows.run_context import RunContext
 
 
 @dataclass(frozen=True)
-class PruneOrder:
+class PruneRequest:
     """Which backups to prune, and by which rules."""
 
     selected: SelectedBackups
@@ -43,7 +43,7 @@ class PruneOrder:
 
 
 @dataclass(frozen=True)
-class Pruned:
+class PruneOutcome:
     """What a prune planned, and what it deleted."""
 
     plan: Plan
@@ -57,43 +57,43 @@ class Pruned:
         return f"{self.outcome.kept} kept, {self.outcome.dropped_count} dropped"
 
 
-def plan(order: PruneOrder, context: RunContext) -> JustifiedPlan:
+def plan(request: PruneRequest, context: RunContext) -> JustifiedPlan:
     """Decide which backups to keep, and read the receipts that justify the deletions."""
-    selected = order.selected
-    policy = order.policy
-    return justified_plan(
+    selected = request.selected
+    policy = request.policy
+    return build_justified_plan(
         selected.store,
         selected.backups(context.reporter),
         policy,
         context.clock.now(),
-        cluster_id=order.cluster_id,
+        cluster_id=request.cluster_id,
         trusted=selected.trusted,
         stop=context.cancellation,
     )
 
 
-def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) -> Pruned:
+def execute(request: PruneRequest, justified: JustifiedPlan, context: RunContext) -> PruneOutcome:
     """Delete what the plan drops, unless the store's clock and this machine's disagree."""
-    store = order.selected.store
-    prefix = order.selected.prefix
+    store = request.selected.store
+    prefix = request.selected.prefix
     planned = justified.plan
     if planned.dropped:
-        required = depends_on_time(planned, order.policy)
+        required = depends_on_time(planned, request.policy)
         check_store_clock(store, prefix, context.clock, secrets.randbits(32), required=required)
     errors: list[BaoBackupError] = []
-    outcome = carry_out(
+    outcome = execute_plan(
         store,
         planned,
         context.cancellation,
         on_failure=errors.append,
         on_locked=lambda error: context.reporter.report(error.message),
-        unread=justified.unread,
+        read_errors=justified.read_errors,
         receipts=justified.receipts,
-        evidence_days=order.policy.evidence_days,
+        evidence_days=request.policy.evidence_days,
         warn=lambda warning: context.reporter.report(f"warning: {warning}"),
     )
     if not errors:
-        return Pruned(planned, outcome, None)
+        return PruneOutcome(planned, outcome, None)
     first_error = errors[0]
     error = type(first_error)(
         f"prune {store.location}/{prefix}",
@@ -102,19 +102,21 @@ def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) ->
         details=first_error.details,
     )
     error.__cause__ = first_error
-    return Pruned(planned, outcome, error)
+    return PruneOutcome(planned, outcome, error)
 
 
-def result_of(done: Pruned, started: datetime, finished: datetime) -> Result:
+def build_result(pruned: PruneOutcome, started: datetime, finished: datetime) -> Result:
     """Build the result for a manager. It lists the deleted backups even after a failure."""
-    if done.error is not None:
-        return replace(failed(done.error, started=started, finished=finished), retention=done.outcome)
+    if pruned.error is not None:
+        return replace(
+            build_failure_result(pruned.error, started=started, finished=finished), retention=pruned.outcome
+        )
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="RetentionApplied",
-        message=done.summary,
+        message=pruned.summary,
         exit_code=0,
         started=started,
         finished=finished,
-        retention=done.outcome,
+        retention=pruned.outcome,
     )

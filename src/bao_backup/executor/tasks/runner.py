@@ -11,15 +11,15 @@ from typing import Generic, NamedTuple, Self, TypeVar
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed
-from bao_backup.core.run.settings import DEFAULT_DEADLINE
-from bao_backup.executor.backup import hold_own_claim
-from bao_backup.executor.runner import failure_left_in, run_framed
-from bao_backup.flows.cancellation import GRACE
+from bao_backup.core.run.result import build_failure_result
+from bao_backup.core.run.settings import DEFAULT_DEADLINE_SECONDS
+from bao_backup.executor.backup import hold_run_claim
+from bao_backup.executor.runner import run_with_result, save_result_on_error
+from bao_backup.flows.cancellation import GRACE_SECONDS
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Reporter
-from bao_backup.terminal.warnings import WARNING
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.terminal.warnings import WARNING_PREFIX
+from bao_backup.wiring import cancel_on_signals
 
 RequestT = TypeVar("RequestT")
 PlanT = TypeVar("PlanT")
@@ -36,28 +36,28 @@ class TaskKind(Generic[RequestT, PlanT, OutcomeT]):
     plan: Callable[[RequestT, RunContext], PlanT]
     execute: Callable[[RequestT, PlanT, RunContext], OutcomeT]
     #: Builds the result for a manager from the outcome, the start time and the end time.
-    result_of: Callable[[OutcomeT, datetime, datetime], Result]
+    build_result: Callable[[OutcomeT, datetime, datetime], Result]
     #: Seconds after a signal or the deadline until `execute` is abandoned.
-    grace: float = GRACE
+    grace: float = GRACE_SECONDS
 
-    def run(self, order: RequestT, context: RunContext) -> OutcomeT:
+    def run(self, request: RequestT, context: RunContext) -> OutcomeT:
         """Plan and execute the task in this thread, and report its warnings. The caller handles signals."""
         started = context.clock.now()
-        outcome = self.execute(order, self.plan(order, context), context)
-        for warning in self.result_of(outcome, started, context.clock.now()).warnings:
-            context.reporter.report(WARNING + warning)
+        outcome = self.execute(request, self.plan(request, context), context)
+        for warning in self.build_result(outcome, started, context.clock.now()).warnings:
+            context.reporter.report(WARNING_PREFIX + warning)
         return outcome
 
 
-class _Limit(NamedTuple):
+class _Timeouts(NamedTuple):
     deadline_seconds: float | None
-    pause_seconds: float
+    stall_seconds: float
 
 
 @dataclass(frozen=True)
-class _Ended(Generic[OutcomeT]):
+class _FinishedTask(Generic[OutcomeT]):
     result: Result
-    done: OutcomeT | BaoBackupError
+    outcome: OutcomeT | BaoBackupError
 
     def _replace(self, *, result: Result | None = None) -> Self:
         return replace(self, result=result or self.result)
@@ -67,11 +67,11 @@ def run_task(
     kind: TaskKind[RequestT, PlanT, OutcomeT],
     load: Callable[[], RequestT],
     *,
-    seconds: Callable[[], float | None],
+    read_timeout: Callable[[], float | None],
     result_file: Path | None,
     reporter: Reporter,
     on_plan: Callable[[PlanT], None] | None = None,
-    pause: Callable[[], float] = lambda: DEFAULT_DEADLINE,
+    read_stall_timeout: Callable[[], float] = lambda: DEFAULT_DEADLINE_SECONDS,
 ) -> tuple[OutcomeT, Result]:
     """Run the task as the last work of this process, and write its result.
 
@@ -86,35 +86,35 @@ def run_task(
 
     Raises the error that ended the task without an outcome, after its result is written.
     """
-    hold_own_claim()
+    hold_run_claim()
     clock = SystemClock()
     started = clock.now()
 
-    def run(timeouts: _Limit, context: RunContext) -> _Ended[OutcomeT]:
-        context.cancellation.limit_pauses(timeouts.pause_seconds)
-        request, plan = _plan(kind, load, context)
+    def run(timeouts: _Timeouts, context: RunContext) -> _FinishedTask[OutcomeT]:
+        context.cancellation.set_stall_timeout(timeouts.stall_seconds)
+        request, plan = _load_and_plan(kind, load, context)
         if on_plan is not None:
             on_plan(plan)
         outcome = context.cancellation.wait_for(lambda: kind.execute(request, plan, context), kind.grace)
-        return _Ended(kind.result_of(outcome, started, clock.now()), outcome)
+        return _FinishedTask(kind.build_result(outcome, started, clock.now()), outcome)
 
-    def fail(error: BaoBackupError, began: datetime, finished: datetime) -> _Ended[OutcomeT]:
-        return _Ended(failed(error, started=began, finished=finished), error)
+    def fail(error: BaoBackupError, began: datetime, finished: datetime) -> _FinishedTask[OutcomeT]:
+        return _FinishedTask(build_failure_result(error, started=began, finished=finished), error)
 
-    finished_task = run_framed(
-        lambda: _Limit(seconds(), pause()),
+    finished_task = run_with_result(
+        lambda: _Timeouts(read_timeout(), read_stall_timeout()),
         run,
         fail,
         doing=f"run the {kind.doing} task",
         result_file=result_file,
-        last=True,
+        exits_after=True,
         clock=clock,
         reporter=reporter,
         deadline_setting="--timeout (for a scheduled drill, its deadlineSeconds)",
     )
-    if isinstance(finished_task.done, BaoBackupError):
-        raise finished_task.done
-    return finished_task.done, finished_task.result
+    if isinstance(finished_task.outcome, BaoBackupError):
+        raise finished_task.outcome
+    return finished_task.outcome, finished_task.result
 
 
 def plan_task(
@@ -125,16 +125,16 @@ def plan_task(
 ) -> PlanT:
     """Return the plan for a dry run. Only a failure writes a result, so that the task never looks done."""
     clock = SystemClock()
-    with stopped_by_signals() as cancellation, failure_left_in(result_file, clock.now()):
-        _, plan = _plan(kind, load, RunContext(clock, cancellation, reporter))
+    with cancel_on_signals() as cancellation, save_result_on_error(result_file, clock.now()):
+        _, plan = _load_and_plan(kind, load, RunContext(clock, cancellation, reporter))
         return plan
 
 
-def _plan(
+def _load_and_plan(
     kind: TaskKind[RequestT, PlanT, OutcomeT], load: Callable[[], RequestT], context: RunContext
 ) -> tuple[RequestT, PlanT]:
     def work() -> tuple[RequestT, PlanT]:
         request = load()
         return request, kind.plan(request, context)
 
-    return context.cancellation.wait_for(work, reads_only=True)
+    return context.cancellation.wait_for(work, read_only=True)

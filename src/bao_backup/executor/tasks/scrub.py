@@ -9,51 +9,51 @@ from msgspec.structs import replace
 
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.cron import Schedule
-from bao_backup.core.text import count_in_words, size_in_words
-from bao_backup.core.verify.scrub import NOTHING_READ, ReadingGoal, ScrubPlan, ScrubPolicy, plan_scrub
+from bao_backup.core.text import format_count, format_size
+from bao_backup.core.verify.scrub import NOTHING_READ, ScrubPlan, ScrubPolicy, VerifyObjective, plan_scrub
 from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.executor.tasks.verdicts import count_recorded_damage, result_of_verdicts
-from bao_backup.flows.attestations.last_checks import last_verification
+from bao_backup.executor.tasks.verdicts import count_recorded_damage, result_from_verdicts
+from bao_backup.flows.attestations.last_checks import find_last_verification
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.verify.scrub import ScrubOutcome, scrub, trusted_readings
+from bao_backup.flows.verify.scrub import ScrubOutcome, scrub, trusted_verification_times
 from bao_backup.flows.verify.verify import VerifyFlow, VerifyVerdict
 
 
 @dataclass(frozen=True)
-class ScrubOrder:
+class ScrubRequest:
     """Which backups to scrub, how often, and how much per run."""
 
     selected: SelectedBackups
     policy: ScrubPolicy
 
 
-def plan(order: ScrubOrder, context: RunContext) -> ScrubPlan:
+def plan(request: ScrubRequest, context: RunContext) -> ScrubPlan:
     """Choose the backups that were verified least recently."""
-    selected = order.selected
+    selected = request.selected
     now = context.clock.now()
     backups = selected.backups(context.reporter)
-    verifications = trusted_readings(selected.store, backups, selected.trusted, now)
-    last_verified = last_verification(selected.store, backups, selected.trusted, now)
+    verifications = trusted_verification_times(selected.store, backups, selected.trusted, now)
+    last_verified = find_last_verification(selected.store, backups, selected.trusted, now)
     goal = selected.settings.reading_goal if selected.settings else None
-    must_verify_one = goal is not None and goal.needs_reading(
+    must_verify_one = goal is not None and goal.needs_verification(
         last_verified, now, _scrub_after_next(goal, now)
     )
     return replace(
-        plan_scrub(backups, order.policy, now, verifications, at_least_one=must_verify_one),
+        plan_scrub(backups, request.policy, now, verifications, at_least_one=must_verify_one),
         last_verified=last_verified,
     )
 
 
-def _scrub_after_next(goal: ReadingGoal, now: datetime) -> datetime | None:
+def _scrub_after_next(goal: VerifyObjective, now: datetime) -> datetime | None:
     if not goal.schedule:
         return None
     schedule = Schedule.parse(goal.schedule, goal.time_zone)
     return schedule.next_after(schedule.next_after(now))
 
 
-def execute(order: ScrubOrder, planned: ScrubPlan, context: RunContext) -> ScrubOutcome:
+def execute(request: ScrubRequest, planned: ScrubPlan, context: RunContext) -> ScrubOutcome:
     """Read the chosen backups, as far as the deadline allows."""
-    selected = order.selected
+    selected = request.selected
     flow = VerifyFlow(
         selected.namespace,
         selected.name,
@@ -69,16 +69,16 @@ def execute(order: ScrubOrder, planned: ScrubPlan, context: RunContext) -> Scrub
     return replace(outcome, last_verified=context.clock.now()) if any_intact else outcome
 
 
-def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> Result:
+def build_result(outcome: ScrubOutcome, started: datetime, finished: datetime) -> Result:
     """Build the result for a manager: the first backup that failed, or how much was read."""
     warnings = []
     if outcome.overdue:
-        late = count_in_words(outcome.overdue, "backup")
+        late = format_count(outcome.overdue, "backup")
         warnings.append(f"{late} not verified in time: raise maxBytesPerRun, or scrub more often")
-    result = result_of_verdicts(
+    result = result_from_verdicts(
         (*outcome.backups, *outcome.damaged),
         reason=NOTHING_READ if outcome.nothing_to_read else "BackupsVerified",
-        message=summary_of(outcome),
+        message=format_scrub_summary(outcome),
         started=started,
         finished=finished,
         warnings=warnings,
@@ -88,10 +88,10 @@ def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> R
     return replace(result, last_verified=outcome.last_verified, stored=outcome.stored, damaged=damaged)
 
 
-def summary_of(outcome: ScrubOutcome) -> str:
+def format_scrub_summary(outcome: ScrubOutcome) -> str:
     """Format the numbers of read, intact, deferred and archived backups."""
-    read = count_in_words(len(outcome.backups), "backup")
-    size = size_in_words(sum(backup.size for backup in outcome.backups))
+    read = format_count(len(outcome.backups), "backup")
+    size = format_size(sum(backup.size for backup in outcome.backups))
     intact = sum(backup.verdict is not VerifyVerdict.FAILED for backup in outcome.backups)
     deferred = f"{outcome.postponed} deferred, {outcome.overdue} of them overdue"
     archived = f"; {len(outcome.archived)} archived, and not checked" if outcome.archived else ""

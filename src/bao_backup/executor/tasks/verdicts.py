@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
-from bao_backup.core.catalog.listing import catalogue, count_damaged
+from bao_backup.core.catalog.listing import build_catalog, count_damaged
 from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.errors.base import InterruptedRunError
-from bao_backup.core.errors.drill import DAMAGE
+from bao_backup.core.errors.drill import DAMAGE_REASONS
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.executor.targets.selected import SelectedBackups
@@ -32,15 +32,15 @@ def count_recorded_damage(selected: SelectedBackups, verdicts: Iterable[Verified
 
     Return None if no verdict shows damage or loss, or if the listing fails.
     """
-    if not any(verdict.reason in {*DAMAGE, ObjectNotFoundError.reason} for verdict in verdicts):
+    if not any(verdict.reason in {*DAMAGE_REASONS, ObjectNotFoundError.reason} for verdict in verdicts):
         return None
     try:
-        return count_damaged(catalogue(selected.store.list(selected.prefix), selected.prefix))
+        return count_damaged(build_catalog(selected.store.list(selected.prefix), selected.prefix))
     except StorageError:  # the verdicts matter more
         return None
 
 
-def result_of_verdicts(
+def result_from_verdicts(
     verified: Sequence[VerifiedBackup],
     *,
     reason: str,

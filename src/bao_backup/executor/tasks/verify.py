@@ -16,15 +16,15 @@ from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed
-from bao_backup.core.text import count_in_words
+from bao_backup.core.run.result import build_failure_result
+from bao_backup.core.text import format_count
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks.runner import TaskKind
-from bao_backup.executor.tasks.verdicts import collect_verdicts, count_recorded_damage, result_of_verdicts
+from bao_backup.executor.tasks.verdicts import collect_verdicts, count_recorded_damage, result_from_verdicts
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import needs_identity
 from bao_backup.flows.verify.reader import read_contents
-from bao_backup.flows.verify.scrub import still_damaged
+from bao_backup.flows.verify.scrub import still_damaged_verdict
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, VerifyVerdict, failed_verdict
 
@@ -37,17 +37,17 @@ class VerifyRequest(NamedTuple):
     #: If there are identities, encrypted backups are also decrypted.
     identities: tuple[object, ...] = ()
     #: The keys of the damaged backups that the selection skipped.
-    passed_over: Sequence[str] = ()
+    skipped_damaged: Sequence[str] = ()
     #: How many backups the cluster has in this target.
     stored: int = 0
 
 
-class Verified(NamedTuple):
+class VerifyOutcome(NamedTuple):
     """The verdicts. After a signal or the deadline: the verdicts so far, and the error."""
 
     verdicts: list[VerifiedBackup]
     error: InterruptedRunError | None
-    passed_over: Sequence[str]
+    skipped_damaged: Sequence[str]
     stored: int
     #: After a failure: how many backups are recorded as damaged, or lost. None: unknown.
     recorded_damage: int | None
@@ -66,45 +66,49 @@ def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
     )
 
 
-def execute(request: VerifyRequest, flow: VerifyFlow, _context: RunContext) -> Verified:
+def execute(request: VerifyRequest, flow: VerifyFlow, _context: RunContext) -> VerifyOutcome:
     """Read and verify the backups."""
     verdicts, error = collect_verdicts(flow.verify_all(request.backups))
     damaged: int | None = None
-    if request.passed_over:
-        damaged = len(request.passed_over)
+    if request.skipped_damaged:
+        damaged = len(request.skipped_damaged)
     elif error is None:
         damaged = count_recorded_damage(request.selected, verdicts)
-    return Verified(verdicts, error, request.passed_over, max(request.stored, len(verdicts)), damaged)
+    return VerifyOutcome(
+        verdicts, error, request.skipped_damaged, max(request.stored, len(verdicts)), damaged
+    )
 
 
-def result_of(done: Verified, started: datetime, finished: datetime) -> Result:
+def build_result(outcome: VerifyOutcome, started: datetime, finished: datetime) -> Result:
     """Build the result for receivers. A failed backup takes precedence over an interruption.
 
     So does a damaged backup that was skipped: verifying another one does not show that it is repaired.
     """
-    message = f"{count_in_words(len(done.verdicts), 'backup')} read"
-    verdicts = (*done.verdicts, *map(still_damaged, done.passed_over))
-    result = result_of_verdicts(
+    message = f"{format_count(len(outcome.verdicts), 'backup')} read"
+    verdicts = (*outcome.verdicts, *map(still_damaged_verdict, outcome.skipped_damaged))
+    result = result_from_verdicts(
         verdicts, reason="Verified", message=message, started=started, finished=finished
     )
-    if done.error is not None and result.succeeded:
-        return failed(done.error, started=started, finished=finished, warnings=result.warnings)
-    return replace(result, stored=done.stored, damaged=done.recorded_damage)
+    if outcome.error is not None and result.succeeded:
+        return build_failure_result(
+            outcome.error, started=started, finished=finished, warnings=result.warnings
+        )
+    return replace(result, stored=outcome.stored, damaged=outcome.recorded_damage)
 
 
-class FileRequest(NamedTuple):
+class VerifyFileRequest(NamedTuple):
     """A snapshot file, and the identities that decrypt it if it is encrypted."""
 
     path: Path
     identities: tuple[object, ...] = ()
 
 
-def _plan(request: FileRequest, context: RunContext) -> SnapshotSource:
+def _open_file(request: VerifyFileRequest, context: RunContext) -> SnapshotSource:
     file = SnapshotFile(request.path)
     return SnapshotSource(file, file.head(str(request.path)), context._replace(identities=request.identities))
 
 
-def _execute(request: FileRequest, source: SnapshotSource, _context: RunContext) -> Verified:
+def _verify_file(request: VerifyFileRequest, source: SnapshotSource, _context: RunContext) -> VerifyOutcome:
     try:
         contents = read_contents(source)
         verdict = VerifiedBackup(
@@ -119,12 +123,12 @@ def _execute(request: FileRequest, source: SnapshotSource, _context: RunContext)
         raise
     except BaoBackupError as error:
         verdict = failed_verdict(source.name, error)
-    return Verified([verdict], None, passed_over=(), stored=0, recorded_damage=None)
+    return VerifyOutcome([verdict], None, skipped_damaged=(), stored=0, recorded_damage=None)
 
 
-def _result_of(done: Verified, started: datetime, finished: datetime) -> Result:
+def _build_file_result(outcome: VerifyOutcome, started: datetime, finished: datetime) -> Result:
     """Build the result without warnings: the message in a good file's verdict is only a note."""
-    return replace(result_of(done, started, finished), warnings=())
+    return replace(build_result(outcome, started, finished), warnings=())
 
 
-VERIFY_FILE = TaskKind("verify the file", _plan, _execute, _result_of)
+VERIFY_FILE = TaskKind("verify the file", _open_file, _verify_file, _build_file_result)

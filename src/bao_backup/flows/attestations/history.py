@@ -8,30 +8,30 @@ from datetime import datetime
 
 from bao_backup import __version__
 from bao_backup.core.attestations.history import (
-    MAXIMUM_RECORD_SIZE,
-    Entry,
-    Record,
+    MAX_HISTORY_RECORD_BYTES,
+    HistoryEntry,
+    HistoryRecord,
     decode_record,
     encode_records,
 )
-from bao_backup.core.attestations.statement import MAXIMUM_ATTESTATION_SIZE, AttestationKind
+from bao_backup.core.attestations.statement import MAX_ATTESTATION_BYTES, AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import (
     HistoryName,
     attestation_key,
     history_key,
-    named_statements,
+    parse_attestation_keys,
     receipt_key,
 )
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE
+from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES
 from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
 from bao_backup.core.retention.policy import EVIDENCE_DAYS
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.storage.read import DECODING, Readable, read_small
+from bao_backup.flows.storage.read import DECODE_LOCK, Readable, read_small
 from bao_backup.ports import Store
 
 #: The kinds of attestations that the history keeps, with their size limits. Only `taken` holds a receipt.
-_KEPT: dict[str, int] = dict.fromkeys(
+_MAX_BYTES_BY_KIND: dict[str, int] = dict.fromkeys(
     (
         AttestationKind.VERIFIED,
         AttestationKind.OPENED,
@@ -41,22 +41,23 @@ _KEPT: dict[str, int] = dict.fromkeys(
     ),
     256 * 1024,
 )
-_KEPT[AttestationKind.TAKEN] = MAXIMUM_ATTESTATION_SIZE
+_MAX_BYTES_BY_KIND[AttestationKind.TAKEN] = MAX_ATTESTATION_BYTES
 
 
-def read_entry(
+def collect_history_entry(
     store: Readable, backup: StoredBackup, receipt: bytes | None = None
-) -> tuple[Entry, list[StorageError]]:
+) -> tuple[HistoryEntry, list[StorageError]]:
     """Read a backup's receipt and attestations into a history entry. Also returns the read errors.
 
     Pass `receipt` if it has been read already.
     """
     size_limits = {
-        attestation_key(*name): _KEPT[name.what] for name in named_statements(backup.attestations, _KEPT)
+        attestation_key(*name): _MAX_BYTES_BY_KIND[name.kind]
+        for name in parse_attestation_keys(backup.attestations, _MAX_BYTES_BY_KIND)
     }
     bodies = {} if receipt is None else {receipt_key(backup.key): receipt}
     if receipt is None and (backup.proven or backup.damaged or backup.lost):
-        size_limits[receipt_key(backup.key)] = MAXIMUM_RECEIPT_SIZE
+        size_limits[receipt_key(backup.key)] = MAX_RECEIPT_BYTES
     errors = []
     for key, max_bytes in size_limits.items():
         try:
@@ -69,45 +70,49 @@ def read_entry(
             errors.append(error)
             if error.transient:
                 break
-    objects = _texts(backup.key, bodies)
-    entry = Entry(
+    objects = _texts_by_suffix(backup.key, bodies)
+    entry = HistoryEntry(
         key=backup.key, size=backup.size, modified=backup.modified, lost=backup.lost, objects=objects
     )
     return entry, errors
 
 
-def _texts(backup: str, bodies: Mapping[str, bytes]) -> dict[str, str]:
+def _texts_by_suffix(backup_key: str, bodies: Mapping[str, bytes]) -> dict[str, str]:
     """Decode the bodies for an entry, by key suffix. A body that is not UTF-8 is invalid, and stays so."""
-    return {key.removeprefix(backup): body.decode(errors="replace") for key, body in sorted(bodies.items())}
+    return {
+        key.removeprefix(backup_key): body.decode(errors="replace") for key, body in sorted(bodies.items())
+    }
 
 
-def write_entries(store: Store, entries: Iterable[Entry], now: datetime, days: int) -> None:
+def write_history_entries(store: Store, entries: Iterable[HistoryEntry], now: datetime, days: int) -> None:
     """Write the entries of one folder into its history. Raises StorageError."""
     for key, body in encode_records(entries, now, days, f"bao-backup {__version__}").items():
         with suppress(ObjectExistsError):  # the key has the digest of the body
             store.create(key, body)
 
 
-def keep_statement(store: Store, backup: Stored, key: str, now: datetime) -> None:
+def save_attestation_to_history(store: Store, backup: Stored, key: str, now: datetime) -> None:
     """Save an attestation that is about to be deleted while its backup stays. Raises StorageError."""
-    objects = _texts(backup.key, {key: read_small(store, key, MAXIMUM_ATTESTATION_SIZE)})
-    entry = Entry(key=backup.key, size=backup.size, modified=backup.modified, deleted=False, objects=objects)
-    write_entries(store, [entry], now, EVIDENCE_DAYS)
+    objects = _texts_by_suffix(backup.key, {key: read_small(store, key, MAX_ATTESTATION_BYTES)})
+    entry = HistoryEntry(
+        key=backup.key, size=backup.size, modified=backup.modified, deleted=False, objects=objects
+    )
+    write_history_entries(store, [entry], now, EVIDENCE_DAYS)
 
 
-def read_record(store: Readable, name: HistoryName) -> Record:
+def read_history_record(store: Readable, name: HistoryName) -> HistoryRecord:
     """Read one record. Raises VerificationError and StorageError."""
-    body = read_small(store, history_key(name), MAXIMUM_RECORD_SIZE)
-    with DECODING:
+    body = read_small(store, history_key(name), MAX_HISTORY_RECORD_BYTES)
+    with DECODE_LOCK:
         return decode_record(body, name)
 
 
-class EntryObjects:
+class HistoryEntryStore:
     """A `Readable` view of a history entry, so that the same code evaluates stored and deleted backups."""
 
     location = ""
 
-    def __init__(self, entry: Entry) -> None:
+    def __init__(self, entry: HistoryEntry) -> None:
         self._entry = entry
         self._bodies = {entry.key + suffix: text.encode() for suffix, text in entry.objects.items()}
 

@@ -7,17 +7,17 @@ from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple, TypeVar
 
-from bao_backup.core.attestations.predicates import DrilledBackup, ReadBackup
+from bao_backup.core.attestations.predicates import DrilledBackup, VerifiedPredicate
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import AttestationName, named_statements
+from bao_backup.core.catalog.names import AttestationName, parse_attestation_keys
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.flows.attestations.statements import read_statement
+from bao_backup.flows.attestations.statements import read_attestation
 from bao_backup.flows.storage.read import Readable
 
 #: At most this many attestations are read, newest first.
-_TRIED = 5
+_MAX_ATTESTATIONS_READ = 5
 T = TypeVar("T")
 
 
@@ -28,34 +28,40 @@ class PassedDrill(NamedTuple):
     level: str
 
 
-def last_verification(
+def find_last_verification(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
 ) -> datetime | None:
     """Return the time of the newest valid `verified` attestation. None if none is found."""
-    names = _newest(backups, AttestationKind.VERIFIED, now)
-    return _first(
-        names, lambda name: name.moment if read_statement(store, name, ReadBackup, trusted) else None
+    names = _newest_attestations(backups, AttestationKind.VERIFIED, now)
+    return _first_valid_result(
+        names, lambda name: name.moment if read_attestation(store, name, VerifiedPredicate, trusted) else None
     )
 
 
-def last_drill(
+def find_last_drill(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
 ) -> PassedDrill | None:
     """Return the newest passed drill that has a valid attestation. None if none is found."""
 
     def read(name: AttestationName) -> PassedDrill | None:
-        drill = read_statement(store, name, DrilledBackup, trusted).predicate
+        drill = read_attestation(store, name, DrilledBackup, trusted).predicate
         return PassedDrill(name.moment, drill.level) if drill.passed else None
 
-    return _first(_newest(backups, AttestationKind.DRILLED, now), read)
+    return _first_valid_result(_newest_attestations(backups, AttestationKind.DRILLED, now), read)
 
 
-def _newest(backups: Iterable[StoredBackup], kind: AttestationKind, now: datetime) -> list[AttestationName]:
+def _newest_attestations(
+    backups: Iterable[StoredBackup], kind: AttestationKind, now: datetime
+) -> list[AttestationName]:
     keys = (key for backup in backups for key in backup.attestations if f".{kind}-" in key)
-    return [name for name in reversed(named_statements(keys, {kind})) if name.moment <= now][:_TRIED]
+    return [name for name in reversed(parse_attestation_keys(keys, {kind})) if name.moment <= now][
+        :_MAX_ATTESTATIONS_READ
+    ]
 
 
-def _first(names: Iterable[AttestationName], read: Callable[[AttestationName], T | None]) -> T | None:
+def _first_valid_result(
+    names: Iterable[AttestationName], read: Callable[[AttestationName], T | None]
+) -> T | None:
     """Return the first result of `read` that is not None, skipping invalid and unreadable attestations."""
     for name in names:
         try:

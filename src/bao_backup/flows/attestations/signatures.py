@@ -13,11 +13,11 @@ from hashlib import sha256
 from bao_backup.core.attestations.predicates import PreviousReceipt, SignedReceipt
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import AttestationName, folder_of, moved_to, receipt_key
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt
+from bao_backup.core.catalog.names import AttestationName, folder_of, receipt_key, relocate_key
+from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, Receipt
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
-from bao_backup.flows.attestations.statements import Statement, attest, read_statement
+from bao_backup.flows.attestations.statements import ValidAttestation, attest, read_attestation
 from bao_backup.flows.storage.read import Readable, read_small
 from bao_backup.ports import Store
 
@@ -29,16 +29,16 @@ def sign_receipt(
 
     `backups` are the existing backups, newest first. Raises StorageError.
     """
-    signed = SignedReceipt(receipt=receipt, previous=_previous(store, receipt.key, backups))
+    signed = SignedReceipt(receipt=receipt, previous=_link_to_previous_receipt(store, receipt.key, backups))
     attest(store, AttestationKind.TAKEN, receipt.key, receipt.sha256, signed, signing_key)
 
 
-def signer_of(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> str:
+def verify_receipt_signature(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> str:
     """Verify that a trusted key signed this receipt, and return the key's id.
 
     Raises UntrustedBackupError if none did, and StorageError if the store does not respond.
     """
-    return _signed(store, receipt, trusted).signed_by[0]
+    return _read_signed_receipt(store, receipt, trusted).signed_by[0]
 
 
 def describe_previous(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> str:
@@ -46,21 +46,23 @@ def describe_previous(store: Readable, receipt: Receipt, trusted: Sequence[Publi
 
     If it is gone and retention did not delete it, somebody else did. Raises like `verify_receipt_signature`.
     """
-    signed = _signed(store, receipt, trusted).predicate
+    signed = _read_signed_receipt(store, receipt, trusted).predicate
     previous = signed.previous
     # The chain belongs to the original's target, so it says nothing about an encrypted copy.
     if previous is None or signed.receipt != receipt.as_written():
         return ""
-    key = moved_to(folder_of(receipt.key), previous.key)
+    key = relocate_key(folder_of(receipt.key), previous.key)
     try:
-        body = read_small(store, receipt_key(key), MAXIMUM_RECEIPT_SIZE)
+        body = read_small(store, receipt_key(key), MAX_RECEIPT_BYTES)
     except ObjectNotFoundError:
         return f"{key}, deleted since"
     is_unchanged = sha256(body).hexdigest() == previous.sha256
     return key if is_unchanged else f"{key}, and its receipt was changed since"
 
 
-def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> Statement[SignedReceipt]:
+def _read_signed_receipt(
+    store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]
+) -> ValidAttestation[SignedReceipt]:
     """Read the trusted `taken` attestation of this receipt, and check that the two match.
 
     Raises UntrustedBackupError if there is none, StorageError if the store does not respond.
@@ -70,7 +72,7 @@ def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> 
         raise UntrustedBackupError(doing, "its receipt was written by verify, not by a run")
     name = AttestationName(receipt.key, AttestationKind.TAKEN, receipt.finished.replace(microsecond=0))
     try:
-        attestation = read_statement(store, name, SignedReceipt, trusted)
+        attestation = read_attestation(store, name, SignedReceipt, trusted)
     except ObjectNotFoundError:
         raise UntrustedBackupError(doing, "the backup is not signed") from None
     except VerificationError as error:
@@ -83,13 +85,15 @@ def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> 
     return attestation
 
 
-def _previous(store: Store, key: str, backups: Iterable[StoredBackup]) -> PreviousReceipt | None:
+def _link_to_previous_receipt(
+    store: Store, key: str, backups: Iterable[StoredBackup]
+) -> PreviousReceipt | None:
     """Return the key and receipt digest of the newest other good backup. None if absent or unreadable."""
     newest = next((backup.key for backup in backups if backup.good and backup.key != key), None)
     if newest is None:
         return None
     try:
-        body = read_small(store, receipt_key(newest), MAXIMUM_RECEIPT_SIZE)
+        body = read_small(store, receipt_key(newest), MAX_RECEIPT_BYTES)
     except StorageError:
         return None
     return PreviousReceipt(key=newest, sha256=sha256(body).hexdigest())

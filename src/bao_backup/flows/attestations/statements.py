@@ -8,16 +8,16 @@ from datetime import datetime
 from typing import Generic, NamedTuple, TypeVar
 
 from bao_backup import __version__
-from bao_backup.core.attestations.predicates import FallbackBackup, ReadBackup
+from bao_backup.core.attestations.predicates import FallbackBackup, VerifiedPredicate
 from bao_backup.core.attestations.statement import (
-    MAXIMUM_ATTESTATION_SIZE,
+    MAX_ATTESTATION_BYTES,
     AttestationKind,
     Predicate,
     PublicKey,
     SigningKey,
     decode_attestation,
+    decode_predicate,
     encode_attestation,
-    predicate_of,
 )
 from bao_backup.core.catalog.names import AttestationName, attestation_key, is_encrypted
 from bao_backup.core.catalog.receipt import Receipt
@@ -25,13 +25,13 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import ObjectExistsError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.storage.read import DECODING, Readable, read_small
+from bao_backup.flows.storage.read import DECODE_LOCK, Readable, read_small
 from bao_backup.ports import Store
 
 P = TypeVar("P", bound=Predicate)
 
 
-class Statement(NamedTuple, Generic[P]):
+class ValidAttestation(NamedTuple, Generic[P]):
     """A validated attestation with its decoded predicate, and the keys that signed it."""
 
     #: The SHA-256 of the backup that it is about.
@@ -40,7 +40,7 @@ class Statement(NamedTuple, Generic[P]):
     #: The ids of the trusted keys that signed it. Empty without trusted keys.
     signed_by: tuple[str, ...]
     #: Whether its subject is an encrypted object, rather than that object's plaintext original.
-    of_encrypted: bool = False
+    subject_is_encrypted: bool = False
 
 
 def attest(
@@ -70,12 +70,12 @@ def attest(
     try:
         store.create(name, body)
     except ObjectExistsError:
-        if read_small(store, name, MAXIMUM_ATTESTATION_SIZE) != body:
+        if read_small(store, name, MAX_ATTESTATION_BYTES) != body:
             raise
     return name
 
 
-def record_reading(
+def record_verification(
     store: Store,
     stored: Stored,
     sha256: str,
@@ -85,7 +85,9 @@ def record_reading(
     decrypted: bool = False,
 ) -> None:
     """Write a `verified` attestation: every byte was read back, and is correct. Raises StorageError."""
-    predicate = ReadBackup(time=now, size=stored.size, decrypted=decrypted, tool=f"bao-backup {__version__}")
+    predicate = VerifiedPredicate(
+        time=now, size=stored.size, decrypted=decrypted, tool=f"bao-backup {__version__}"
+    )
     with suppress(ObjectExistsError):  # verified twice within one second
         attest(store, AttestationKind.VERIFIED, stored.key, sha256, predicate, signing_key)
 
@@ -105,9 +107,9 @@ def record_fallback(store: Store, kind: AttestationKind, key: str, receipt: Rece
         )
 
 
-def read_statement(
+def read_attestation(
     store: Readable, name: AttestationName, type_: type[P], trusted: Sequence[PublicKey] = ()
-) -> Statement[P]:
+) -> ValidAttestation[P]:
     """Read an attestation, and check that its content matches its key.
 
     With `trusted` keys, one of them must have signed it, and must have been valid at that time.
@@ -117,15 +119,17 @@ def read_statement(
         UntrustedBackupError: no trusted key signed it.
         StorageError: the store does not return it.
     """
-    kind = AttestationKind(name.what)
-    body = read_small(store, attestation_key(*name), MAXIMUM_ATTESTATION_SIZE)
-    with DECODING:
+    kind = AttestationKind(name.kind)
+    body = read_small(store, attestation_key(*name), MAX_ATTESTATION_BYTES)
+    with DECODE_LOCK:
         attestation = decode_attestation(body, kind, name.backup, trusted, name.moment)
-        predicate = predicate_of(attestation, type_)
+        predicate = decode_predicate(attestation, type_)
     doing = f"read the {kind} attestation of {name.backup}"
     if predicate.time is None or predicate.time.replace(microsecond=0) != name.moment:
         raise VerificationError(doing, "the attestation's time does not match its name")
     if trusted and not attestation.signed_by:
         why = "no trusted key signed it within the key's validity period"
         raise UntrustedBackupError(doing, why)
-    return Statement(attestation.sha256, predicate, attestation.signed_by, is_encrypted(attestation.key))
+    return ValidAttestation(
+        attestation.sha256, predicate, attestation.signed_by, is_encrypted(attestation.key)
+    )

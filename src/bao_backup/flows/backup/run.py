@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.names import stored_key
-from bao_backup.core.catalog.receipt import Receipt, stored_as
+from bao_backup.core.catalog.receipt import Receipt, stored_fingerprint
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.server import (
     LeaderError,
@@ -32,21 +32,21 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.core.values import Value
 from bao_backup.flows.backup.stored_backup import BackupObject, confirm_listed
-from bao_backup.flows.leader import LeaderRetryPolicy, explain_early_end, wait_for_leader
+from bao_backup.flows.leader import LeaderRetryPolicy, diagnose_truncation, wait_for_leader
 from bao_backup.flows.retention.continuity import InventoryWatch
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.long_wait import announcing_wait
+from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.transfer.handoff import BackgroundDigest
-from bao_backup.flows.transfer.pipeline import ABORT_GRACE, Limit, Proven, limited
+from bao_backup.flows.transfer.pipeline import ABORT_GRACE_SECONDS, Throttle, VerifiedStream, create_throttle
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.ports import Bao, Detail, Store
 from bao_backup.ports.bao import CheckedSnapshot
 
 #: Seconds to wait after a quota rejects a request, if the server sends no Retry-After.
-THROTTLED_PAUSE = 15.0
+THROTTLED_RETRY_DELAY = 15.0
 
 
 class RetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
@@ -55,7 +55,7 @@ class RetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     #: The maximum number of attempts to stream the snapshot.
     attempts: int = 3
     #: How long the store may take to abort an upload when the run is cancelled.
-    abort: float = ABORT_GRACE
+    abort: float = ABORT_GRACE_SECONDS
 
 
 class CompletedBackup(Value, frozen=True, kw_only=True):
@@ -64,7 +64,7 @@ class CompletedBackup(Value, frozen=True, kw_only=True):
     receipt: Receipt
     attempts: int
     #: Whether another instance of this run had already stored it.
-    found: bool = False
+    already_existed: bool = False
     warnings: tuple[str, ...] = ()
     #: The objects of the folder after the receipt was written. None: the store did not list them.
     listed: tuple[Stored, ...] | None = None
@@ -102,39 +102,39 @@ class BackupFlow:
         self._login_is_borrowed = log_in is not None
         self._call_login = log_in or bao.login
         self._call_find_leader = find_leader or self._wait_for_leader
-        self._leader_may_be_another = False
+        self._leader_may_have_changed = False
         self._stream_started = context.clock.now()
-        self._own = BackupObject(settings, store, context, signing_key, watch)
+        self._backup_object = BackupObject(settings, store, context, signing_key, watch)
         #: The number of attempts so far.
         self.attempts = 0
 
     @property
     def warnings(self) -> tuple[str, ...]:
         """The warnings so far."""
-        return tuple(self._own.warnings)
+        return tuple(self._backup_object.warnings)
 
     def take(self) -> CompletedBackup:
         """Take the backup. Transient failures are retried, within the retry policy."""
-        with announcing_wait(self._context.reporter, lambda: f"{self._store.location} to respond"):
-            receipt = self._own.find()
+        with report_long_wait(self._context.reporter, lambda: f"{self._store.location} to respond"):
+            receipt = self._backup_object.find_completed()
             if receipt is None:
                 self._sweep()
-                self._own.try_receipt()
+                self._backup_object.probe_write()
         already_existed = receipt is not None
         if receipt is None:
-            receipt, already_existed = self._take()
+            receipt, already_existed = self._take_with_retries()
         if already_existed:
             self._context.reporter.report(f"{receipt.key} already exists and has a receipt")
         listed = confirm_listed(self._store, self._settings.prefix, receipt.key, self._context.cancellation)
         return CompletedBackup(
             receipt=receipt,
             attempts=self.attempts,
-            found=already_existed,
+            already_existed=already_existed,
             warnings=self.warnings,
             listed=listed,
         )
 
-    def _take(self) -> tuple[Receipt, bool]:
+    def _take_with_retries(self) -> tuple[Receipt, bool]:
         """Take the backup, and return its receipt and whether another instance of this run wrote it."""
         started = self._context.clock.now()
         leader: Leader | None = None
@@ -144,7 +144,7 @@ class BackupFlow:
                     leader = self._find_leader()
                     return self._try_once(leader, started), False
                 except (ObjectExistsError, ObjectChangedError):
-                    existing = self._own.find()
+                    existing = self._backup_object.find_completed()
                     if existing is None:
                         raise
                     return existing, True
@@ -153,26 +153,28 @@ class BackupFlow:
                         raise
                     self._wait_for_retry(error)
                 except (SnapshotError, ArchiveError) as failure:
-                    explained = self._explain(failure, leader)
-                    self._leader_may_be_another = True
+                    explained = self._explain_truncation(failure, leader)
+                    self._leader_may_have_changed = True
                     self._context.cancellation.raise_if_cancelled()
                     if not explained.transient or self.attempts >= self._retry.attempts:
                         raise explained from failure.__cause__
                     self._wait_for_retry(explained)
         finally:
-            self._revoke(leader)
+            self._revoke_token(leader)
 
     def _wait_for_retry(self, error: BaoBackupError) -> None:
         """Report the failure, and wait. After a rejection by a quota, the server sets the delay."""
         self._context.reporter.report(f"attempt {self.attempts} failed ({error.why}); retrying")
         delay = self._retry.pause
         if isinstance(error, ServerThrottledError):
-            delay = error.retry_after or THROTTLED_PAUSE
+            delay = error.retry_after or THROTTLED_RETRY_DELAY
         self._context.cancellation.wait(delay)
 
-    def _explain(self, error: SnapshotError | ArchiveError, leader: Leader | None) -> BaoBackupError:
+    def _explain_truncation(
+        self, error: SnapshotError | ArchiveError, leader: Leader | None
+    ) -> BaoBackupError:
         if leader is not None and isinstance(error, ArchiveTruncatedError):
-            return explain_early_end(error, self._bao, leader)
+            return diagnose_truncation(error, self._bao, leader)
         return error
 
     def _sweep(self) -> None:
@@ -180,14 +182,16 @@ class BackupFlow:
         try:
             swept = self._store.sweep(self._settings.prefix, self._settings.dead_after)
         except (StorageError, InternalError) as error:
-            self._own.warnings.append(f"cannot remove unfinished uploads of killed runs: {error.why}")
+            self._backup_object.warnings.append(
+                f"cannot remove unfinished uploads of killed runs: {error.why}"
+            )
         else:
             if swept:
                 self._context.reporter.report(f"removed {swept} unfinished uploads of killed runs")
 
     def _find_leader(self) -> Leader:
         leader = self._call_find_leader()
-        self._leader_may_be_another = False
+        self._leader_may_have_changed = False
         return leader
 
     def _wait_for_leader(self) -> Leader:
@@ -200,19 +204,19 @@ class BackupFlow:
         """Make one attempt: stream the snapshot into the store, check the object, and write its receipt."""
         self._context.cancellation.raise_if_cancelled()
         self.attempts += 1
-        stream = self._begin(leader)
+        stream = self._open_stream(leader)
         self._stream_started = self._context.clock.now()
-        with closing(stream), self._context.cancellation.closing(stream.close):
+        with closing(stream), self._context.cancellation.close_on_cancel(stream.close):
             location = f"{self._store.location}/{self._settings.key}"
             self._context.reporter.report(Detail(f"streaming into {location}"))
             recipients = self._settings.target.recipients
-            writer = SnapshotWriter(self._store, recipients, self._context, self._limit())
+            writer = SnapshotWriter(self._store, recipients, self._context, self._bandwidth_limit())
             stored, contents = writer.write_stream(
-                self._settings.key, self._proven(stream), self._retry.abort
+                self._settings.key, self._verified_chunks(stream), self._retry.abort
             )
-        stored = self._own.check(stored, stored_as(contents))
-        self._own.warnings += stream.leader_check.warnings
-        return self._own.write_receipt(
+        stored = self._backup_object.verify_upload(stored, stored_fingerprint(contents))
+        self._backup_object.warnings += stream.leader_check.warnings
+        return self._backup_object.write_receipt(
             leader,
             stored,
             contents,
@@ -221,22 +225,22 @@ class BackupFlow:
             leader_check=stream.leader_check,
         )
 
-    def _limit(self) -> Limit | None:
+    def _bandwidth_limit(self) -> Throttle | None:
         target = self._settings.target
-        return limited(
+        return create_throttle(
             target.max_bytes_per_second or 0,
             target.part_size,
             self._context.clock,
             self._context.cancellation.wait,
         )
 
-    def _begin(self, leader: Leader) -> CheckedSnapshot:
+    def _open_stream(self, leader: Leader) -> CheckedSnapshot:
         """Log in if necessary, and request the snapshot. If an earlier token is rejected, log in again."""
         is_fresh_login = not self._logged_in
         if is_fresh_login:
             self._log_in(leader)
         self._context.cancellation.raise_if_cancelled()
-        with self._context.cancellation.closing(self._bao.interrupt):
+        with self._context.cancellation.close_on_cancel(self._bao.interrupt):
             try:
                 return self._bao.snapshot(leader)
             except (SnapshotDeniedError, UnknownTokenError):
@@ -244,7 +248,7 @@ class BackupFlow:
                     raise
         self._context.reporter.report("the server no longer accepts the token; logging in again")
         self._log_in(leader)
-        with self._context.cancellation.closing(self._bao.interrupt):
+        with self._context.cancellation.close_on_cancel(self._bao.interrupt):
             return self._bao.snapshot(leader)
 
     def _log_in(self, leader: Leader) -> None:
@@ -258,7 +262,7 @@ class BackupFlow:
             raise LoginError(error.doing, error.why, hint=hint) from error
         self._logged_in = True
 
-    def _proven(self, stream: CheckedSnapshot) -> Proven:
+    def _verified_chunks(self, stream: CheckedSnapshot) -> VerifiedStream:
         """Yield the stream's chunks, each checked by the archive reader, then the verified contents."""
         with closing(BackgroundDigest()) as digest:
             reader = ArchiveReader(digest=digest)
@@ -266,31 +270,31 @@ class BackupFlow:
                 self._context.cancellation.raise_if_cancelled()
                 if stream.dropped and not reader.size:
                     self._stream_started = self._context.clock.now()  # this snapshot was requested later
-                    dropped = count_in_words(stream.dropped, "snapshot")
+                    dropped = format_count(stream.dropped, "snapshot")
                     self._context.reporter.report(f"dropped {dropped} without the leader's data")
                 reader.feed(chunk)
                 self._context.reporter.progress(reader.size)
                 yield chunk
             contents = reader.finish()
-        self._refuse_to_overwrite()
+        self._raise_if_already_stored()
         yield contents
 
-    def _refuse_to_overwrite(self) -> None:
+    def _raise_if_already_stored(self) -> None:
         """Raise ObjectExistsError if another instance of this run has finished: its backup is kept."""
-        if self._own.find() is not None:
+        if self._backup_object.find_completed() is not None:
             raise ObjectExistsError(
                 f"complete {self._settings.key}",
                 "another instance of this run finished first; its backup is kept",
             )
 
-    def _revoke(self, leader: Leader | None) -> None:
+    def _revoke_token(self, leader: Leader | None) -> None:
         """Revoke the token. A failure is a warning."""
         if leader is None or not self._logged_in or self._login_is_borrowed:
             return
-        if self._leader_may_be_another:
+        if self._leader_may_have_changed:
             with suppress(LeaderError):
                 leader = self._bao.find_leader()
         try:
             self._bao.revoke(leader)
         except BaoBackupError as error:
-            self._own.warnings.append(f"the login token was not revoked: {error.why}")
+            self._backup_object.warnings.append(f"the login token was not revoked: {error.why}")

@@ -14,9 +14,15 @@ from msgspec.structs import replace
 from bao_backup import __version__
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import VerifyLevel
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import parse_key, receipt_key
-from bao_backup.core.catalog.receipt import Fingerprint, Receipt, Verification, encode_receipt, identity_of
+from bao_backup.core.catalog.receipt import (
+    Fingerprint,
+    Receipt,
+    Verification,
+    build_cluster_identity,
+    encode_receipt,
+)
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
@@ -31,12 +37,17 @@ from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.attestations.signatures import sign_receipt
-from bao_backup.flows.attestations.statements import record_fallback, record_reading
-from bao_backup.flows.backup.write_probe import try_receipt
+from bao_backup.flows.attestations.statements import record_fallback, record_verification
+from bao_backup.flows.backup.write_probe import probe_empty_folder
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.retention.continuity import InventoryWatch
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.read import compare, read_back, read_receipt, read_whole
+from bao_backup.flows.storage.read import (
+    check_against_receipt,
+    read_contents_once,
+    read_fingerprint,
+    read_receipt,
+)
 from bao_backup.ports import Store
 
 #: Attempts to replace a receipt that other instances of the run change concurrently.
@@ -44,14 +55,14 @@ RECEIPT_ATTEMPTS = 5
 
 #: Attempts to find a new backup in a listing, and seconds between them: some stores list objects late.
 LIST_ATTEMPTS = 5
-LIST_PAUSE = 1.0
+LIST_RETRY_DELAY = 1.0
 
 #: The warning for stores that do not support conditional writes.
-UNCONDITIONAL = (
+NO_CONDITIONAL_WRITES_WARNING = (
     "the store rejects conditional writes: if the same run is started twice at once, one could overwrite"
     " the other's receipt"
 )
-NO_LOCK = (
+NO_LOCK_WARNING = (
     "s3.objectLock is set, but the backup has no known lock: set a default retention on the bucket, and"
     " grant the identity s3:GetObjectRetention"
 )
@@ -74,11 +85,11 @@ class BackupObject:
         self._signing_key = signing_key
         self._watch = watch
         #: Whether `find_completed` saw an unusable backup with a receipt under this key.
-        self._replaces = False
+        self._replaces_existing = False
         #: Warnings for the user.
         self.warnings: list[str] = []
 
-    def find(self) -> Receipt | None:
+    def find_completed(self) -> Receipt | None:
         """Return the receipt that another instance of this run wrote, if its backup exists and is intact.
 
         A receipt that is damaged, or does not match the backup, will be replaced by this run.
@@ -92,9 +103,9 @@ class BackupObject:
             raise
         except VerificationError as error:
             self._context.reporter.report(f"{error}: it will be replaced")
-            self._replaces = True
+            self._replaces_existing = True
             return None
-        self._replaces = True
+        self._replaces_existing = True
         if head.size != receipt.size:
             self._context.reporter.report(
                 f"{head.key} has {head.size} bytes, its receipt says {receipt.size}: both will be replaced"
@@ -105,25 +116,27 @@ class BackupObject:
                 f"{head.key} has a receipt from a different run: it will be replaced"
             )
             return None
-        return receipt if self._is_whole(head, receipt) else None
+        return receipt if self._is_intact(head, receipt) else None
 
-    def _is_whole(self, body: Stored, receipt: Receipt) -> bool:
+    def _is_intact(self, stored: Stored, receipt: Receipt) -> bool:
         """Read back the other instance's backup, which somebody may have replaced, and check its digest."""
         try:
-            compare(receipt, read_back(self._store, body, self._context))
+            check_against_receipt(receipt, read_fingerprint(self._store, stored, self._context))
         except VerificationError as error:
             self._context.reporter.report(f"{error.message}: it will be replaced")
             return False
         return True
 
-    def try_receipt(self) -> None:
+    def probe_write(self) -> None:
         """If the folder is empty, test whether a receipt can be written. See `write_probe`."""
         name = parse_key(self._settings.key, self._settings.prefix)
         probe_number = int(name.id, 16) if name is not None else 0
-        if warning := try_receipt(self._store, self._settings.prefix, probe_number, self._settings.earlier):
+        if warning := probe_empty_folder(
+            self._store, self._settings.prefix, probe_number, self._settings.earlier
+        ):
             self.warnings.append(warning)
 
-    def check(self, stored: Stored, sent: Fingerprint) -> Stored:
+    def verify_upload(self, stored: Stored, sent: Fingerprint) -> Stored:
         """Compare the stored object with the uploaded data, and return its current metadata.
 
         The object is read back if `verify` requires that, and if its ETag has changed since the upload: some
@@ -132,9 +145,9 @@ class BackupObject:
         doing = f"verify {self._store.location}/{self._settings.key}"
         options = self._settings.target.s3
         if options and options.object_lock and stored.locked_until is None:
-            self.warnings.append(NO_LOCK)
+            self.warnings.append(NO_LOCK_WARNING)
         head = self._store.head(self._settings.key)
-        if not _same(stored, head):
+        if not _etags_match(stored, head):
             self._check_same_data(head, sent, doing)
             return replace(head, locked_until=stored.locked_until)
         try:
@@ -142,7 +155,7 @@ class BackupObject:
                 raise StoredDiffersError(doing, f"{head.size} bytes stored, {sent.size} sent")
             if self._settings.verify is VerifyLevel.FULL:
                 self._context.reporter.report("reading the backup back to verify it")
-                if read_back(self._store, head, self._context) != sent:
+                if read_fingerprint(self._store, head, self._context) != sent:
                     raise StoredDiffersError(doing, "the stored SHA-256 does not match the uploaded data")
         except VerificationError as error:
             self._delete_own_object(stored, "is damaged")
@@ -155,7 +168,7 @@ class BackupObject:
         if head.size == sent.size:
             self._context.reporter.report("the object's ETag changed after the upload: reading it back")
             with suppress(VerificationError):
-                has_same_data = read_back(self._store, head, self._context) == sent
+                has_same_data = read_fingerprint(self._store, head, self._context) == sent
         if not has_same_data:
             raise ObjectChangedError(doing, "the object was replaced after the upload")
 
@@ -195,14 +208,14 @@ class BackupObject:
                 slot=self._settings.slot,
                 nonce=self._settings.nonce,
                 trigger=self._settings.trigger,
-                cluster=identity_of(self._settings.namespace, self._settings.name, leader),
+                cluster=build_cluster_identity(self._settings.namespace, self._settings.name, leader),
                 snapshot=contents.meta,
                 leader_check=leader_check,
                 members=contents.members,
                 inventory=contents.inventory,
                 verification=Verification(level=self._settings.verify, time=finished),
                 compared=False,
-                trust=self._settings.trust,
+                trust=self._settings.trusted_keys_digest,
                 locked_until=stored.locked_until,
                 tool=f"bao-backup {__version__}",
             ).of_object(contents)
@@ -211,8 +224,8 @@ class BackupObject:
                 record_fallback(self._store, AttestationKind.FALLBACK, receipt.key, receipt, finished)
             self._put_receipt_or_delete_backup(receipt, stored)
             head = self._store.head(receipt.key)
-            if _same(stored, head):
-                if self._replaces:
+            if _etags_match(stored, head):
+                if self._replaces_existing:
                     self._verify_replacement(head, receipt)
                 return receipt
             # Another instance replaced the object after this one checked it, and may have exited since. The
@@ -227,7 +240,7 @@ class BackupObject:
                 f"{head.key} was replaced by another instance of this run: reading it"
             )
             stored = head
-            contents = read_whole(self._store, head, self._context)
+            contents = read_contents_once(self._store, head, self._context)
 
     def _compare_and_sign(self, receipt: Receipt) -> Receipt:
         """Check for losses and forks, set `previous`, and sign the receipt. All three share one listing."""
@@ -236,7 +249,7 @@ class BackupObject:
             receipt = self._watch.compare(receipt)
             backups = self._watch.backups
         if backups is None and self._signing_key is not None:
-            backups = catalogue(self._store.list(self._settings.prefix), self._settings.prefix)
+            backups = build_catalog(self._store.list(self._settings.prefix), self._settings.prefix)
         if backups is not None:
             other_keys = (backup.key for backup in good_backups(backups) if backup.key != receipt.key)
             receipt = replace(receipt, previous=next(other_keys, ""))
@@ -247,9 +260,9 @@ class BackupObject:
     def _verify_replacement(self, stored: Stored, receipt: Receipt) -> None:
         """Verify the new object and attest that. Until then, the old one's `damaged` marks apply to it."""
         try:
-            compare(receipt, read_back(self._store, stored, self._context))
+            check_against_receipt(receipt, read_fingerprint(self._store, stored, self._context))
             now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead
-            record_reading(self._store, stored, receipt.sha256, now, self._signing_key)
+            record_verification(self._store, stored, receipt.sha256, now, self._signing_key)
         except (StorageError, VerificationError) as error:
             self.warnings.append(
                 f"{stored.key} replaced a backup, but was not verified: {error.why}; run bao-backup verify"
@@ -266,7 +279,7 @@ class BackupObject:
                 self._delete_own_object(stored, "has no receipt")
             raise
         if not self._store.conditional:
-            self.warnings.append(UNCONDITIONAL)
+            self.warnings.append(NO_CONDITIONAL_WRITES_WARNING)
 
     def _may_have_receipt(self) -> bool:
         """Whether a receipt may exist: from a write whose response was lost, or from another instance."""
@@ -295,9 +308,9 @@ class BackupObject:
                 existing = self._existing_receipt()
                 if existing == receipt:
                     return  # it was written, but the response was lost
-                if existing is not None and _is_of_same_run(existing, receipt):
+                if existing is not None and _is_same_run_and_data(existing, receipt):
                     raise ObjectExistsError(doing, "another instance of this run finished first")
-                if not _same(stored, self._store.head(receipt.key)):
+                if not _etags_match(stored, self._store.head(receipt.key)):
                     raise ObjectExistsError(
                         doing, "the existing receipt belongs to a backup that replaced this one"
                     )
@@ -315,12 +328,12 @@ class BackupObject:
             return None
 
 
-def _is_of_same_run(one: Receipt, other: Receipt) -> bool:
+def _is_same_run_and_data(first: Receipt, second: Receipt) -> bool:
     """Whether two instances of one run wrote these receipts, for the same data."""
-    return (one.nonce, one.size, one.sha256) == (other.nonce, other.size, other.sha256)
+    return (first.nonce, first.size, first.sha256) == (second.nonce, second.size, second.sha256)
 
 
-def _same(stored: Stored, head: Stored) -> bool:
+def _etags_match(stored: Stored, head: Stored) -> bool:
     """Whether the ETags are equal. A missing ETag counts as a match."""
     return stored.etag is None or head.etag is None or stored.etag == head.etag
 
@@ -338,7 +351,7 @@ def confirm_listed(store: Store, prefix: str, key: str, stop: Cancellation) -> t
             return None
         if any(stored.key == key for stored in listed):
             return listed
-        stop.wait(LIST_PAUSE)
+        stop.wait(LIST_RETRY_DELAY)
     raise StorageError(
         f"list {store.location}/{prefix}",
         f"{key} was stored, but is missing from the listing, so no command can find it",

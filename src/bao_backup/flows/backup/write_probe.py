@@ -5,17 +5,17 @@ from __future__ import annotations
 from contextlib import suppress
 
 from bao_backup.core.errors.storage import BackupsMissingError, ObjectExistsError, StorageError
-from bao_backup.core.storage.objects import PROBE, probe_keys
+from bao_backup.core.storage.objects import PROBE_CONTENT, probe_keys
 from bao_backup.ports import Store
 
 #: The warning for stores that overwrite an object despite the condition.
-OVERWRITES = (
+CONDITION_IGNORED_WARNING = (
     "the store ignores conditional writes: if the same run is started twice at once, one could overwrite"
     " the other's receipt"
 )
 
 
-def try_receipt(store: Store, prefix: str, number: int, earlier: str = "") -> str:
+def probe_empty_folder(store: Store, prefix: str, number: int, earlier: str = "") -> str:
     """Write a probe into an empty folder, and delete it. Returns a warning, or "".
 
     Args:
@@ -38,30 +38,32 @@ def try_receipt(store: Store, prefix: str, number: int, earlier: str = "") -> st
     except StorageError:
         return ""  # without list permission, the backup itself is the test
     if earlier:
-        raise missing(store, prefix, earlier)
+        raise backups_missing_error(store, prefix, earlier)
     key, _ = probe_keys(prefix, number)
     try:
-        return "" if creates_once(store, key) else OVERWRITES
+        return "" if enforces_conditional_create(store, key) else CONDITION_IGNORED_WARNING
     finally:
         with suppress(StorageError):  # a later check removes it
             store.delete(key)
 
 
-def missing(store: Store, prefix: str, earlier: str) -> BackupsMissingError:
+def backups_missing_error(store: Store, prefix: str, earlier_key: str) -> BackupsMissingError:
     """Build the error for an empty folder in which the backup `earlier_key` was stored."""
     return BackupsMissingError(
         f"find any backup in {store.location}/{prefix}",
-        f"the folder is empty, but {earlier} was stored there",
+        f"the folder is empty, but {earlier_key} was stored there",
     )
 
 
-def creates_once(store: Store, key: str) -> bool:
+def enforces_conditional_create(store: Store, key: str) -> bool:
     """Create the probe twice. Returns whether the store refuses the second one. Raises StorageError."""
     with suppress(ObjectExistsError):
-        store.create(key, PROBE)
+        store.create(key, PROBE_CONTENT)
     try:
-        store.create(key, PROBE.upper())  # a retried request with the same bytes would count as written
+        store.create(
+            key, PROBE_CONTENT.upper()
+        )  # a retried request with the same bytes would count as written
     except ObjectExistsError:
         return True
-    store.create(key, PROBE)
+    store.create(key, PROBE_CONTENT)
     return False

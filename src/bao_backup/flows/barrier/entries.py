@@ -15,41 +15,41 @@ from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.entries import Entry, EntryReader, Span, SpanReader
-from bao_backup.core.snapshot.reader import INPUT_SIZE, ArchiveReader
+from bao_backup.core.snapshot.reader import SMALL_STEP_BYTES, ArchiveReader
 from bao_backup.flows.verify.damage import record_damage
-from bao_backup.flows.verify.reader import read_chunks, unknown_format, verify_listed
+from bao_backup.flows.verify.reader import read_chunks, unknown_format_error, verify_after_listing
 from bao_backup.flows.verify.source import SnapshotSource
 
 #: The first storage path after all namespaces.
-BEHIND_NAMESPACES = b"namespaces0"
+END_OF_NAMESPACES = b"namespaces0"
 #: No storage path comes after this one: they are UTF-8.
-BEHIND_ALL = b"\xff"
+END_OF_PATHS = b"\xff"
 
 
-class SnapshotReading:
+class RecordStream:
     """One pass over a snapshot. Yields its records in batches, in constant memory.
 
     The snapshot is verified at the end of the iteration, which raises the errors of `read_chunks`. Stopping
     early verifies nothing.
     """
 
-    def __init__(self, source: SnapshotSource, *, counted: bool = False) -> None:
+    def __init__(self, source: SnapshotSource, *, with_inventory: bool = False) -> None:
         """Prepare the pass. `with_inventory` fills `contents.inventory`, which takes a fifth of the time."""
         self._source = source
-        self._records = EntryReader()
+        self._reader = EntryReader()
         self._batch: list[Entry] = []
-        self._archive = ArchiveReader(on_state=self._take, counted=counted)
+        self._archive = ArchiveReader(on_state=self._on_state, with_inventory=with_inventory)
 
     def __iter__(self) -> Iterator[list[Entry]]:
         """Yield the batches, in the order of storage paths."""
         # In small pieces: data may expand by a factor of a thousand.
-        for _ in read_chunks(self._source, self._archive, piece=INPUT_SIZE):
+        for _ in read_chunks(self._source, self._archive, max_chunk_bytes=SMALL_STEP_BYTES):
             batch, self._batch = self._batch, []
             yield batch
         try:
-            self._records.finish()
+            self._reader.finish()
         except ArchiveError as error:
-            raise unknown_format(self._source, error) from error
+            raise unknown_format_error(self._source, error) from error
 
     @property
     def contents(self) -> Contents:
@@ -61,20 +61,22 @@ class SnapshotReading:
         """`SHA256SUMS.sealed`, which the seal's key decrypts. Only available after the last batch."""
         return self._archive.sealed_sums
 
-    def _take(self, piece: bytes) -> None:
-        self._batch += self._records.feed(piece)
+    def _on_state(self, piece: bytes) -> None:
+        self._batch += self._reader.feed(piece)
 
 
 def read_until(source: SnapshotSource, end: bytes) -> Iterator[Entry]:
     """Yield the records before the storage path `end`. The rest is not read, so nothing is verified."""
-    for batch in SnapshotReading(source):
+    for batch in RecordStream(source):
         for entry in batch:
             if entry[0] >= end:
                 return
             yield entry
 
 
-def skim(source: SnapshotSource, wanted: Callable[[bytes, bytes], bool]) -> Iterator[list[Entry]]:
+def read_matching_batches(
+    source: SnapshotSource, wanted: Callable[[bytes, bytes], bool]
+) -> Iterator[list[Entry]]:
     """Read and verify a whole snapshot, but parse and yield only the batches that `wanted` selects.
 
     `wanted` is called with the first and the last storage path of a batch, after the previous batch was
@@ -85,21 +87,23 @@ def skim(source: SnapshotSource, wanted: Callable[[bytes, bytes], bool]) -> Iter
     def on_state(piece: bytes) -> None:
         reader.feed(piece)
 
-    for _ in read_chunks(source, ArchiveReader(on_state=on_state, counted=False), piece=INPUT_SIZE):
+    for _ in read_chunks(
+        source, ArchiveReader(on_state=on_state, with_inventory=False), max_chunk_bytes=SMALL_STEP_BYTES
+    ):
         spans, reader.spans = reader.spans, []
-        yield from (_parse(source, span) for span in spans if wanted(span.first, span.last))
+        yield from (_parse_span(source, span) for span in spans if wanted(span.first, span.last))
     try:
         reader.finish()
     except ArchiveError as error:
-        raise unknown_format(source, error) from error
+        raise unknown_format_error(source, error) from error
 
 
-def _parse(source: SnapshotSource, span: Span) -> list[Entry]:
+def _parse_span(source: SnapshotSource, span: Span) -> list[Entry]:
     try:
         return span.entries()
     except ArchiveError as error:
-        verify_listed(source)
-        raise unknown_format(source, error) from error
+        verify_after_listing(source)
+        raise unknown_format_error(source, error) from error
 
 
 def confirm_damage(source: SnapshotSource, records: Mapping[bytes, bytes], why: str) -> BaoBackupError:
@@ -110,7 +114,7 @@ def confirm_damage(source: SnapshotSource, records: Mapping[bytes, bytes], why: 
     """
     doing = f"open {source.name}"
     source.context.reporter.report(f"{why}: reading all of {source.name} to confirm")
-    reread = {path: value for batch in SnapshotReading(source) for path, value in batch if path in records}
+    reread = {path: value for batch in RecordStream(source) for path, value in batch if path in records}
     if reread != records:
         return ReadingsDifferError(doing, f"not checked: {why}, but a second read did not confirm it")
     return record_damage(source, RecordsUnreadableError(doing, why))

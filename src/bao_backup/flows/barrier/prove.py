@@ -10,11 +10,11 @@ from bao_backup.core.errors.keys import ArchiveForgedError, KeysUnusableError, R
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Contents
-from bao_backup.core.snapshot.members import META, STATE, read_sums
+from bao_backup.core.snapshot.members import META, STATE, parse_sums
 from bao_backup.core.snapshot.seal_blob import read_seal_blobs
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.core.values import Value
-from bao_backup.flows.barrier.entries import SnapshotReading
+from bao_backup.flows.barrier.entries import RecordStream
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.verify.damage import clear_damage, record_damage
 from bao_backup.flows.verify.source import SnapshotSource
@@ -29,7 +29,7 @@ class ProvenBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     records: OpenedRecords
 
 
-def prove(source: SnapshotSource, unsealed: Unsealed, *, counted: bool = False) -> ProvenBackup:
+def prove(source: SnapshotSource, unsealed: Unsealed, *, with_inventory: bool = False) -> ProvenBackup:
     """Decrypt every record, and verify the sealed checksums.
 
     `with_inventory` adds an inventory to the contents. Records that cannot be decrypted are only counted: see
@@ -37,9 +37,9 @@ def prove(source: SnapshotSource, unsealed: Unsealed, *, counted: bool = False) 
     """
     source.context.reporter.report("the keys open the root key and the keyring; opening every record")
     opener = RecordOpener(unsealed.keyrings)
-    stream = SnapshotReading(source, counted=counted)
+    stream = RecordStream(source, with_inventory=with_inventory)
     for batch in stream:
-        opener.take(batch)
+        opener.feed(batch)
     check_origin(source, stream, unsealed)
     records = opener.finish()
     _clear_damage(source, records)
@@ -53,18 +53,18 @@ def prove(source: SnapshotSource, unsealed: Unsealed, *, counted: bool = False) 
 def raise_if_unreadable(source: SnapshotSource, records: OpenedRecords) -> None:
     """If records failed their authentication, record the damage and raise RecordsUnreadableError."""
     if records.unreadable:
-        why = f"authentication failed for {count_in_words(records.unreadable, 'record')}"
+        why = f"authentication failed for {format_count(records.unreadable, 'record')}"
         raise record_damage(source, RecordsUnreadableError(f"open every record of {source.name}", why))
 
 
-def check_origin(source: SnapshotSource, reading: SnapshotReading, unsealed: Unsealed) -> None:
+def check_origin(source: SnapshotSource, stream: RecordStream, unsealed: Unsealed) -> None:
     """Compare the archive's checksums with those that the cluster sealed. Anyone can forge the plain ones.
 
     Marks the backup as damaged and raises ArchiveForgedError if they differ. Raises KeysUnusableError if they
     were sealed with a different key than the root key, and that key was not provided.
     """
     doing = f"verify {source.stored.key} against its sealed checksums"
-    blobs = read_seal_blobs(reading.sealed_sums)
+    blobs = read_seal_blobs(stream.sealed_sums)
     plaintext = unsealed.seal_key.decrypt(blobs)
     sums_key_ids = {blob.key_id for blob in blobs if blob.key_id}
     other_ids = sums_key_ids - {blob.key_id for blob in unsealed.barrier.blobs}
@@ -79,16 +79,16 @@ def check_origin(source: SnapshotSource, reading: SnapshotReading, unsealed: Uns
     why = (
         "the cluster's keys do not decrypt the checksums"
         if plaintext is None
-        else _compare_sums(plaintext, reading.contents)
+        else _describe_sums_mismatch(plaintext, stream.contents)
     )
     if why:
         raise record_damage(source, ArchiveForgedError(doing, why))
 
 
-def _compare_sums(text: bytes, contents: Contents) -> str:
+def _describe_sums_mismatch(plaintext: bytes, contents: Contents) -> str:
     """Return why the decrypted checksums are not the archive's, or "" if they are."""
     try:
-        sums = read_sums(text)
+        sums = parse_sums(plaintext)
     except ArchiveError:
         return "the sealed data is not a list of checksums"
     matches = sums == {name: contents.members[name] for name in (META, STATE)}

@@ -15,7 +15,7 @@ from bao_backup import __version__
 from bao_backup.core.attestations.opened import OpenedRecords
 from bao_backup.core.attestations.predicates import ResealedBackup
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey
-from bao_backup.core.barrier.reseal import ShamirSeal, with_replaced
+from bao_backup.core.barrier.reseal import ShamirSeal, apply_replacements
 from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT
 from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.names import (
@@ -31,9 +31,9 @@ from bao_backup.core.catalog.receipt import (
     Receipt,
     Verification,
     adopted_receipt,
+    build_cluster_identity,
     encode_receipt,
-    identity_of,
-    stored_as,
+    stored_fingerprint,
 )
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -45,21 +45,21 @@ from bao_backup.core.snapshot.entries import Entry
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.flows.attestations.statements import attest
-from bao_backup.flows.barrier.entries import SnapshotReading
+from bao_backup.flows.barrier.entries import RecordStream
 from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
 from bao_backup.flows.barrier.unseal import Unsealed
-from bao_backup.flows.storage.read import read_back
-from bao_backup.flows.targets.recipients import proven_recipients, seems_encrypted
+from bao_backup.flows.storage.read import read_fingerprint
+from bao_backup.flows.targets.recipients import confirmed_recipients, seems_encrypted
 from bao_backup.flows.transfer.age import can_decrypt
-from bao_backup.flows.transfer.pipeline import Proven
+from bao_backup.flows.transfer.pipeline import VerifiedStream
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports import Store
 
 #: Encrypted values cannot be compressed. Since OpenBao 2.6, servers do not compress snapshots either.
-_STORED = 0
+_NO_COMPRESSION = 0
 
 
 class ResealedArchive(NamedTuple):
@@ -82,7 +82,7 @@ def reseal(
     source: SnapshotSource,
     unsealed: Unsealed,
     seal: ShamirSeal,
-    changed: Mapping[bytes, bytes | None] = MappingProxyType({}),
+    overrides: Mapping[bytes, bytes | None] = MappingProxyType({}),
 ) -> ResealedArchive:
     """Verify the backup, and return its copy with the new seal. The copy reads the backup twice more.
 
@@ -91,33 +91,33 @@ def reseal(
     Raises ArchiveForgedError or RecordsUnreadableError, since a copy would hide these problems, and
     SealUnsupportedError if the copy would still need the former seal. Unknown records are copied unchanged.
     """
-    proven = prove_all(source, unsealed)
+    proven = prove_all_readable(source, unsealed)
     if proven.records.seal_wrapped:
-        count = count_in_words(proven.records.seal_wrapped, "record")
+        count = format_count(proven.records.seal_wrapped, "record")
         why = f"Vault Enterprise's seal wrap, which is not supported, protects {count}"
         raise SealUnsupportedError(f"reseal {source.stored.key}", why, hint=SEAL_WRAP_HINT)
-    build = partial(_copy, source, unsealed, seal, proven.contents.meta, changed)
+    build = partial(_build_copy, source, unsealed, seal, proven.contents.meta, overrides)
     return ResealedArchive(source.stored.key, proven.contents, build, proven.records)
 
 
-def _copy(
+def _build_copy(
     source: SnapshotSource,
     unsealed: Unsealed,
     seal: ShamirSeal,
     meta: SnapshotMeta,
-    changed: Mapping[bytes, bytes | None],
+    overrides: Mapping[bytes, bytes | None],
 ) -> Iterator[bytes]:
     root_key_blob = unsealed.seal_key.decrypt(unsealed.barrier.blobs)
     if root_key_blob is None:
         raise KeysRefusedError(f"open {source.stored.key}", "the seal's key no longer opens the backup")
     replacements = {
-        **seal.replace_records(unsealed.barrier, root_key_blob, unsealed.keyrings.root),
-        **changed,
+        **seal.replacements(unsealed.barrier, root_key_blob, unsealed.keyrings.root),
+        **overrides,
     }
 
     def records() -> Iterator[Entry]:
-        batches = SnapshotReading(source)
-        return with_replaced((entry for batch in batches for entry in batch), replacements)
+        batches = RecordStream(source)
+        return apply_replacements((entry for batch in batches for entry in batch), replacements)
 
     source.context.reporter.report("writing the copy under the new seal")
     yield from build_archive(
@@ -127,25 +127,25 @@ def _copy(
         servers=meta.servers,
         configuration_index=meta.configuration_index,
         sealed=seal.seal_sums,
-        level=_STORED,
+        level=_NO_COMPRESSION,
     )
 
 
-def prove_all(source: SnapshotSource, unsealed: Unsealed) -> ProvenBackup:
+def prove_all_readable(source: SnapshotSource, unsealed: Unsealed) -> ProvenBackup:
     """Decrypt the whole backup. Raises RecordsUnreadableError if some records cannot be decrypted."""
-    proven = prove(source, unsealed, counted=True)
+    proven = prove(source, unsealed, with_inventory=True)
     raise_if_unreadable(source, proven.records)
     return proven
 
 
-def recipients_of_copy(source: SnapshotSource, store: Store, prefix: str) -> tuple[str, ...]:
+def inherit_recipients(source: SnapshotSource, store: Store, prefix: str) -> tuple[str, ...]:
     """Return the original backup's age recipients, for a copy in a target that configures none.
 
     Raises ConfigurationError if the copy would be unencrypted, although the backup or the target is
     encrypted.
     """
     if is_encrypted(source.stored.key):
-        if recipients := proven_recipients(source.receipt, source.context.identities):
+        if recipients := confirmed_recipients(source.receipt, source.context.identities):
             return recipients
         why = "the backup is encrypted, but no receipt lists the recipients for its copy"
     elif seems_encrypted(store, prefix):
@@ -181,7 +181,7 @@ def store_copy(
             raise ObjectExistsError(f"write {store.location}/{existing_key}", why, hint=hint)
     _, contents = writer.write(key, lambda: _with_contents(copy.chunks))
     try:
-        proven = _prove_stored(writer, store.head(key), copy, contents, prove_copy)
+        proven = _verify_stored_copy(writer, store.head(key), copy, contents, prove_copy)
     except BaoBackupError:
         try:
             store.delete(key)
@@ -197,7 +197,7 @@ def store_copy(
     receipt = adopted_receipt(
         key,
         contents if writer.recipients else proven.contents,
-        identity_of(namespace, cluster, None),
+        build_cluster_identity(namespace, cluster, None),
         Verification(level=VerifyLevel.FULL, time=context.clock.now()),
         tool,
     )
@@ -205,7 +205,7 @@ def store_copy(
     return receipt
 
 
-def _prove_stored(
+def _verify_stored_copy(
     writer: SnapshotWriter,
     stored: Stored,
     copy: ResealedArchive,
@@ -221,16 +221,18 @@ def _prove_stored(
     context = writer.context
     if not writer.recipients or can_decrypt(context.identities, writer.recipients):
         return prove_copy(SnapshotSource(store, stored, context))
-    rebuilt = _BuiltCopy(replace(stored, key=plain_key(stored.key), size=sent.size), copy.build)
+    rebuilt = _OnDemandCopy(replace(stored, key=plain_key(stored.key), size=sent.size), copy.build)
     proven = prove_copy(SnapshotSource(rebuilt, rebuilt.stored, context))
-    if proven.contents.sha256 != sent.sha256 or read_back(store, stored, context) != stored_as(sent):
+    if proven.contents.sha256 != sent.sha256 or read_fingerprint(
+        store, stored, context
+    ) != stored_fingerprint(sent):
         why = "the stored object differs from the copy that the new keys opened"
         raise StoredDiffersError(f"verify {store.location}/{stored.key}", why, hint="reseal the backup again")
     return proven
 
 
 @dataclass(frozen=True)
-class _BuiltCopy:
+class _OnDemandCopy:
     """A `Readable` that builds the copy for each read, so that no plain snapshot reaches a disk."""
 
     stored: Stored
@@ -247,7 +249,7 @@ class _BuiltCopy:
         yield self.stored
 
 
-def _with_contents(chunks: Iterator[bytes]) -> Proven:
+def _with_contents(chunks: Iterator[bytes]) -> VerifiedStream:
     """Yield the chunks while verifying them as an archive, and finally yield its contents."""
     archive = ArchiveReader()
     for chunk in chunks:

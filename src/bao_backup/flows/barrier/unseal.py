@@ -14,9 +14,9 @@ from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyring, Keyrings
 from bao_backup.core.barrier.mounts import MountCollector
 from bao_backup.core.barrier.sealed import BarrierCollector, SealedBarrier, check_supported, open_barrier
 from bao_backup.core.errors.keys import KeysRefusedError, RecordsUnreadableError, SecretNotInBackupError
-from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY
-from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, confirm_damage, read_until
-from bao_backup.flows.verify.reader import unless_damaged
+from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_CONFIG_KEY
+from bao_backup.flows.barrier.entries import END_OF_NAMESPACES, confirm_damage, read_until
+from bao_backup.flows.verify.reader import verify_on_error
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports import SealKey
 
@@ -24,7 +24,7 @@ from bao_backup.ports import SealKey
 #: describe the seal.
 FindSealKey = Callable[[SealedBarrier], SealKey | None]
 #: All records of a barrier are stored before this path.
-_BEHIND = b"core/shamir-kek"
+_END_OF_BARRIER_RECORDS = b"core/shamir-kek"
 
 
 class OpenNamespace(NamedTuple):
@@ -54,8 +54,8 @@ class Unsealed:
 def read_barrier(source: SnapshotSource) -> SealedBarrier:
     """Read the stored barrier of the root namespace, from the beginning of the snapshot only."""
     collector = BarrierCollector()
-    for path, value in read_until(source, _BEHIND):
-        collector.take(path, value)
+    for path, value in read_until(source, _END_OF_BARRIER_RECORDS):
+        collector.add(path, value)
     check_supported(collector.root, f"open {source.stored.key}")
     return collector.root
 
@@ -72,14 +72,14 @@ def unseal(
     for wrong keys, SealUnsupportedError, and the errors of `confirm_damage` for a damaged keyring.
     """
     barrier = read_barrier(source)
-    seal_key, keyring = _open(source, barrier, find_seal_key, aes, "its root key")
+    seal_key, keyring = _unseal_barrier(source, barrier, find_seal_key, aes, "its root key")
     keyrings = [keyring]
     opened = {}
     # Parents first: the data about their children is behind their barrier.
     for path in sorted(namespaces, key=lambda path: path.count("/")):
-        child = _read_namespace(source, Keyrings(keyrings), path)
+        child = _read_namespace_barrier(source, Keyrings(keyrings), path)
         if child is not None:
-            key, keyring = _open(
+            key, keyring = _unseal_barrier(
                 source, child, namespaces[path], aes, f"the root key of the namespace {path}"
             )
             keyrings.append(keyring)
@@ -97,18 +97,18 @@ def check_namespaces(
         if not any(path in unsealed.namespaces for unsealed in opened):
             why = "no such namespace has its own seal, or the keys of its parent were not provided"
             hint = "to list the sealed namespaces, omit --namespace-keys and run bao-backup secrets list"
-            with unless_damaged(sources[-1], SecretNotInBackupError):
+            with verify_on_error(sources[-1], SecretNotInBackupError):
                 raise SecretNotInBackupError(f"open the namespace {path}", why, hint=hint)
 
 
-def _open(
-    source: SnapshotSource, barrier: SealedBarrier, find_seal_key: FindSealKey, aes: AesGcm, what: str
+def _unseal_barrier(
+    source: SnapshotSource, barrier: SealedBarrier, find_seal_key: FindSealKey, aes: AesGcm, description: str
 ) -> tuple[SealKey, Keyring]:
     """Find a barrier's seal key, and open its keyring. `description` names its root key in errors."""
     seal_key = find_seal_key(barrier)
     plaintext = None if seal_key is None else seal_key.decrypt(barrier.blobs)
     if seal_key is None or plaintext is None:
-        raise KeysRefusedError(f"open {source.stored.key}", f"these keys do not open {what}")
+        raise KeysRefusedError(f"open {source.stored.key}", f"these keys do not open {description}")
     try:
         return seal_key, open_barrier(barrier, plaintext, aes)
     except RecordsUnreadableError as error:
@@ -117,19 +117,19 @@ def _open(
         raise confirm_damage(source, records, error.why) from None
 
 
-def _read_namespace(source: SnapshotSource, keyrings: Keyrings, path: str) -> SealedBarrier | None:
+def _read_namespace_barrier(source: SnapshotSource, keyrings: Keyrings, path: str) -> SealedBarrier | None:
     """Read a sealable namespace's barrier, and decrypt its seal configuration. None if it has no barrier."""
     barriers = BarrierCollector()
     mounts = MountCollector()
-    for storage_path, value in read_until(source, BEHIND_NAMESPACES):
-        barriers.take(storage_path, value)
+    for storage_path, value in read_until(source, END_OF_NAMESPACES):
+        barriers.add(storage_path, value)
         plaintext = keyrings.decrypt(storage_path, value) if mounts.wants(storage_path) else None
         if plaintext is not None:
-            mounts.take(storage_path, plaintext)
+            mounts.add(storage_path, plaintext)
     prefix = mounts.namespaces.get(path)
     barrier = None if prefix is None else barriers.barriers.get(prefix)
-    if prefix is None or barrier is None or not barrier.is_whole:
+    if prefix is None or barrier is None or not barrier.is_complete:
         return None
     check_supported(barrier, f"open the namespace {path}")
-    config = keyrings.decrypt(prefix + SEAL_KEY, barrier.seal_config)
+    config = keyrings.decrypt(prefix + SEAL_CONFIG_KEY, barrier.seal_config)
     return replace(barrier, seal_config=config or b"")

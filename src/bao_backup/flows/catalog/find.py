@@ -16,24 +16,24 @@ from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.name_matching import (
-    backup_path,
     describe_candidates,
     find_backups,
     is_id_prefix,
-    key_in,
+    parse_backup_path,
+    qualify_key,
     similar_backups,
 )
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES, is_encrypted, plain_key, stored_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import (
-    candidates,
     describe_moved,
-    describe_newer,
+    describe_skipped_newer,
     good_backups,
+    latest_candidates,
 )
-from bao_backup.core.catalog.unmanaged import is_backup_key, possible_keys
+from bao_backup.core.catalog.unmanaged import foreign_key_candidates, is_backup_key
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
@@ -44,21 +44,21 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import count_in_words
-from bao_backup.flows.attestations.signatures import signer_of
-from bao_backup.flows.catalog.latest_checks import describe_fuller, find_fork
+from bao_backup.core.text import format_count
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.catalog.latest_checks import describe_missing_data, find_fork
 from bao_backup.flows.storage.read import Readable, read_receipt
 from bao_backup.ports import Reporter
 
 LATEST = "latest"
 OLDEST = "oldest"
 RANDOM = "random"
-_IF_MOVED = "if the backup was moved here, use its key in this folder: {}"
+_MOVED_HINT = "if the backup was moved here, use its key in this folder: {}"
 
 #: How many objects are listed. A shared bucket may hold millions.
-_MAX_OBJECTS = 2000
+_MAX_LISTED_OBJECTS = 2000
 #: How many folders a message names.
-_MAX_NAMED = 5
+_MAX_NAMED_FOLDERS = 5
 
 
 def find_backup(
@@ -86,31 +86,35 @@ def find_backup(
         ConfigurationError: several backups match.
     """
     is_keyword = key in {LATEST, OLDEST, RANDOM}
-    matches = _choose(store, backups, key, trusted, reporter) if is_keyword else find_backups(backups, key)
+    matches = (
+        _select_by_keyword(store, backups, key, trusted, reporter)
+        if is_keyword
+        else find_backups(backups, key)
+    )
     doing = f"find the backup {key} in {store.location}/{prefix}"
     if not matches:
-        raise _not_found(store, prefix, backups, key, doing)
-    backup = only_match(matches, doing)
+        raise _not_found_error(store, prefix, backups, key, doing)
+    backup = require_single_match(matches, doing)
     if backup.damaged:
         reporter.report(f"warning: {backup.key} is recorded as damaged")
     return backup
 
 
-def _not_found(
+def _not_found_error(
     store: Readable, prefix: str, backups: Sequence[StoredBackup], key: str, doing: str
 ) -> ObjectNotFoundError:
     """Build the error for a name that matches nothing. Its hint names what the target has instead."""
     is_keyword = key in {LATEST, OLDEST, RANDOM}
-    among = f"among {count_in_words(len(backups), 'backup')}"
+    among = f"among {format_count(len(backups), 'backup')}"
     why = f"no good backup {among}" if is_keyword else f"no backup has this name {among}"
     # A key from a log or a notification has the prefix of the folder that the backup was made in.
-    folder, _, name = (backup_path(key) or key).rpartition("/")
+    folder, _, name = (parse_backup_path(key) or key).rpartition("/")
     if folder and (same_name := find_backups(backups, name)):
-        return ObjectNotFoundError(doing, why, hint=_IF_MOVED.format(same_name[0].key))
+        return ObjectNotFoundError(doing, why, hint=_MOVED_HINT.format(same_name[0].key))
     if not is_keyword:
-        hint = describe_nearby(store, prefix, name)
+        hint = describe_nearby_folders(store, prefix, name)
     elif not backups:
-        hint = describe_nearby(store, prefix)
+        hint = describe_nearby_folders(store, prefix)
     else:
         hint = ""
     if not hint and not is_keyword and key.lower() in {LATEST, OLDEST, RANDOM}:
@@ -120,17 +124,17 @@ def _not_found(
     return ObjectNotFoundError(doing, why, hint=hint or "bao-backup list shows the backups")
 
 
-def only_match(found: Sequence[StoredBackup], doing: str) -> StoredBackup:
+def require_single_match(matches: Sequence[StoredBackup], doing: str) -> StoredBackup:
     """Return the only backup among the matches. Raises ConfigurationError if there are several."""
-    count = len({plain_key(backup.key) for backup in found})
+    count = len({plain_key(backup.key) for backup in matches})
     if count > 1:
-        why = f"{count} backups match: {describe_candidates(found)}"
+        why = f"{count} backups match: {describe_candidates(matches)}"
         raise ConfigurationError(doing, why, hint="name one of them")
     # A target may have one backup both plain and encrypted.
-    return next((backup for backup in found if backup.good), found[0])
+    return next((backup for backup in matches if backup.good), matches[0])
 
 
-def native_first(
+def read_candidate_receipts(
     store: Readable, backups: Iterable[StoredBackup], warn: Callable[[str], None]
 ) -> Iterator[tuple[StoredBackup, Receipt | BaoBackupError]]:
     """Yield the candidates for "latest", each with its receipt or the error from reading it.
@@ -158,16 +162,18 @@ def native_first(
         yield backup, receipt
 
 
-def checked_receipt(store: Readable, read: Receipt | BaoBackupError, trusted: Sequence[PublicKey]) -> Receipt:
+def require_valid_receipt(
+    store: Readable, result: Receipt | BaoBackupError, trusted: Sequence[PublicKey]
+) -> Receipt:
     """Return the receipt that `read_candidate_receipts` yielded, or raise the error that it yielded.
 
     With `trusted` keys, also verify the signature. Raises like `verify_receipt_signature` then.
     """
-    if isinstance(read, BaoBackupError):
-        raise read
+    if isinstance(result, BaoBackupError):
+        raise result
     if trusted:
-        signer_of(store, read, trusted)
-    return read
+        verify_receipt_signature(store, result, trusted)
+    return result
 
 
 def complete_key(
@@ -178,8 +184,8 @@ def complete_key(
     Only a partial name needs a LIST. It may also name another tool's snapshot, as in `find_foreign_object`.
     Raises like `find_backup`.
     """
-    if "/" in key or not _is_found(store, key):  # an OpenBaoRestore may give the name alone
-        key = key_in(prefix, key).removeprefix(f"{store.location}/")
+    if "/" in key or not _exists(store, key):  # an OpenBaoRestore may give the name alone
+        key = qualify_key(prefix, key).removeprefix(f"{store.location}/")
     folder, _, name = key.rpartition("/")
     if is_backup_key(key):
         if folder != prefix:
@@ -187,37 +193,37 @@ def complete_key(
         return key
     text = name if folder == prefix else key
     if folder == prefix and not name.endswith(BACKUP_SUFFIXES):
-        backups = catalogue(store.list(prefix), prefix)
-        return find_readable(store, prefix, backups, text, trusted, reporter).key
-    foreign = find_other(store, prefix, text)
+        backups = build_catalog(store.list(prefix), prefix)
+        return find_backup_or_foreign(store, prefix, backups, text, trusted, reporter).key
+    foreign = find_foreign_object(store, prefix, text)
     if foreign is None and folder == prefix:
         with suppress(StorageDeniedError):  # reading the key reports what is missing
-            backups = catalogue(store.list(prefix), prefix)
+            backups = build_catalog(store.list(prefix), prefix)
             return find_backup(store, prefix, backups, text, trusted, reporter).key
     return foreign.key if foreign else key
 
 
-def find_twin(store: Readable, prefix: str, key: str) -> str:
+def find_encryption_variant(store: Readable, prefix: str, key: str) -> str:
     """If `key` is missing but its encrypted or plain variant exists, return that key. Otherwise "".
 
     A backup has one name, whether a target encrypts it or not.
     """
-    key = key_in(prefix, key).removeprefix(f"{store.location}/")
-    if not is_backup_key(key) or _is_found(store, key):
+    key = qualify_key(prefix, key).removeprefix(f"{store.location}/")
+    if not is_backup_key(key) or _exists(store, key):
         return ""
     variant = stored_key(key, encrypted=not is_encrypted(key))
-    return variant if _is_found(store, variant) else ""
+    return variant if _exists(store, variant) else ""
 
 
 def _raise_if_moved(store: Readable, prefix: str, key: str) -> None:
     """Raise ObjectNotFoundError if `key` is missing, but the folder `prefix` has a backup of that name."""
     moved = f"{prefix}/{key.rpartition('/')[2]}"
-    if _is_found(store, moved) and not _is_found(store, key):
+    if _exists(store, moved) and not _exists(store, key):
         doing = f"find the backup {key} in {store.location}"
-        raise ObjectNotFoundError(doing, "no backup has this key", hint=_IF_MOVED.format(moved))
+        raise ObjectNotFoundError(doing, "no backup has this key", hint=_MOVED_HINT.format(moved))
 
 
-def _is_found(store: Readable, key: str) -> bool:
+def _exists(store: Readable, key: str) -> bool:
     # Least-privilege credentials are denied outside the cluster's folder, even for a missing object.
     try:
         store.head(key)
@@ -226,7 +232,7 @@ def _is_found(store: Readable, key: str) -> bool:
     return True
 
 
-def find_readable(
+def find_backup_or_foreign(
     store: Readable,
     prefix: str,
     backups: Sequence[StoredBackup],
@@ -238,7 +244,7 @@ def find_readable(
     # An object with exactly this name wins over a backup whose ID only starts with it.
     foreign = None
     if is_id_prefix(key) or not find_backups(backups, key):
-        foreign = find_other(store, prefix, key)
+        foreign = find_foreign_object(store, prefix, key)
     if foreign is None:
         return find_backup(store, prefix, backups, key, trusted, reporter)
     return StoredBackup(
@@ -246,7 +252,7 @@ def find_readable(
     )
 
 
-def find_other(store: Readable, prefix: str, text: str) -> Stored | None:
+def find_foreign_object(store: Readable, prefix: str, text: str) -> Stored | None:
     """Return the metadata of another tool's object that `text` names, or None.
 
     The name is tried in the cluster's folder `prefix`, below the target's path prefix, and as a full key.
@@ -255,7 +261,7 @@ def find_other(store: Readable, prefix: str, text: str) -> Stored | None:
         return None
     text = text.removeprefix(f"{store.location}/").strip("/")
     path_prefix = "/".join(prefix.split("/")[:-2])
-    for key in possible_keys(text, prefix, path_prefix):
+    for key in foreign_key_candidates(text, prefix, path_prefix):
         # Least-privilege credentials are denied outside the cluster's folder, even for a missing object.
         with suppress(ObjectNotFoundError, StorageDeniedError, ConfigurationError):
             return store.head(key)
@@ -271,9 +277,11 @@ def find_newest(
     StorageError, and ReceiptVersionError for a receipt of a later release.
     """
     rejections: list[str] = []
-    for backup, result in native_first(store, candidates(backups, now), lambda _warning: None):
+    for backup, result in read_candidate_receipts(
+        store, latest_candidates(backups, now), lambda _warning: None
+    ):
         try:
-            receipt = checked_receipt(store, result, trusted)
+            receipt = require_valid_receipt(store, result, trusted)
         except ReceiptVersionError:
             raise
         except ObjectArchivedError:
@@ -287,31 +295,31 @@ def find_newest(
     return None, rejections
 
 
-def _choose(
+def _select_by_keyword(
     store: Readable,
     backups: Sequence[StoredBackup],
-    word: str,
+    keyword: str,
     trusted: Sequence[PublicKey],
     reporter: Reporter,
 ) -> tuple[StoredBackup, ...]:
     """Select the "latest", "oldest" or a "random" good backup. The tuple is empty if there is none."""
     good = list(good_backups(backups))
     readable = [backup for backup in good if not backup.archived]
-    if word != LATEST and readable and readable != good:
-        reporter.report(f"{word}: skipped {count_in_words(len(good) - len(readable), 'archived backup')}")
+    if keyword != LATEST and readable and readable != good:
+        reporter.report(f"{keyword}: skipped {format_count(len(good) - len(readable), 'archived backup')}")
         good = readable
-    if word == OLDEST:
+    if keyword == OLDEST:
         good.reverse()
-    elif word == RANDOM:
+    elif keyword == RANDOM:
         random.shuffle(good)
-    if word != LATEST:
+    if keyword != LATEST:
         return _first_trusted(store, good, trusted, reporter) if trusted else tuple(good[:1])
-    selected = _latest(store, good, trusted, reporter)
+    selected = _select_latest(store, good, trusted, reporter)
     for chosen in selected:
         fork = find_fork(store, chosen, backups)
         for warning in (
-            *describe_newer(chosen, backups),
-            describe_fuller(store, chosen, backups),
+            *describe_skipped_newer(chosen, backups),
+            describe_missing_data(store, chosen, backups),
             fork.warning if fork else "",
         ):
             if warning:
@@ -319,17 +327,19 @@ def _choose(
     return selected
 
 
-def _latest(
+def _select_latest(
     store: Readable, good: Iterable[StoredBackup], trusted: Sequence[PublicKey], reporter: Reporter
 ) -> tuple[StoredBackup, ...]:
     """Select the newest trusted backup, preferring one that was not moved. Empty if there is none.
 
     Without trusted keys, a backup with an unreadable receipt qualifies, too: its reader reports the problem.
     """
-    for backup, result in native_first(store, good, lambda warning: reporter.report(f"warning: {warning}")):
+    for backup, result in read_candidate_receipts(
+        store, good, lambda warning: reporter.report(f"warning: {warning}")
+    ):
         try:
             if trusted:
-                checked_receipt(store, result, trusted)
+                require_valid_receipt(store, result, trusted)
         except VerificationError as error:
             reporter.report(f"warning: skipped the backup {backup.key}: {error.why}")
         else:
@@ -342,7 +352,7 @@ def _first_trusted(
 ) -> tuple[StoredBackup, ...]:
     for backup in backups:
         try:
-            signer_of(store, read_receipt(store, backup.key), trusted)
+            verify_receipt_signature(store, read_receipt(store, backup.key), trusted)
         except VerificationError as error:
             reporter.report(f"warning: skipped the backup {backup.key}: {error.why}")
         else:
@@ -350,18 +360,18 @@ def _first_trusted(
     return ()
 
 
-def backups_by_folder(store: Readable, below: str) -> dict[str, tuple[StoredBackup, ...]]:
+def backups_by_folder(store: Readable, prefix: str) -> dict[str, tuple[StoredBackup, ...]]:
     """Group the backups at the start of one LIST by folder. If the LIST fails, the result is partial."""
     objects: dict[str, list[Stored]] = defaultdict(list)
     with suppress(StorageError):  # least-privilege credentials list only their own folder
-        for stored in islice(store.list(below), _MAX_OBJECTS):
-            if backup_path(stored.key):
+        for stored in islice(store.list(prefix), _MAX_LISTED_OBJECTS):
+            if parse_backup_path(stored.key):
                 objects[stored.key.rpartition("/")[0]].append(stored)
-    catalogs = {folder: catalogue(contents, folder) for folder, contents in objects.items()}
+    catalogs = {folder: build_catalog(contents, folder) for folder, contents in objects.items()}
     return {folder: backups for folder, backups in catalogs.items() if backups}
 
 
-def describe_nearby(store: Readable, prefix: str, name: str = "") -> str:
+def describe_nearby_folders(store: Readable, prefix: str, name: str = "") -> str:
     """Return a hint naming other folders with the backup `name` (by default: any backup). May be empty."""
     path_prefix = "/".join(prefix.split("/")[:-2])
     folders = [
@@ -372,10 +382,10 @@ def describe_nearby(store: Readable, prefix: str, name: str = "") -> str:
     if not folders:
         return ""
     locations = [f"{store.location}/{folder}".removesuffix("/") for folder in folders]
-    more = f" and {len(locations) - _MAX_NAMED} more" if len(locations) > _MAX_NAMED else ""
+    more = f" and {len(locations) - _MAX_NAMED_FOLDERS} more" if len(locations) > _MAX_NAMED_FOLDERS else ""
     subject = "a backup of this name is" if name else "there are backups"
     if folders == [path_prefix]:
         return (
             f"{subject} directly in {locations[0]}: remove NAMESPACE/NAME from the end of the target's path"
         )
-    return f"{subject} in {', '.join(locations[:_MAX_NAMED])}{more}: select that cluster and target"
+    return f"{subject} in {', '.join(locations[:_MAX_NAMED_FOLDERS])}{more}: select that cluster and target"

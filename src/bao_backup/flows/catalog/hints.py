@@ -7,7 +7,7 @@ from typing import Protocol
 from bao_backup.core.catalog.backups import StoredBackup
 
 
-class Advice(Protocol):
+class LookupHints(Protocol):
     """Builds next-step hints for one interface: the command line, a document or the API."""
 
     def read_from(self, target: str) -> str:
@@ -23,7 +23,7 @@ class Advice(Protocol):
         ...
 
 
-class DocumentAdvice:
+class DocumentLookupHints:
     """Hints that name the fields of an OpenBaoRestore."""
 
     def read_from(self, target: str) -> str:

@@ -14,19 +14,19 @@ from typing import NamedTuple
 from bao_backup.core.attestations.predicates import ForkedBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.catalog.listing import age_sort_key
+from bao_backup.core.catalog.names import parse_attestation_keys
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.restore import BackupUnexpectedError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT, lost_areas, lost_since
-from bao_backup.core.text import count_in_words
-from bao_backup.flows.attestations.signatures import signer_of
-from bao_backup.flows.attestations.statements import read_statement
-from bao_backup.flows.catalog.hints import Advice
+from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT, losses_since_peaks, lost_areas
+from bao_backup.core.text import format_count
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.attestations.statements import read_attestation
+from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.retention.holds import describe_fork
 from bao_backup.flows.storage.read import Readable, read_receipt
 
@@ -38,7 +38,7 @@ class Fork(NamedTuple):
     """A fork that nobody has accepted, at or before the backup that "latest" chose."""
 
     #: The key of that backup.
-    chosen: str
+    chosen_key: str
     #: A human-readable description of both sides.
     description: str
     #: The newest key of each side that could be identified, by the side's name.
@@ -47,12 +47,12 @@ class Fork(NamedTuple):
     @property
     def warning(self) -> str:
         """The warning for a command that reads "latest"."""
-        return f"{self.chosen} may be from either side of a fork: {self.description}"
+        return f"{self.chosen_key} may be from either side of a fork: {self.description}"
 
-    def refusal(self, advice: Advice) -> BackupUnexpectedError:
+    def to_error(self, hints: LookupHints) -> BackupUnexpectedError:
         """Build the error for a non-interactive restore, in which nobody can choose a side."""
-        sides = self.sides or {"the newest backup": self.chosen}
-        choices = "; ".join(f"for {side}, {advice.restore_key(key)}" for side, key in sides.items())
+        sides = self.sides or {"the newest backup": self.chosen_key}
+        choices = "; ".join(f"for {side}, {hints.restore_key(key)}" for side, key in sides.items())
         why = f"the cluster's history has forked, and you must choose a side: {self.description}"
         return BackupUnexpectedError("choose the newest backup", why, hint=f"nothing was restored; {choices}")
 
@@ -66,18 +66,20 @@ def find_fork(store: Readable, chosen: StoredBackup, backups: Sequence[StoredBac
     forked = next((backup for backup in earlier if backup.forked), None)
     if forked is None:
         return None
-    return Fork(chosen.key, describe_fork(store, [forked]), _sides(store, forked, earlier))
+    return Fork(chosen.key, describe_fork(store, [forked]), _newest_key_per_side(store, forked, earlier))
 
 
-def _sides(store: Readable, forked: StoredBackup, backups: Sequence[StoredBackup]) -> dict[str, str]:
+def _newest_key_per_side(
+    store: Readable, forked: StoredBackup, backups: Sequence[StoredBackup]
+) -> dict[str, str]:
     """Map each side of a fork to the key of its newest backup.
 
     Both sides may still be running. The Raft index distinguishes their backups until the lower one catches
     up.
     """
-    *_, name = named_statements(forked.attestations, {AttestationKind.FORKED})
+    *_, name = parse_attestation_keys(forked.attestations, {AttestationKind.FORKED})
     try:
-        fork_index = read_statement(store, name, ForkedBackup).predicate.before.index
+        fork_index = read_attestation(store, name, ForkedBackup).predicate.before.index
     except (StorageError, VerificationError):
         return {}
     sides: dict[str, str] = {}
@@ -91,23 +93,23 @@ def _sides(store: Readable, forked: StoredBackup, backups: Sequence[StoredBackup
     return sides
 
 
-class Replacement(NamedTuple):
+class ClusterReplacement(NamedTuple):
     """An unaccepted loss that coincides with a change of the cluster id."""
 
     #: The cluster id of the backup that "latest" chose. Empty if it is unknown.
     cluster_id: str
     #: The key of the backup that is marked as shrunk.
-    marked: str
+    marked_key: str
     #: The key of the last backup before the loss.
-    fuller: str
+    pre_loss_key: str
     #: A human-readable description of how the two differ.
     description: str
 
-    def refusal(self, advice: Advice) -> BackupUnexpectedError:
+    def to_error(self, hints: LookupHints) -> BackupUnexpectedError:
         """Build the error for a non-interactive restore, in which nobody can confirm the backup."""
         hint = (
             "nothing was restored; if the newest backup is the right one, name its key; "
-            f"for the one with more data, {advice.restore_key(self.fuller)}"
+            f"for the one with more data, {hints.restore_key(self.pre_loss_key)}"
         )
         return BackupUnexpectedError("choose the newest backup", self.description, hint=hint)
 
@@ -118,39 +120,39 @@ def find_replacement(
     backups: Sequence[StoredBackup],
     trusted: Sequence[PublicKey],
     receipt: Receipt | None = None,
-) -> Replacement | None:
+) -> ClusterReplacement | None:
     """Detect that `chosen` comes from a new cluster that is missing its predecessor's data.
 
     `backups` are one target's, newest first. Sends no request if none is marked. `receipt` is that of
     `chosen`, which may be in another target. Returns None once a restore has brought the data back.
     """
-    losses = list(_losses(chosen, backups))
+    losses = list(_shrunk_with_predecessors(chosen, backups))
     if not losses:
         return None
-    replacement: Replacement | None = None
+    replacement: ClusterReplacement | None = None
     fullest: Receipt | None = None
     for marked, earlier in losses:
         try:
             receipt = receipt or read_receipt(store, chosen.key)
-            before = _first_receipt(store, earlier, trusted)
+            before = _first_valid_receipt(store, earlier, trusted)
             if before is None or before.cluster.id == receipt.cluster.id:
                 continue
-            after = _first_receipt(store, [marked], ()) or receipt
+            after = _first_valid_receipt(store, [marked], ()) or receipt
         except (StorageError, VerificationError) as error:
             why = f"{marked.key} has shrunk, and may be from a new, empty cluster: {error.why}"
-            return replacement or Replacement("", marked.key, earlier[0].key, why)
+            return replacement or ClusterReplacement("", marked.key, earlier[0].key, why)
         # After several new clusters, an older loss counts only if the fuller backup so far has it, too.
-        if before.cluster.id == after.cluster.id or _is_back(before, after, fullest or receipt):
+        if before.cluster.id == after.cluster.id or _is_data_restored(before, after, fullest or receipt):
             continue
         fullest = before
         lost = _count_lost(before, receipt)
-        missing = count_in_words(lost, "record") if lost else "data"
+        missing = format_count(lost, "record") if lost else "data"
         why = f"{chosen.key} is from a new cluster, and lacks {missing} that {before.key} holds"
-        replacement = Replacement(receipt.cluster.id, marked.key, before.key, why)
+        replacement = ClusterReplacement(receipt.cluster.id, marked.key, before.key, why)
     return replacement
 
 
-def _losses(
+def _shrunk_with_predecessors(
     chosen: StoredBackup, backups: Sequence[StoredBackup]
 ) -> Iterator[tuple[StoredBackup, list[StoredBackup]]]:
     """Yield each shrunk backup up to `chosen`, with the good backups before it. All are newest first."""
@@ -161,7 +163,7 @@ def _losses(
             yield backup, earlier
 
 
-def _first_receipt(
+def _first_valid_receipt(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey]
 ) -> Receipt | None:
     """Return the first receipt that is valid and trusted. Raises StorageError."""
@@ -169,12 +171,12 @@ def _first_receipt(
         with suppress(ObjectNotFoundError, VerificationError):
             receipt = read_receipt(store, backup.key)
             if trusted:
-                signer_of(store, receipt, trusted)
+                verify_receipt_signature(store, receipt, trusted)
             return receipt
     return None
 
 
-def _is_back(before: Receipt, shrunk: Receipt, later: Receipt) -> bool:
+def _is_data_restored(before: Receipt, shrunk: Receipt, later: Receipt) -> bool:
     """Whether the inventories show the loss, and show that a later backup has the data again."""
     return later.inventory.complete and _count_lost(before, shrunk) > 0 and not _count_lost(before, later)
 
@@ -183,16 +185,16 @@ def _count_lost(before: Receipt, after: Receipt) -> int:
     return sum(area.lost for area in lost_areas(before.inventory, after.inventory, DEFAULT_DROP_PERCENT))
 
 
-def describe_fuller(store: Readable, chosen: StoredBackup, backups: Sequence[StoredBackup]) -> str:
+def describe_missing_data(store: Readable, chosen: StoredBackup, backups: Sequence[StoredBackup]) -> str:
     """Return a warning if `chosen` is still missing the data of an unaccepted loss.
 
     The warning names the last backup before the loss. Returns "" without a request if there is no `shrunk`
     mark (see `flows.retention.continuity`). `backups` are the cluster's, newest first.
     """
-    marked = [backup for backup in backups if backup.shrunk and age_order(backup) <= age_order(chosen)]
+    marked = [backup for backup in backups if backup.shrunk and age_sort_key(backup) <= age_sort_key(chosen)]
     if not marked:
         return ""
-    before_loss = (backup for backup in backups if age_order(backup) < age_order(marked[-1]))
+    before_loss = (backup for backup in backups if age_sort_key(backup) < age_sort_key(marked[-1]))
     intact = next(good_backups(before_loss), None)
     if intact is None:
         return ""
@@ -202,12 +204,12 @@ def describe_fuller(store: Readable, chosen: StoredBackup, backups: Sequence[Sto
     except BaoBackupError as error:
         return f"{marked[-1].key} has shrunk, and the backups could not be compared: {error.why}"
     areas = lost_areas(before.inventory, after.inventory, DEFAULT_DROP_PERCENT)
-    if not areas and (gradual_losses := lost_since(before.peaks, after.inventory, DEFAULT_DROP_PERCENT)):
-        missing = count_in_words(sum(area.lost for area in gradual_losses), "record")
+    if not areas and (
+        gradual_losses := losses_since_peaks(before.peaks, after.inventory, DEFAULT_DROP_PERCENT)
+    ):
+        missing = format_count(sum(area.lost for area in gradual_losses), "record")
         return f"{chosen.key} lacks {missing} that earlier backups held: is it the right one?"
     lost = sum(area.lost for area in areas)
     if not lost:
         return ""  # a restore brought it back
-    return (
-        f"{chosen.key} lacks {count_in_words(lost, 'record')} that {intact.key} holds: is it the right one?"
-    )
+    return f"{chosen.key} lacks {format_count(lost, 'record')} that {intact.key} holds: is it the right one?"

@@ -12,10 +12,15 @@ from itertools import islice
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup, Trigger
-from bao_backup.core.catalog.listing import ClusterBackups, catalogue_of_all
+from bao_backup.core.catalog.listing import ClusterBackups, build_cluster_catalogs
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
-from bao_backup.core.catalog.unmanaged import Misfit, Unmanaged, left_behind, misfits
+from bao_backup.core.catalog.unmanaged import (
+    MismatchKind,
+    UnmanagedBackups,
+    describe_left_behind,
+    describe_mismatches,
+)
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
@@ -25,18 +30,18 @@ from bao_backup.core.errors.storage import (
     StorageKeyError,
 )
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
-from bao_backup.flows.attestations.signatures import signer_of
-from bao_backup.flows.storage.read import Readable, concurrently, read_receipt
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.storage.read import Readable, map_concurrently, read_receipt
 
 #: A shared bucket may hold millions of objects, so the search for other folders is limited.
-_OBJECTS = 20_000
-_FOLDERS = 50
+_MAX_LISTED_OBJECTS = 20_000
+_MAX_INSPECTED_FOLDERS = 50
 #: At most this many receipts are read in the cluster's own folder.
-_RECEIPTS = 1000
-_DENIED = (StorageDeniedError, StorageKeyError)
+_MAX_RECEIPTS = 1000
+_ACCESS_ERRORS = (StorageDeniedError, StorageKeyError)
 
 
-def cluster_id_of(store: Readable, backups: Sequence[StoredBackup]) -> str:
+def read_cluster_id(store: Readable, backups: Sequence[StoredBackup]) -> str:
     """Return the cluster id in the newest good backup's receipt. Empty if it is unknown."""
     for backup in islice(good_backups(backups), 1):
         with suppress(StorageError, VerificationError):
@@ -50,15 +55,18 @@ def find_unmanaged(
     backups: Sequence[StoredBackup],
     cluster_id: str,
     trusted: Sequence[PublicKey],
-) -> list[Unmanaged]:
+) -> list[UnmanagedBackups]:
     """Find unmanaged backups among `backups`, which are at `prefix`, and elsewhere. Raises StorageError."""
-    cluster_id = cluster_id or cluster_id_of(store, backups)
-    return [*_misfits(store, backups, cluster_id, trusted), *_elsewhere(store, prefix, backups, cluster_id)]
+    cluster_id = cluster_id or read_cluster_id(store, backups)
+    return [
+        *_find_mismatches(store, backups, cluster_id, trusted),
+        *_find_left_behind(store, prefix, backups, cluster_id),
+    ]
 
 
-def find_after_change(
+def find_unmanaged_after_change(
     store: Readable, receipt: Receipt, backups: Sequence[StoredBackup], trusted: Sequence[PublicKey]
-) -> list[Unmanaged]:
+) -> list[UnmanagedBackups]:
     """Find unmanaged backups after a run, if its receipt suggests that the document changed.
 
     That is so if it is the folder's first, if its cluster id or trusted keys differ from the previous
@@ -67,82 +75,85 @@ def find_after_change(
     if receipt.previous is None:
         return []
     if not receipt.previous:
-        return list(_elsewhere(store, receipt.key.rpartition("/")[0], backups, receipt.cluster.id))
+        return list(_find_left_behind(store, receipt.key.rpartition("/")[0], backups, receipt.cluster.id))
     try:
         previous = read_receipt(store, receipt.previous)
-    except _DENIED:
+    except _ACCESS_ERRORS:
         pass
     except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
         return []
     else:
         if previous.cluster.id in {"", receipt.cluster.id} and previous.trust == receipt.trust:
             return []
-    return list(_misfits(store, backups, receipt.cluster.id, trusted))
+    return list(_find_mismatches(store, backups, receipt.cluster.id, trusted))
 
 
-def _misfits(
+def _find_mismatches(
     store: Readable, backups: Sequence[StoredBackup], cluster_id: str, trusted: Sequence[PublicKey]
-) -> Iterator[Unmanaged]:
+) -> Iterator[UnmanagedBackups]:
     """Describe the good backups that belong to another cluster, are untrusted, or may not be read."""
     good_keys = [backup.key for backup in backups if backup.good]
     other_cluster_ids: set[str] = set()
 
-    def classify(key: str) -> Misfit | None:
+    def classify(key: str) -> MismatchKind | None:
         try:
             receipt = read_receipt(store, key)
             # A safety backup holds whatever a restore overwrote, such as the empty server of a recovery.
             is_safety_backup = receipt.trigger is Trigger.PRE_RESTORE
             if cluster_id and not is_safety_backup and receipt.cluster.id not in {"", cluster_id}:
                 other_cluster_ids.add(receipt.cluster.id)
-                return Misfit.OTHER_CLUSTER
+                return MismatchKind.OTHER_CLUSTER
             if trusted:
-                signer_of(store, receipt, trusted)
+                verify_receipt_signature(store, receipt, trusted)
         except UntrustedBackupError:
-            return Misfit.UNTRUSTED
-        except _DENIED:
-            return Misfit.DENIED
+            return MismatchKind.UNTRUSTED
+        except _ACCESS_ERRORS:
+            return MismatchKind.DENIED
         except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
             return None  # no change of the document causes these
         return None
 
-    counts = Counter(concurrently(classify, good_keys[:_RECEIPTS]).values())
-    for kind in Misfit:
+    counts = Counter(map_concurrently(classify, good_keys[:_MAX_RECEIPTS]).values())
+    for kind in MismatchKind:
         if counts[kind]:
-            yield misfits(
-                kind, counts[kind], more=len(good_keys) > _RECEIPTS, cluster_ids=sorted(other_cluster_ids)
+            yield describe_mismatches(
+                kind,
+                counts[kind],
+                is_lower_bound=len(good_keys) > _MAX_RECEIPTS,
+                cluster_ids=sorted(other_cluster_ids),
             )
 
 
-def _elsewhere(
+def _find_left_behind(
     store: Readable, prefix: str, backups: Sequence[StoredBackup], cluster_id: str
-) -> Iterator[Unmanaged]:
+) -> Iterator[UnmanagedBackups]:
     """Describe the same server's other folders whose backups ended before those at `prefix` began."""
     if not cluster_id:
         return
     first_stored = min((backup.modified for backup in backups), default=None)
     inactive = [
         cluster
-        for cluster in _other_folders(store, prefix)
+        for cluster in _list_other_clusters(store, prefix)
         if not first_stored or cluster.backups[0].modified <= first_stored
     ]
     inactive.sort(key=lambda cluster: cluster.backups[0].taken, reverse=True)
-    for cluster in inactive[:_FOLDERS]:
-        if cluster_id_of(store, cluster.backups) == cluster_id:
-            yield left_behind(cluster)
+    for cluster in inactive[:_MAX_INSPECTED_FOLDERS]:
+        if read_cluster_id(store, cluster.backups) == cluster_id:
+            yield describe_left_behind(cluster)
 
 
-def _other_folders(store: Readable, prefix: str) -> list[ClusterBackups]:
+def _list_other_clusters(store: Readable, prefix: str) -> list[ClusterBackups]:
     """List the other clusters below the same path prefix and in the whole bucket, as permissions allow."""
     by_folder: dict[str, ClusterBackups] = {}
     path_prefix = "/".join(prefix.split("/")[:-2])
     for root in dict.fromkeys((path_prefix, "")):
         with suppress(StorageDeniedError):  # least-privilege credentials list only their own folder
-            for cluster in catalogue_of_all(islice(store.list(root), _OBJECTS), root):
+            for cluster in build_cluster_catalogs(islice(store.list(root), _MAX_LISTED_OBJECTS), root):
                 by_folder.setdefault(cluster.backups[0].key.rpartition("/")[0], cluster)
     return [cluster for folder, cluster in by_folder.items() if folder != prefix]
 
 
-def describe_sharing(store: Readable, backups: Iterable[StoredBackup]) -> str:
+def describe_shared_folder(store: Readable, backups: Iterable[StoredBackup]) -> str:
     """Return a warning if these backups come from two clusters or two managers, and "" otherwise.
 
     Backups with unreadable receipts are ignored. A single slot with two backups proves nothing: a manager

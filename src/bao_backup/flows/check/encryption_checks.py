@@ -10,34 +10,47 @@ from contextlib import closing
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import is_encrypted
-from bao_backup.core.check.identities import IdentityTrial, judge_identities
-from bao_backup.core.check.report import CheckLine, LineState, failed, passed, skipped, warned
+from bao_backup.core.check.identities import IdentityTrial, evaluate_identities
+from bao_backup.core.check.report import (
+    CheckLine,
+    LineState,
+    failed_line,
+    passed_line,
+    skipped_line,
+    warning_line,
+)
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import read_small
-from bao_backup.flows.transfer.age import MAX_HEADER_BYTES, as_identities, can_decrypt, decrypt, none_fits
+from bao_backup.flows.transfer.age import (
+    MAX_HEADER_BYTES,
+    as_identities,
+    can_decrypt,
+    decrypt,
+    no_matching_identity_error,
+)
 from bao_backup.flows.verify.reader import read_chunks
 from bao_backup.flows.verify.source import open_source
 from bao_backup.ports import Store
 from bao_backup.ports.keys import Identity
 
-_ON_CHANGE = (
+_NEWLY_ENCRYPTED_HINT = (
     "upgrade every machine that restores, because earlier releases treat the newest unencrypted backup as "
     "the latest; also reapply bao-backup policy store --for verify and --for prune, because older policies "
     "do not match .snap.age"
 )
 
 #: The store, and its backups, the newest first. None: they could not be listed.
-Listed = tuple[Store, Sequence[StoredBackup]] | None
+StoreListing = tuple[Store, Sequence[StoredBackup]] | None
 #: The header, and the first block of 64 KiB with its nonce and tag.
-_BEGINNING_BYTES = MAX_HEADER_BYTES + 65 * 1024
+_HEAD_BYTES = MAX_HEADER_BYTES + 65 * 1024
 
 
-def judge_recipients(recipients: Sequence[str], backups: Sequence[StoredBackup]) -> Iterator[CheckLine]:
+def evaluate_recipients(recipients: Sequence[str], backups: Sequence[StoredBackup]) -> Iterator[CheckLine]:
     """Report whether new backups are encrypted, and whether stored ones differ in that.
 
     `backups` are newest first. Yields nothing for a target that does not use encryption.
@@ -49,38 +62,41 @@ def judge_recipients(recipients: Sequence[str], backups: Sequence[StoredBackup])
             message = (
                 "the newest backup in this target is encrypted, but a new one would be stored in plaintext"
             )
-            yield warned(
+            yield warning_line(
                 "recipients", message, "set encryption.recipients in the target, or give --encrypt-to"
             )
         return
-    message = f"backups are encrypted to {count_in_words(len(recipients), 'recipient')}"
+    message = f"backups are encrypted to {format_count(len(recipients), 'recipient')}"
     remedies = []
     if len(recipients) == 1:
         remedies.append("add a second recipient: if the only identity is lost, so is every backup")
     if plain_count:
         message += f"; {plain_count} stored in plaintext will remain unencrypted"
-        remedies.append(_ON_CHANGE)
-    yield passed("recipients", message, "; ".join(remedies))
+        remedies.append(_NEWLY_ENCRYPTED_HINT)
+    yield passed_line("recipients", message, "; ".join(remedies))
 
 
-def try_identities(
-    recipients: Sequence[str], other_targets: Mapping[str, Sequence[str]], listed: Listed, context: RunContext
+def check_identities(
+    recipients: Sequence[str],
+    other_targets: Mapping[str, Sequence[str]],
+    listing: StoreListing,
+    context: RunContext,
 ) -> Iterator[CheckLine]:
     """Test the context's identities, and yield their lines. `other_targets` maps names to recipients."""
-    keys = _newest_and_oldest(listed)
+    keys = _newest_and_oldest_encrypted(listing)
     if not recipients and not keys:
-        yield skipped("identity", "this target has no recipients, and no encrypted backup was found")
+        yield skipped_line("identity", "this target has no recipients, and no encrypted backup was found")
         return
     try:
-        heads = {key: _beginning_of(listed[0], key) for key in keys} if listed else {}
+        heads = {key: _read_head(listing[0], key) for key in keys} if listing else {}
     except StorageError as error:
-        yield failed("identity", error)
+        yield failed_line("identity", error)
         return
     trials = [
         IdentityTrial(
             name=identity.name,
             recipients=tuple(recipient for recipient in recipients if can_decrypt([identity], [recipient])),
-            backup=next((key for key in keys if _opens(identity, heads[key])), ""),
+            backup=next((key for key in keys if _decrypts_head(identity, heads[key])), ""),
             other_targets=tuple(
                 name
                 for name, their_recipients in other_targets.items()
@@ -91,13 +107,13 @@ def try_identities(
         )
         for identity in as_identities(context.identities)
     ]
-    lines = list(judge_identities(trials, recipients))
-    if listed and keys and all(trial.backup != keys[0] for trial in trials):
-        lines = _with_newest_unopened(lines, listed[0], keys[0], context)
+    lines = list(evaluate_identities(trials, recipients))
+    if listing and keys and all(trial.backup != keys[0] for trial in trials):
+        lines = _add_newest_backup_failure(lines, listing[0], keys[0], context)
     yield from lines
 
 
-def _with_newest_unopened(
+def _add_newest_backup_failure(
     lines: list[CheckLine], store: Store, key: str, context: RunContext
 ) -> list[CheckLine]:
     """Return the lines, with a failure for the newest backup, which no identity decrypted.
@@ -112,49 +128,49 @@ def _with_newest_unopened(
         raise
     except BaoBackupError as error:
         if len(context.identities) > 1:
-            return [*lines, failed("newest backup", error)]
+            return [*lines, failed_line("newest backup", error)]
         if lines[0].state is not LineState.FAILED:
-            return [failed(lines[0].name, error), *lines[1:]]
+            return [failed_line(lines[0].name, error), *lines[1:]]
     return lines
 
 
-def try_drill_identities(
-    identities: Sequence[object], recipients: Sequence[str], listed: Listed
+def check_drill_identities(
+    identities: Sequence[object], recipients: Sequence[str], listing: StoreListing
 ) -> CheckLine:
     """Check that a manager's drills can decrypt the backups. Raises IdentityError and StorageError."""
     doing = "drill encrypted backups"
     hint = "put a recipient's private key in the Secret that identitySecretRef names"
     if recipients and not can_decrypt(identities, recipients):
-        raise none_fits(doing, "no drill identity matches a recipient", identities, hint)
-    keys = _newest_and_oldest(listed)
-    if listed and keys:
-        store, _ = listed
+        raise no_matching_identity_error(doing, "no drill identity matches a recipient", identities, hint)
+    keys = _newest_and_oldest_encrypted(listing)
+    if listing and keys:
+        store, _ = listing
         newest = keys[0]
-        head = _beginning_of(store, newest)
-        if not any(_opens(identity, head) for identity in as_identities(identities)):
-            raise none_fits(doing, f"no drill identity decrypts {newest}", identities, hint)
-    return passed("drill identity", "the drill identities decrypt the target's backups")
+        head = _read_head(store, newest)
+        if not any(_decrypts_head(identity, head) for identity in as_identities(identities)):
+            raise no_matching_identity_error(doing, f"no drill identity decrypts {newest}", identities, hint)
+    return passed_line("drill identity", "the drill identities decrypt the target's backups")
 
 
-def _newest_and_oldest(listed: Listed) -> list[str]:
+def _newest_and_oldest_encrypted(listing: StoreListing) -> list[str]:
     """Return the keys of the newest and the oldest good, encrypted backup that is not archived.
 
     After a key rotation, the previous identity opens the oldest.
     """
-    backups = listed[1] if listed else ()
+    backups = listing[1] if listing else ()
     keys = [
         backup.key for backup in backups if backup.good and is_encrypted(backup.key) and not backup.archived
     ]
     return list(dict.fromkeys(keys[:1] + keys[-1:]))
 
 
-def _beginning_of(store: Store, key: str) -> bytes:
-    return read_small(store, key, _BEGINNING_BYTES)
+def _read_head(store: Store, key: str) -> bytes:
+    return read_small(store, key, _HEAD_BYTES)
 
 
-def _opens(identity: Identity, beginning: bytes) -> bool:
+def _decrypts_head(identity: Identity, head: bytes) -> bool:
     try:
-        with closing(decrypt([beginning], [identity], "a backup")) as chunks:
+        with closing(decrypt([head], [identity], "a backup")) as chunks:
             return bool(next(chunks, b""))
     except (IdentityError, ArchiveError):
         return False

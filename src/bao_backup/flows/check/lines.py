@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from bao_backup.core.check.report import CheckLine, failed, skipped
+from bao_backup.core.check.report import CheckLine, failed_line, skipped_line
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.flows.cancellation import Cancellation
 
@@ -20,22 +20,22 @@ class CheckLines:
         """Add a line."""
         self.all.append(line)
 
-    def attempt(self, name: str, act: Callable[[], CheckLine]) -> BaoBackupError | None:
+    def attempt(self, name: str, check: Callable[[], CheckLine]) -> BaoBackupError | None:
         """Add the line that `check` returns, or a failed line for its error. Returns the error.
 
         Raises InterruptedRunError if the check was interrupted.
         """
         self._stop.raise_if_cancelled()
         try:
-            self.add(act())
+            self.add(check())
         except InterruptedRunError:
             raise
         except BaoBackupError as error:
             self._stop.raise_if_cancelled()
-            self.add(failed(name, error))
+            self.add(failed_line(name, error))
             return error
         return None
 
     def skip(self, names: Iterable[str], why: str) -> None:
         """Add a skipped line for each name."""
-        self.all += [skipped(name, why) for name in names]
+        self.all += [skipped_line(name, why) for name in names]

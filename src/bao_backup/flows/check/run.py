@@ -9,25 +9,29 @@ from collections.abc import Callable, Mapping, Sequence
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.names import is_encrypted
-from bao_backup.core.check.identities import drill_without_identity
+from bao_backup.core.check.identities import missing_drill_identity_line
 from bao_backup.core.check.report import (
     CheckLine,
     CheckReport,
-    judge_copies,
-    judge_slots,
-    passed,
-    warned,
-    with_expiries,
+    add_expiry_warnings,
+    evaluate_schedule,
+    passed_line,
+    summarize_copy_target,
+    warning_line,
 )
 from bao_backup.core.check.storage_checks import StoreExpectations
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError
-from bao_backup.core.schedule.credential_expiry import Expiry, earliest_first
+from bao_backup.core.schedule.credential_expiry import Expiry, sort_expiries
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.unmanaged import find_unmanaged
-from bao_backup.flows.check.encryption_checks import judge_recipients, try_drill_identities, try_identities
+from bao_backup.flows.check.encryption_checks import (
+    check_drill_identities,
+    check_identities,
+    evaluate_recipients,
+)
 from bao_backup.flows.check.lines import CheckLines
 from bao_backup.flows.check.server_checks import ServerCheck
 from bao_backup.flows.check.storage_checks import StoreCheck
@@ -35,14 +39,14 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Store
 
 
-class CheckOrder(Value, frozen=True, kw_only=True):
+class CheckRequest(Value, frozen=True, kw_only=True):
     """The cluster, the expectations and the limits of a check."""
 
     namespace: str
     name: str
     expected: StoreExpectations
     #: Distinguishes the probes of two checks. At most 32 bits.
-    number: int
+    probe_id: int
     #: How long to wait for a leader, in seconds.
     leader_wait: float = 0.0
     #: How runs log in. None if no server is configured.
@@ -76,38 +80,38 @@ class CheckFlow:
 
     def __init__(
         self,
-        order: CheckOrder,
+        request: CheckRequest,
         *,
         connect: Callable[[], Bao] | None,
         open_store: Callable[[], Store],
         context: RunContext,
         open_copies: Callable[[], Store] | None = None,
-        try_isolation: Callable[[], None] | None = None,
+        probe_isolation: Callable[[], None] | None = None,
         drill_identities: Callable[[], Sequence[object]] | None = None,
         trusted: Sequence[PublicKey] = (),
     ) -> None:
-        self._order = order
+        self._request = request
         self._context = context
         self._open_copies = open_copies
-        self._try_isolation = try_isolation
+        self._probe_isolation = probe_isolation
         self._drill_identities = drill_identities
         self._trusted = trusted
         self._lines = CheckLines(context.cancellation)
         self._server = ServerCheck(
             self._lines,
             connect,
-            order.leader_wait,
-            method=order.method,
+            request.leader_wait,
+            method=request.method,
             context=context,
         )
-        self._store = StoreCheck(self._lines, open_store, order.expected, order.number, context.clock)
+        self._store = StoreCheck(self._lines, open_store, request.expected, request.probe_id, context.clock)
 
     @property
     def report(self) -> CheckReport:
         """The lines so far."""
-        request = self._order
-        expiries = earliest_first(self._server.expiries + request.expiries)
-        lines = with_expiries(self._lines.all, expiries, request.schedule, self._context.clock.now())
+        request = self._request
+        expiries = sort_expiries(self._server.expiries + request.expiries)
+        lines = add_expiry_warnings(self._lines.all, expiries, request.schedule, self._context.clock.now())
         return CheckReport(
             namespace=request.namespace, name=request.name, lines=tuple(lines), expiries=expiries
         )
@@ -116,23 +120,23 @@ class CheckFlow:
         """Run all checks. Raises InterruptedRunError after cleaning up; `report` has the lines so far."""
         self._server.run()
         self._store.run()
-        self._look_for_unmanaged()
-        self._try_encryption()
+        self._check_unmanaged()
+        self._check_encryption()
         if self._open_copies is not None:
-            self._lines.add(self._try_copies(self._open_copies))
-        if self._try_isolation is not None:
-            self._lines.add(_judge_isolation(self._try_isolation))
-            self._try_drill_identities()
-        self._lines.add(self._next_slot())
+            self._lines.add(self._check_copy_target(self._open_copies))
+        if self._probe_isolation is not None:
+            self._lines.add(_check_isolation(self._probe_isolation))
+            self._check_drill_identities()
+        self._lines.add(self._check_schedule())
         return self.report
 
-    def _look_for_unmanaged(self) -> None:
+    def _check_unmanaged(self) -> None:
         """Warn of backups that a change of the document left behind. Without any, there is no line."""
-        if self._store.listed is None:
+        if self._store.listing is None:
             return
         self._context.cancellation.raise_if_cancelled()
-        store, backups = self._store.listed
-        prefix = self._order.expected.prefix
+        store, backups = self._store.listing
+        prefix = self._request.expected.prefix
         try:
             problems = find_unmanaged(store, prefix, backups, self._server.cluster_id, self._trusted)
         except StorageError as error:
@@ -140,48 +144,51 @@ class CheckFlow:
             return
         if problems:
             messages, remedies = zip(*problems, strict=True)
-            self._lines.add(warned("unmanaged", "; ".join(messages), "; ".join(remedies)))
+            self._lines.add(warning_line("unmanaged", "; ".join(messages), "; ".join(remedies)))
 
-    def _try_encryption(self) -> None:
-        recipients = self._order.recipients
-        listing = self._store.listed
-        for line in judge_recipients(recipients, listing[1] if listing else ()):
+    def _check_encryption(self) -> None:
+        recipients = self._request.recipients
+        listing = self._store.listing
+        for line in evaluate_recipients(recipients, listing[1] if listing else ()):
             self._lines.add(line)
         if self._context.identities:
-            for line in try_identities(recipients, self._order.other_recipients, listing, self._context):
+            for line in check_identities(recipients, self._request.other_recipients, listing, self._context):
                 self._lines.add(line)
 
-    def _try_drill_identities(self) -> None:
+    def _check_drill_identities(self) -> None:
         """Check the identities that the document gives to drills. A manager's drills never get --identity."""
-        request = self._order
-        listing = self._store.listed
+        request = self._request
+        listing = self._store.listing
         read_identities = self._drill_identities
         backups = listing[1] if listing else ()
         newest = next((backup for backup in backups if backup.good), None)
         if not request.is_primary or not (request.recipients or (newest and is_encrypted(newest.key))):
             return
         if read_identities is None:
-            self._lines.add(drill_without_identity(f"{request.namespace}/{request.name}"))
+            self._lines.add(missing_drill_identity_line(f"{request.namespace}/{request.name}"))
         else:
             self._lines.attempt(
-                "drill identity", lambda: try_drill_identities(read_identities(), request.recipients, listing)
+                "drill identity",
+                lambda: check_drill_identities(read_identities(), request.recipients, listing),
             )
 
-    def _try_copies(self, open_store: Callable[[], Store]) -> CheckLine:
+    def _check_copy_target(self, open_store: Callable[[], Store]) -> CheckLine:
         """Check the secondary target like the primary one, except for retention: it has its own rules."""
         lines = CheckLines(self._context.cancellation)
-        expected = StoreExpectations(prefix=self._order.expected.prefix)
-        StoreCheck(lines, open_store, expected, self._order.number, self._context.clock).run()
-        return judge_copies(lines.all)
+        expected = StoreExpectations(prefix=self._request.expected.prefix)
+        StoreCheck(lines, open_store, expected, self._request.probe_id, self._context.clock).run()
+        return summarize_copy_target(lines.all)
 
-    def _next_slot(self) -> CheckLine:
-        return judge_slots(self._order.schedule, self._context.clock.now(), suspended=self._order.suspended)
+    def _check_schedule(self) -> CheckLine:
+        return evaluate_schedule(
+            self._request.schedule, self._context.clock.now(), suspended=self._request.suspended
+        )
 
 
-def _judge_isolation(attempt: Callable[[], None]) -> CheckLine:
+def _check_isolation(probe_isolation: Callable[[], None]) -> CheckLine:
     """Check that drills can isolate a server. A failure only warns, since backups do not need that."""
     try:
-        attempt()
+        probe_isolation()
     except BaoBackupError as error:
-        return warned("drills", f"drills cannot start: {error.why}", error.hint)
-    return passed("drills", "the drill server can be isolated from the network")
+        return warning_line("drills", f"drills cannot start: {error.why}", error.hint)
+    return passed_line("drills", "the drill server can be isolated from the network")

@@ -6,14 +6,14 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import NamedTuple
 
-from bao_backup.core.check.report import CheckLine, judge_server_clock, passed
+from bao_backup.core.check.report import CheckLine, evaluate_server_clock, passed_line
 from bao_backup.core.check.server_checks import (
-    judge_login,
-    judge_nodes,
-    judge_rights,
-    judge_seal,
-    judge_token,
-    judge_unrevoked,
+    accepted_login_line,
+    evaluate_capabilities,
+    evaluate_nodes,
+    evaluate_seal,
+    evaluate_token,
+    unrevoked_token_line,
 )
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, UnknownTokenError
@@ -26,25 +26,25 @@ from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.flows.check.lines import CheckLines
-from bao_backup.flows.leader import LeaderRetryPolicy, explain_early_end, wait_for_leader
+from bao_backup.flows.leader import LeaderRetryPolicy, diagnose_truncation, wait_for_leader
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao
 
 #: Seconds between the first attempts to find a leader.
-PAUSE = 1.0
+LEADER_RETRY_DELAY = 1.0
 #: The names of the server's lines, in order.
-NAMES = ("leader", "serverClock", "login", "snapshot", "seal", "nodes", "revoke")
+LINE_NAMES = ("leader", "serverClock", "login", "snapshot", "seal", "nodes", "revoke")
 #: The maximum number of bytes to read of a snapshot. The seal's key is near its beginning.
-ENOUGH = 8 << 20
+MAX_SNAPSHOT_BYTES = 8 << 20
 
 
-class SnapshotBeginning(NamedTuple):
+class SnapshotSample(NamedTuple):
     """What a check learns from the first bytes of a snapshot."""
 
     #: The names of the seal's keys.
     seal_keys: tuple[str, ...]
     #: Whether the whole snapshot was read.
-    whole: bool
+    is_complete: bool
     leader_check: LeaderCheck
 
 
@@ -73,7 +73,7 @@ class ServerCheck:
     def run(self) -> None:
         """Run the server checks, and add their lines. Raises InterruptedRunError."""
         if self._connect is None:
-            self._lines.skip(NAMES, "no server is configured: set one in a document or with BAO_ADDR")
+            self._lines.skip(LINE_NAMES, "no server is configured: set one in a document or with BAO_ADDR")
             return
         connections: list[tuple[Bao, Leader]] = []
         connect = self._connect
@@ -83,62 +83,63 @@ class ServerCheck:
             leader = self._find_leader(bao)
             connections.append((bao, leader))
             version = f", version {leader.version}" if leader.version else ""
-            return passed("leader", f"{leader.address}{version}")
+            return passed_line("leader", f"{leader.address}{version}")
 
         self._lines.attempt("leader", check_leader)
         if not connections:
-            self._lines.skip(NAMES[1:], "requires a leader")
+            self._lines.skip(LINE_NAMES[1:], "requires a leader")
             return
         ((bao, leader),) = connections
         self.cluster_id = leader.cluster_id
         self._lines.attempt("serverClock", lambda: self._compare_clocks(bao, leader))
-        self._try_login(bao, leader)
+        self._check_with_login(bao, leader)
         self.expiries = bao.lifetimes().expiries
 
     def _find_leader(self, bao: Bao) -> Leader:
         return wait_for_leader(
-            bao, self._context, LeaderRetryPolicy(pause=PAUSE, leader_wait=self._leader_wait)
+            bao, self._context, LeaderRetryPolicy(pause=LEADER_RETRY_DELAY, leader_wait=self._leader_wait)
         )
 
     def _compare_clocks(self, bao: Bao, leader: Leader) -> CheckLine:
         before = self._context.clock.now()
         server_time = bao.server_time(leader)
-        return judge_server_clock(
+        return evaluate_server_clock(
             None if server_time is None else clock_offset(before, server_time, self._context.clock.now())
         )
 
-    def _try_login(self, bao: Bao, leader: Leader) -> None:
+    def _check_with_login(self, bao: Bao, leader: Leader) -> None:
         """Log in, check the snapshot, the seal and the nodes, and revoke the token."""
 
         def login() -> CheckLine:
             bao.login(leader)
             if self._method is AuthMethod.TOKEN:
-                return judge_token(bao.login_facts(leader))
-            return judge_login(self._method, leader.address)
+                return evaluate_token(bao.look_up_token(leader))
+            return accepted_login_line(self._method, leader.address)
 
         if self._lines.attempt("login", login) is not None:
             self._lines.skip(("snapshot", "seal"), "requires a successful login")
-            self._lines.attempt("nodes", lambda: judge_nodes(bao.nodes(), None, leader, bao.route(leader)))
+            self._lines.attempt("nodes", lambda: evaluate_nodes(bao.nodes(), None, leader, bao.route(leader)))
             self._lines.skip(("revoke",), "requires a successful login")
             return
         try:
-            self._try_snapshot(bao, leader)
+            self._check_snapshot_and_seal(bao, leader)
             self._lines.attempt(
-                "nodes", lambda: judge_nodes(bao.nodes(), _members(bao, leader), leader, bao.route(leader))
+                "nodes",
+                lambda: evaluate_nodes(bao.nodes(), _list_members(bao, leader), leader, bao.route(leader)),
             )
         finally:
             self._lines.add(self._revoke(bao, leader))
 
-    def _try_snapshot(self, bao: Bao, leader: Leader) -> None:
+    def _check_snapshot_and_seal(self, bao: Bao, leader: Leader) -> None:
         """Start a snapshot: only that shows that the login, the policy and the seal work."""
-        samples: list[SnapshotBeginning] = []
+        samples: list[SnapshotSample] = []
 
         def check_snapshot() -> CheckLine:
-            samples.append(self._read_beginning(bao, leader))
-            return judge_rights(bao.capabilities(leader, [SNAPSHOT_PATH]), samples[0].leader_check)
+            samples.append(self._sample_snapshot(bao, leader))
+            return evaluate_capabilities(bao.capabilities(leader, [SNAPSHOT_PATH]), samples[0].leader_check)
 
         def check_seal() -> CheckLine:
-            return judge_seal(bao.seal(leader), samples[0].seal_keys, whole=samples[0].whole)
+            return evaluate_seal(bao.seal(leader), samples[0].seal_keys, is_complete=samples[0].is_complete)
 
         self._lines.attempt("snapshot", check_snapshot)
         if samples:
@@ -146,12 +147,12 @@ class ServerCheck:
         else:
             self._lines.skip(("seal",), "requires the beginning of a snapshot")
 
-    def _read_beginning(self, bao: Bao, leader: Leader) -> SnapshotBeginning:
+    def _sample_snapshot(self, bao: Bao, leader: Leader) -> SnapshotSample:
         """Read a snapshot until it ends or reaches `MAX_SNAPSHOT_BYTES`, and store nothing."""
         cancellation = self._context.cancellation
         reader = ArchiveReader()
         try:
-            with cancellation.closing(bao.interrupt):
+            with cancellation.close_on_cancel(bao.interrupt):
                 stream = bao.snapshot(leader)
         except UnknownTokenError as error:
             if self._method is AuthMethod.TOKEN:
@@ -161,18 +162,20 @@ class ServerCheck:
                 "(token_bound_cidrs)"
             )
             raise UnknownTokenError(error.doing, error.why, hint=hint) from error
-        with closing(stream), cancellation.closing(stream.close):
+        with closing(stream), cancellation.close_on_cancel(stream.close):
             for chunk in stream:
                 cancellation.raise_if_cancelled()
                 reader.feed(chunk)
-                if reader.size >= ENOUGH:
-                    return SnapshotBeginning(reader.seal_keys, whole=False, leader_check=stream.leader_check)
+                if reader.size >= MAX_SNAPSHOT_BYTES:
+                    return SnapshotSample(
+                        reader.seal_keys, is_complete=False, leader_check=stream.leader_check
+                    )
         try:
-            return SnapshotBeginning(
-                reader.finish().inventory.seal_keys, whole=True, leader_check=stream.leader_check
+            return SnapshotSample(
+                reader.finish().inventory.seal_keys, is_complete=True, leader_check=stream.leader_check
             )
         except ArchiveTruncatedError as error:
-            raise explain_early_end(error, bao, leader) from error
+            raise diagnose_truncation(error, bao, leader) from error
 
     def _revoke(self, bao: Bao, leader: Leader) -> CheckLine:
         """Revoke the token. If the leader was lost meanwhile, find the new one once."""
@@ -181,11 +184,11 @@ class ServerCheck:
                 leader = bao.find_leader()
             bao.revoke(leader)
         except BaoBackupError as error:
-            return judge_unrevoked(error)
-        return passed("revoke", "the login leaves no token behind")
+            return unrevoked_token_line(error)
+        return passed_line("revoke", "the login leaves no token behind")
 
 
-def _members(bao: Bao, leader: Leader) -> tuple[str, ...] | None:
+def _list_members(bao: Bao, leader: Leader) -> tuple[str, ...] | None:
     try:
         return bao.members(leader)
     except LeaderLostError:

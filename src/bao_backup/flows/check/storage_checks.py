@@ -9,16 +9,21 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.check.report import (
-    DEAD_AFTER,
+    STALE_PROBE_AGE,
     CheckLine,
-    failed,
-    judge_store_clock,
-    not_permitted,
-    passed,
+    evaluate_store_clock,
+    failed_line,
+    not_permitted_line,
+    passed_line,
 )
-from bao_backup.core.check.storage_checks import FACTS, StoreExpectations, drops, judge_facts
+from bao_backup.core.check.storage_checks import (
+    FACT_LINE_NAMES,
+    StoreExpectations,
+    deletes_backups,
+    evaluate_store_facts,
+)
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import (
     ObjectLockedError,
@@ -30,28 +35,30 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.schedule.clock_skew import clock_offset
-from bao_backup.core.storage.objects import PROBE, Stored, is_probe, probe_keys
-from bao_backup.core.text import count_in_words
-from bao_backup.flows.backup.write_probe import creates_once, missing
-from bao_backup.flows.catalog.unmanaged import describe_sharing
+from bao_backup.core.storage.objects import PROBE_CONTENT, Stored, is_probe, probe_keys
+from bao_backup.core.text import format_count
+from bao_backup.flows.backup.write_probe import backups_missing_error, enforces_conditional_create
+from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.check.lines import CheckLines
 from bao_backup.flows.retention.plan import check_deleted
 from bao_backup.ports import Clock, Store
 
 #: How many of the newest receipts are read to identify the backups' cluster.
-RECEIPTS_READ = 5
+MAX_RECEIPTS_READ = 5
 #: The lines that need the probe, and all lines, in order.
-OF_PROBE = ("createOnly", "stream", "describe", "read")
-NAMES = ("write", *OF_PROBE, "list", "delete", "storeClock", *FACTS)
-_LIMIT = "if the same run starts twice at the same moment, one could overwrite the other's receipt"
-_READ_BACK = "each backup is read back after the upload, which costs time and bandwidth"
+PROBE_LINE_NAMES = ("createOnly", "stream", "describe", "read")
+LINE_NAMES = ("write", *PROBE_LINE_NAMES, "list", "delete", "storeClock", *FACT_LINE_NAMES)
+_OVERWRITE_WARNING = (
+    "if the same run starts twice at the same moment, one could overwrite the other's receipt"
+)
+_READ_BACK_WARNING = "each backup is read back after the upload, which costs time and bandwidth"
 #: These errors show that the store responds, so the other checks continue.
-_ANSWERS = (StorageDeniedError, StorageFullError, StorageKeyError)
+_REJECTION_ERRORS = (StorageDeniedError, StorageFullError, StorageKeyError)
 
 
-def _is_answer(error: BaoBackupError) -> bool:
+def _is_rejection(error: BaoBackupError) -> bool:
     """Whether the store rejected only this request, such as with a 400 or 501 for an unsupported option."""
-    return type(error) is StorageError or isinstance(error, _ANSWERS)
+    return type(error) is StorageError or isinstance(error, _REJECTION_ERRORS)
 
 
 class StoreCheck:
@@ -62,221 +69,223 @@ class StoreCheck:
         lines: CheckLines,
         open_store: Callable[[], Store],
         expected: StoreExpectations,
-        number: int,
+        probe_id: int,
         clock: Clock,
     ) -> None:
         self._lines = lines
-        self._open = open_store
+        self._open_store = open_store
         self._expected = expected
         self._clock = clock
-        self._key, self._stream = probe_keys(expected.prefix, number)
+        self._probe_key, self._stream_key = probe_keys(expected.prefix, probe_id)
         #: The probes that may exist, and those that the store has confirmed.
-        self._there: list[str] = []
-        self._sent: list[str] = []
+        self._cleanup_keys: list[str] = []
+        self._confirmed_keys: list[str] = []
         self._streamed: Stored | None = None
-        self._written: tuple[datetime, datetime] | None = None
+        self._write_interval: tuple[datetime, datetime] | None = None
         #: The store and the cluster's backups in it, after `run`. None: they were not listed.
-        self.listed: tuple[Store, tuple[StoredBackup, ...]] | None = None
+        self.listing: tuple[Store, tuple[StoredBackup, ...]] | None = None
 
     def run(self) -> None:
         """Run the store checks, and add their lines. Raises InterruptedRunError after deleting the probes."""
         opened: list[Store] = []
 
         def write() -> CheckLine:
-            opened.append(self._open())
-            return self._write(opened[0])
+            opened.append(self._open_store())
+            return self._check_write(opened[0])
 
         try:
             error = self._lines.attempt("write", write)
-            if error is not None and not (opened and _is_answer(error)):
-                self._lines.skip(NAMES[1:], "requires a store that can be opened and responds")
+            if error is not None and not (opened and _is_rejection(error)):
+                self._lines.skip(LINE_NAMES[1:], "requires a store that can be opened and responds")
                 return
-            self._try_all(opened[0], wrote=error is None)
+            self._run_remaining_checks(opened[0], wrote=error is None)
         finally:
             if opened:
                 self._clean_up(opened[0])
 
-    def _try_all(self, store: Store, *, wrote: bool) -> None:
+    def _run_remaining_checks(self, store: Store, *, wrote: bool) -> None:
         if wrote:
-            self._lines.attempt("createOnly", lambda: self._create_again(store))
-            self._lines.attempt("stream", lambda: self._put(store))
-            self._lines.attempt("describe", lambda: self._head(store))
-            self._lines.attempt("read", lambda: self._get(store))
+            self._lines.attempt("createOnly", lambda: self._check_create_only(store))
+            self._lines.attempt("stream", lambda: self._check_stream(store))
+            self._lines.attempt("describe", lambda: self._check_metadata(store))
+            self._lines.attempt("read", lambda: self._check_read(store))
         else:
-            self._lines.skip(OF_PROBE, "requires the test object, which could not be written")
-        self._lines.attempt("list", lambda: self._list(store, wrote=wrote))
+            self._lines.skip(PROBE_LINE_NAMES, "requires the test object, which could not be written")
+        self._lines.attempt("list", lambda: self._check_list(store, wrote=wrote))
         # Read before the probe is deleted, and reported afterwards.
-        modified = self._modified(store) if wrote else None
+        modified = self._read_probe_time(store) if wrote else None
         if wrote:
-            self._lines.attempt("delete", lambda: self._delete(store))
+            self._lines.attempt("delete", lambda: self._check_delete(store))
         else:
             self._lines.skip(("delete",), "requires the test object, which could not be written")
-        if modified is not None and self._written is not None:
-            before, after = self._written
-            self._lines.add(judge_store_clock(clock_offset(before, modified, after)))
+        if modified is not None and self._write_interval is not None:
+            before, after = self._write_interval
+            self._lines.add(evaluate_store_clock(clock_offset(before, modified, after)))
         else:
             self._lines.skip(("storeClock",), "requires a test object that can be written and inspected")
-        self._try_facts(store)
+        self._check_facts(store)
 
-    def _try_facts(self, store: Store) -> None:
+    def _check_facts(self, store: Store) -> None:
         lines: list[CheckLine] = []
 
         def read_facts() -> CheckLine:
-            lines.extend(judge_facts(store.describe(), self._expected))
+            lines.extend(evaluate_store_facts(store.describe(), self._expected))
             return lines[0]
 
-        if self._lines.attempt(FACTS[0], read_facts) is not None:
-            self._lines.skip(FACTS[1:], "requires a store that reports its settings")
+        if self._lines.attempt(FACT_LINE_NAMES[0], read_facts) is not None:
+            self._lines.skip(FACT_LINE_NAMES[1:], "requires a store that reports its settings")
             return
         for line in lines[1:]:
             self._lines.add(line)
 
     # --- the probes ----------------------------------------------------------------------------
 
-    def _write(self, store: Store) -> CheckLine:
+    def _check_write(self, store: Store) -> CheckLine:
         before = self._clock.now()
-        self._there.append(self._key)  # before the request, because its response may be lost
+        self._cleanup_keys.append(self._probe_key)  # before the request, because its response may be lost
         try:
-            probe = store.create(self._key, PROBE)
+            probe = store.create(self._probe_key, PROBE_CONTENT)
         except StorageDeniedError:
-            self._there.remove(self._key)
+            self._cleanup_keys.remove(self._probe_key)
             raise
-        self._sent.append(self._key)
+        self._confirmed_keys.append(self._probe_key)
         self._expected = replace(self._expected, lock_seen=probe.locked_until is not None)
-        self._written = before, self._clock.now()
-        return passed("write", f"wrote a test object to {store.location}/{self._expected.prefix}")
+        self._write_interval = before, self._clock.now()
+        return passed_line("write", f"wrote a test object to {store.location}/{self._expected.prefix}")
 
-    def _create_again(self, store: Store) -> CheckLine:
+    def _check_create_only(self, store: Store) -> CheckLine:
         """Write the probe again. A store that overwrites it can be used, with a warning."""
-        if not creates_once(store, self._key):
-            return passed(
-                "createOnly", "the store ignores conditional writes and overwrites existing objects", _LIMIT
+        if not enforces_conditional_create(store, self._probe_key):
+            return passed_line(
+                "createOnly",
+                "the store ignores conditional writes and overwrites existing objects",
+                _OVERWRITE_WARNING,
             )
         if not store.conditional:
-            return passed(
+            return passed_line(
                 "createOnly",
                 "the store rejects conditional writes, so bao-backup checks for an existing object first",
-                _LIMIT,
+                _OVERWRITE_WARNING,
             )
-        return passed("createOnly", "the store refuses to overwrite an existing object")
+        return passed_line("createOnly", "the store refuses to overwrite an existing object")
 
-    def _put(self, store: Store) -> CheckLine:
-        self._there.append(self._stream)
-        half = len(PROBE) // 2
-        self._streamed = store.put(self._stream, iter([PROBE[:half], PROBE[half:]]))
-        self._sent.append(self._stream)
-        return passed("stream", "uploaded a stream of unknown length")
+    def _check_stream(self, store: Store) -> CheckLine:
+        self._cleanup_keys.append(self._stream_key)
+        half = len(PROBE_CONTENT) // 2
+        self._streamed = store.put(self._stream_key, iter([PROBE_CONTENT[:half], PROBE_CONTENT[half:]]))
+        self._confirmed_keys.append(self._stream_key)
+        return passed_line("stream", "uploaded a stream of unknown length")
 
-    def _head(self, store: Store) -> CheckLine:
-        stored = store.head(self._key)
-        if stored.size != len(PROBE):
-            why = f"{stored.size} bytes stored, {len(PROBE)} sent"
-            raise StoredDiffersError(f"verify the size of {store.location}/{self._key}", why)
+    def _check_metadata(self, store: Store) -> CheckLine:
+        stored = store.head(self._probe_key)
+        if stored.size != len(PROBE_CONTENT):
+            why = f"{stored.size} bytes stored, {len(PROBE_CONTENT)} sent"
+            raise StoredDiffersError(f"verify the size of {store.location}/{self._probe_key}", why)
         message = "the stored size matches the upload"
         if self._streamed is not None:
-            etags = {self._streamed.etag, store.head(self._stream).etag} - {None}
+            etags = {self._streamed.etag, store.head(self._stream_key).etag} - {None}
             if len(etags) > 1:
-                return passed("describe", f"{message}; the ETag changes after an upload", _READ_BACK)
-        return passed("describe", message)
+                return passed_line(
+                    "describe", f"{message}; the ETag changes after an upload", _READ_BACK_WARNING
+                )
+        return passed_line("describe", message)
 
-    def _get(self, store: Store) -> CheckLine:
-        for key in self._sent:
-            if b"".join(store.get(key)) != PROBE:
+    def _check_read(self, store: Store) -> CheckLine:
+        for key in self._confirmed_keys:
+            if b"".join(store.get(key)) != PROBE_CONTENT:
                 raise StoredDiffersError(
                     f"read {store.location}/{key}", "the content differs from the upload"
                 )
-        return passed("read", "the content matches the upload")
+        return passed_line("read", "the content matches the upload")
 
-    def _list(self, store: Store, *, wrote: bool) -> CheckLine:
+    def _check_list(self, store: Store, *, wrote: bool) -> CheckLine:
         """List the backups, and fail if any are lost. Also keeps the listing, and deletes stale probes."""
         prefix = self._expected.prefix
         objects = list(store.list(prefix))
-        if wrote and self._key not in {stored.key for stored in objects}:
+        if wrote and self._probe_key not in {stored.key for stored in objects}:
             why = "the object that was just written is missing from the listing"
             raise StorageError(
                 f"list {store.location}/{prefix}", why, hint="use a store that lists new objects immediately"
             )
-        backups = catalogue(objects, prefix)
-        self.listed = store, backups
-        if self._expected.earlier and not backups:
-            raise missing(store, prefix, self._expected.earlier)
+        backups = build_catalog(objects, prefix)
+        self.listing = store, backups
+        if self._expected.known_backup and not backups:
+            raise backups_missing_error(store, prefix, self._expected.known_backup)
         largest = max((backup.size for backup in backups), default=0)
         now = self._clock.now()
         pinned = tuple(backup for backup in backups if backup.pinned_until and backup.pinned_until > now)
-        self._expected = replace(self._expected, largest=largest, pinned=pinned)
+        self._expected = replace(self._expected, largest_size=largest, pinned=pinned)
         self._check_missing_object(store)
-        deleted = self._sweep(store, objects)
+        deleted = self._delete_stale_probes(store, objects)
         note = (
-            f"; removed {count_in_words(deleted, 'test object')} left by interrupted checks"
-            if deleted
-            else ""
+            f"; removed {format_count(deleted, 'test object')} left by interrupted checks" if deleted else ""
         )
         lost = [backup.key for backup in backups if backup.lost]
         if lost:
-            count = count_in_words(len(lost), "backup")
+            count = format_count(len(lost), "backup")
             why = f"{count} lost: the receipt exists but the backup does not, for example {lost[0]}"
             hint = (
                 "find out what deletes objects in this bucket; if the bucket is versioned, recover the "
                 "backups from old versions"
             )
             raise StorageError(f"list {store.location}/{prefix}", why, hint=hint)
-        return passed(
+        return passed_line(
             "list",
-            f"{count_in_words(len(backups), 'backup')} found{note}",
-            describe_sharing(store, [backup for backup in backups if backup.good][:RECEIPTS_READ]),
+            f"{format_count(len(backups), 'backup')} found{note}",
+            describe_shared_folder(store, [backup for backup in backups if backup.good][:MAX_RECEIPTS_READ]),
         )
 
     def _check_missing_object(self, store: Store) -> None:
         """Request an object that does not exist. Runs do that, so the store must report it as missing."""
         with suppress(ObjectNotFoundError):
-            store.head(f"{self._key}-missing")
+            store.head(f"{self._probe_key}-missing")
 
-    def _sweep(self, store: Store, found: list[Stored]) -> int:
+    def _delete_stale_probes(self, store: Store, objects: list[Stored]) -> int:
         """Delete the probes of killed checks, and return how many. Their age is by the store's clock."""
-        store_now = next((stored.modified for stored in found if stored.key == self._key), None)
+        store_now = next((stored.modified for stored in objects if stored.key == self._probe_key), None)
         if store_now is None:
             return 0
         stale = [
             stored.key
-            for stored in found
-            if is_probe(stored.key, self._expected.prefix) and store_now - stored.modified > DEAD_AFTER
+            for stored in objects
+            if is_probe(stored.key, self._expected.prefix) and store_now - stored.modified > STALE_PROBE_AGE
         ]
         if not stale:
             return 0
         failures = store.delete_many(stale)
         return len(stale) - len(failures)
 
-    def _modified(self, store: Store) -> datetime | None:
+    def _read_probe_time(self, store: Store) -> datetime | None:
         try:
-            return store.head(self._key).modified
+            return store.head(self._probe_key).modified
         except BaoBackupError:
             return None  # the "describe" line reports this error
 
-    def _delete(self, store: Store) -> CheckLine:
+    def _check_delete(self, store: Store) -> CheckLine:
         try:
-            for key in tuple(self._there):
+            for key in tuple(self._cleanup_keys):
                 store.delete(key)
                 check_deleted(store, key)
-                self._there.remove(key)
+                self._cleanup_keys.remove(key)
         except ObjectLockedError as error:
             message = f"the test object remains until its lock expires: {error.why}"
-            return not_permitted(
+            return not_permitted_line(
                 "delete", message, "no action is needed: a later check will remove the test object"
             )
         except StorageDeniedError as error:
-            if drops(self._expected.retention):
-                return failed("delete", error)
+            if deletes_backups(self._expected.retention):
+                return failed_line("delete", error)
             message = f"{error.summary}; the test object remains, but nothing else needs deleting here"
-            return not_permitted(
+            return not_permitted_line(
                 "delete",
                 message,
                 f"delete permission is needed only for retention; to use retention, {error.hint}",
             )
         self._expected = replace(self._expected, may_delete=True)
-        return passed("delete", "removed the test objects")
+        return passed_line("delete", "removed the test objects")
 
     def _clean_up(self, store: Store) -> None:
         """Delete remaining probes. A later check removes those that stay."""
-        for key in self._there:
+        for key in self._cleanup_keys:
             with suppress(StorageError):
                 store.delete(key)

@@ -10,14 +10,14 @@ from bao_backup.core.barrier.reseal import ShamirSeal
 from bao_backup.core.drill.survey import Survey
 from bao_backup.core.errors.drill import DrillInconclusiveError
 from bao_backup.core.errors.keys import KeysRefusedError
-from bao_backup.flows.barrier.entries import SnapshotReading
+from bao_backup.flows.barrier.entries import RecordStream
 from bao_backup.flows.barrier.reseal import ResealedArchive, reseal
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.verify.source import SnapshotSource
 
-_PIECE = 1 << 20
-MORE_ROOM = (
+_CHUNK_BYTES = 1 << 20
+DISK_SPACE_HINT = (
     "this is not a problem with the backup; set TMPDIR to a folder with room for four times the backup's size"
 )
 
@@ -49,10 +49,10 @@ def prepare_copy(source: SnapshotSource, keys: DrillKeys) -> PreparedCopy:
     """
     unsealed = keys.unsealed
     survey = Survey(unsealed.keyrings)
-    for batch in SnapshotReading(source):
+    for batch in RecordStream(source):
         for path, value in batch:
-            survey.take(path, value)
-    overrides: dict[bytes, bytes | None] = dict.fromkeys(survey.left_out)
+            survey.add(path, value)
+    overrides: dict[bytes, bytes | None] = dict.fromkeys(survey.omitted_paths)
     keyrings = {"": unsealed.keyrings.root}
     namespace_keys = {}
     for name, namespace in unsealed.namespaces.items():
@@ -62,7 +62,7 @@ def prepare_copy(source: SnapshotSource, keys: DrillKeys) -> PreparedCopy:
         ancestors = [ancestor for ancestor in keyrings if name.startswith(ancestor)]
         parent = keyrings[max(ancestors, key=len)]
         seal = keys.new_seal()
-        overrides |= seal.replace_namespace_records(namespace.barrier, plaintext, namespace.keyring, parent)
+        overrides |= seal.namespace_replacements(namespace.barrier, plaintext, namespace.keyring, parent)
         keyrings[name] = namespace.keyring
         namespace_keys[name] = seal.shares[0]
     seal = keys.new_seal()
@@ -77,7 +77,7 @@ class SnapshotCopy:
         self._file = file
         for chunk in chunks:
             cancellation.raise_if_cancelled()
-            with temporary_files():
+            with translate_file_errors():
                 file.write(chunk)
                 file.flush()
         self.size = file.tell()
@@ -85,15 +85,17 @@ class SnapshotCopy:
     def chunks(self) -> Iterator[bytes]:
         """Yield the snapshot's bytes, from the beginning."""
         self._file.seek(0)
-        while chunk := self._file.read(_PIECE):
+        while chunk := self._file.read(_CHUNK_BYTES):
             yield chunk
 
 
 @contextmanager
-def temporary_files() -> Iterator[None]:
+def translate_file_errors() -> Iterator[None]:
     """Translate an OSError from the drill's temporary files into DrillInconclusiveError."""
     try:
         yield
     except OSError as error:
         why = (error.strerror or type(error).__name__).lower()
-        raise DrillInconclusiveError("write the drill's temporary files", why, hint=MORE_ROOM) from error
+        raise DrillInconclusiveError(
+            "write the drill's temporary files", why, hint=DISK_SPACE_HINT
+        ) from error

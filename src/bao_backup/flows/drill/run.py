@@ -14,15 +14,15 @@ from bao_backup.core.attestations.predicates import DrilledBackup
 from bao_backup.core.documents.maintenance import Canary
 from bao_backup.core.drill.canary import LocatedCanary
 from bao_backup.core.drill.result import READ_STEP, DrillLevel, DrillResult, DrillStep, step_label
-from bao_backup.core.drill.server_choice import Release, is_peer, release_of
+from bao_backup.core.drill.server_choice import Release, detect_release, is_same_series
 from bao_backup.core.drill.survey import Survey
 from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.snapshot.contents import Contents
-from bao_backup.core.text import count_in_words
-from bao_backup.flows.drill.resealed_copy import DrillKeys, SnapshotCopy, prepare_copy, temporary_files
-from bao_backup.flows.drill.scratch_server import RestoredServer
+from bao_backup.core.text import format_count
+from bao_backup.flows.drill.resealed_copy import DrillKeys, SnapshotCopy, prepare_copy, translate_file_errors
+from bao_backup.flows.drill.scratch_server import ScratchServer
 from bao_backup.flows.secrets.get import find_mount
 from bao_backup.flows.verify.damage import clear_damage
 from bao_backup.flows.verify.reader import read_chunks, read_contents
@@ -34,7 +34,7 @@ T = TypeVar("T")
 #: Opens an isolated server for a backup of this release. Raises DrillServerMissingError.
 OpenServer = Callable[[Release], tuple[IsolatedServer, ServerSetup]]
 _SERVER = "the drill's server"
-_UNKNOWN = Release(product="", version="")
+_UNKNOWN_RELEASE = Release(product="", version="")
 
 
 class Drill:
@@ -62,18 +62,20 @@ class Drill:
         self._scratch = scratch
         self._steps: list[DrillStep] = []
         self._warnings: list[str] = []
-        self._backup = self._program = _UNKNOWN
+        self._backup_release = self._server_release = _UNKNOWN_RELEASE
 
-    def without_keys(self) -> DrillResult:
+    def run_without_keys(self) -> DrillResult:
         """Verify that a server loads the backup. Raises the errors of `run_with_keys`."""
         with self._step(READ_STEP):
             contents = read_contents(self._source)
-        self._judge(contents, lambda server: self._load(server, read_chunks(self._source), contents.size))
+        self._restore_or_diagnose(
+            contents, lambda server: self._load(server, read_chunks(self._source), contents.size)
+        )
         return replace(
-            self._result(), not_checked=("records and mounts: without keys, the server stays sealed",)
+            self._build_result(), not_checked=("records and mounts: without keys, the server stays sealed",)
         )
 
-    def with_keys(self, keys: DrillKeys, canaries: Sequence[Canary]) -> DrillResult:
+    def run_with_keys(self, keys: DrillKeys, canaries: Sequence[Canary]) -> DrillResult:
         """Verify that a server serves the backup's records and mounts, and returns the canaries.
 
         Raises ArchiveError and the errors of opening a backup, those of `core.errors.drill`, StorageError
@@ -82,19 +84,19 @@ class Drill:
         with self._step(READ_STEP):
             prepared = prepare_copy(self._source, keys)
         survey = prepared.survey
-        located = [_locate(canary, survey, self._source.stored.key) for canary in canaries]
+        located = [_locate_canary(canary, survey, self._source.stored.key) for canary in canaries]
 
         @cache
         def copy() -> SnapshotCopy:
             with self._step("copy it with a key of the drill", recovery=False):
                 return SnapshotCopy(self._scratch, prepared.archive.chunks, self._context.cancellation)
 
-        def restore(server: RestoredServer) -> DrillResult:
+        def restore(server: ScratchServer) -> DrillResult:
             self._load(server, copy().chunks(), copy().size)
             with self._step("start again, unseal, and wait for a leader", waits=True):
                 server.unseal(prepared.key)
                 server.log_in(prepared)
-            return self._check(server, copy(), survey, located)
+            return self._check_restored_data(server, copy(), survey, located)
 
         records = prepared.archive.records
         if survey.plugins:
@@ -103,22 +105,24 @@ class Drill:
             missing_feature = "its own seal"
         else:
             missing_feature = ""
-        result = self._judge(prepared.archive.original, restore, needs=missing_feature)
+        result = self._restore_or_diagnose(
+            prepared.archive.original, restore, missing_feature=missing_feature
+        )
         if not records.not_checked:
             return result
-        unknown = f"{count_in_words(records.not_checked, 'record')} of unknown format, which no key opens"
+        unknown = f"{format_count(records.not_checked, 'record')} of unknown format, which no key opens"
         return replace(result, not_checked=(*result.not_checked, f"{unknown}: {records.not_checked_names}"))
 
-    def statement(self, outcome: DrillResult | DrillFailedError) -> DrilledBackup:
+    def build_attestation(self, outcome: DrillResult | DrillFailedError) -> DrilledBackup:
         """Return the attestation that the backup passed the drill, or failed it with this error."""
         attestation = DrilledBackup(
             time=self._context.clock.now(),
             passed=isinstance(outcome, DrillResult),
             level=self.level or "",
             seconds=round(sum(step.seconds for step in self._steps if step.recovery), 3),
-            server_version=self._program.version,
-            product=self._program.product,
-            backup_product=self._backup.product,
+            server_version=self._server_release.version,
+            product=self._server_release.product,
+            backup_product=self._backup_release.product,
             tool=f"bao-backup {__version__}",
         )
         if isinstance(outcome, DrillFailedError):
@@ -147,81 +151,90 @@ class Drill:
             return [f"the backup is still recorded as damaged: {damaged.reason}: {damaged.message}"]
         return []
 
-    def _judge(self, contents: Contents, restore: Callable[[RestoredServer], T], *, needs: str = "") -> T:
+    def _restore_or_diagnose(
+        self, contents: Contents, restore: Callable[[ScratchServer], T], *, missing_feature: str = ""
+    ) -> T:
         """Run `restore` on a new server. If it fails, rule out causes other than the backup, and retry.
 
         `missing_feature` names something that the backup may need, and that a drill's server does not have.
         """
         self.contents = contents
         receipt = self._source.receipt
-        self._backup = release_of(contents.inventory, receipt.cluster.server_version if receipt else "")
+        self._backup_release = detect_release(
+            contents.inventory, receipt.cluster.server_version if receipt else ""
+        )
         earlier_steps = list(self._steps)
         try:
             return self._attempt(restore)
         except DrillFailedError as error:
             failure = error
-        self._rule_out_other_causes(failure, needs=needs)
+        self._rule_out_other_causes(failure, missing_feature=missing_feature)
         self._context.reporter.report("the server works without the backup: retrying with the backup")
         self._warnings.append(f"the first attempt failed, but the second succeeded: {failure.why}")
         self._steps = earlier_steps
         self.level = None
         return self._attempt(restore)
 
-    def _rule_out_other_causes(self, failure: DrillFailedError, *, needs: str) -> None:
+    def _rule_out_other_causes(self, failure: DrillFailedError, *, missing_feature: str) -> None:
         """Raise DrillInconclusiveError if anything but the backup could explain the failure."""
-        if not is_peer(self._program, self._backup):
-            why = f"{failure.why}; the server is {self._program}, but the backup is from {self._backup}"
+        if not is_same_series(self._server_release, self._backup_release):
+            why = (
+                f"{failure.why}; the server is {self._server_release}, "
+                f"but the backup is from {self._backup_release}"
+            )
             hint = "to test the backup, select a server of the same release with --server-binary"
-        elif needs:
-            why = f"{failure.why}; the backup may need {needs}, which a drill's server does not have"
+        elif missing_feature:
+            why = (
+                f"{failure.why}; the backup may need {missing_feature}, which a drill's server does not have"
+            )
             hint = "to test the backup, restore it into a server that is configured like its cluster"
         else:
             self._context.reporter.report(f"{failure.why}: restoring an empty snapshot, as a control")
             try:
-                return self._control()
+                return self._run_control()
             except DrillFailedError as error:
                 why = f"{failure.why}; the server also fails without the backup: {error.why}"
                 hint = None
         raise DrillInconclusiveError(failure.doing, why, hint=hint, details=failure.details) from failure
 
-    def _control(self) -> None:
+    def _run_control(self) -> None:
         """Restore the snapshot of an empty server, to show that restores work on this machine."""
-        with self._server() as server:
+        with self._new_server() as server:
             key = server.start_empty()
             empty_snapshot = server.snapshot()
-        with self._server() as server:
+        with self._new_server() as server:
             server.start_empty()
             server.load(iter([empty_snapshot]), len(empty_snapshot))
             server.unseal(key)
 
-    def _attempt(self, restore: Callable[[RestoredServer], T]) -> T:
-        with self._server() as server:
-            with self._step(f"start an empty server of version {self._program.version}", waits=True):
+    def _attempt(self, restore: Callable[[ScratchServer], T]) -> T:
+        with self._new_server() as server:
+            with self._step(f"start an empty server of version {self._server_release.version}", waits=True):
                 server.start_empty()
             return restore(server)
 
     @contextmanager
-    def _server(self) -> Iterator[RestoredServer]:
-        with temporary_files():
-            server, setup = self._open_server(self._backup)
+    def _new_server(self) -> Iterator[ScratchServer]:
+        with translate_file_errors():
+            server, setup = self._open_server(self._backup_release)
         with closing(server):
-            self._program = server.program
-            yield RestoredServer(server, setup, self._context)
+            self._server_release = server.program
+            yield ScratchServer(server, setup, self._context)
 
-    def _load(self, server: RestoredServer, chunks: Iterator[bytes], size: int) -> None:
+    def _load(self, server: ScratchServer, chunks: Iterator[bytes], size: int) -> None:
         with self._step("load the backup", waits=True):
             server.load(chunks, size)
         self.level = DrillLevel.LOADED
 
-    def _check(
-        self, server: RestoredServer, copy: SnapshotCopy, survey: Survey, canaries: Sequence[LocatedCanary]
+    def _check_restored_data(
+        self, server: ScratchServer, copy: SnapshotCopy, survey: Survey, canaries: Sequence[LocatedCanary]
     ) -> DrillResult:
         """Compare the records, query the mounts, and read the canaries."""
         with self._step("compare its records with the backup's", recovery=False):
             comparison = server.compare(copy)
         with self._step("ask each mount of the backup", recovery=False):
-            mount_errors = server.ask_mounts(survey.mounts)
-        not_served = survey.judge_mounts(mount_errors, str(self._program))
+            mount_errors = server.probe_mounts(survey.mounts)
+        not_served = survey.classify_mount_errors(mount_errors, str(self._server_release))
         self.level = DrillLevel.UNSEALED
         if canaries:
             with self._step("read the canaries", recovery=False):
@@ -229,7 +242,7 @@ class Drill:
                     server.check_canary(canary)
             self.level = DrillLevel.ANSWERED
         return replace(
-            self._result(),
+            self._build_result(),
             records=comparison.backup,
             records_held=comparison.backup_held,
             mounts=len(survey.mounts),
@@ -254,26 +267,28 @@ class Drill:
         seconds = round(clock.monotonic() - started, 3)
         self._steps.append(DrillStep(name=name, seconds=seconds, recovery=recovery))
 
-    def _result(self) -> DrillResult:
+    def _build_result(self) -> DrillResult:
         assert self.level is not None  # noqa: S101 - a server has loaded the backup
         assert self.contents is not None  # noqa: S101
         warnings = list(self._warnings)
-        if self._program.is_other_product(self._backup):
-            warnings.append(f"the backup is from {self._backup}, but the server is a different product")
+        if self._server_release.is_other_product(self._backup_release):
+            warnings.append(
+                f"the backup is from {self._backup_release}, but the server is a different product"
+            )
         return DrillResult(
             key=self._source.stored.key,
             size=self.contents.size,
             sha256=self.contents.sha256,
             level=self.level,
-            server_version=self._program.version,
-            product=self._program.product,
-            backup_product=self._backup.product,
+            server_version=self._server_release.version,
+            product=self._server_release.product,
+            backup_product=self._backup_release.product,
             steps=tuple(self._steps),
             warnings=tuple(warnings),
         )
 
 
-def _locate(canary: Canary, survey: Survey, backup: str) -> LocatedCanary:
+def _locate_canary(canary: Canary, survey: Survey, backup: str) -> LocatedCanary:
     """Find the engine of a canary, before a server is started. Raises SecretNotInBackupError."""
     doing = f"find the canary {canary.path}"
     path = canary.path.strip("/")

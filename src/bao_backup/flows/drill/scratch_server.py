@@ -16,21 +16,21 @@ from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveErro
 from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.record_comparison import RecordComparison, compare_records
 from bao_backup.core.snapshot.records import read_records
-from bao_backup.core.text import count_in_words, size_in_words
-from bao_backup.flows.drill.resealed_copy import MORE_ROOM, PreparedCopy, SnapshotCopy
+from bao_backup.core.text import format_count, format_size
+from bao_backup.flows.drill.resealed_copy import DISK_SPACE_HINT, PreparedCopy, SnapshotCopy
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports.drill import IsolatedServer, ServerSetup
 
 #: Seconds between two polls of the server.
-LOOK = 0.2
+POLL_INTERVAL = 0.2
 #: Seconds to wait for each change of its state.
-LONGEST = 600.0
+STATE_TIMEOUT = 600.0
 #: The disk space that a server needs: a multiple of the snapshot's size, plus its own files.
-_TIMES_THE_SIZE = 4
-_OWN_FILES = 64 << 20
+_DISK_SPACE_FACTOR = 4
+_DISK_OVERHEAD_BYTES = 64 << 20
 
 
-class RestoredServer:
+class ScratchServer:
     """A throwaway server. Its methods are the steps of a drill, in order.
 
     Only `load` and `unseal` raise DrillFailedError, since a real restore needs no more than these. Every
@@ -41,27 +41,27 @@ class RestoredServer:
         self._server = server
         self._setup = setup
         self._context = context
-        self._first_key = b""
-        self._size = 0
+        self._initial_key = b""
+        self._snapshot_size = 0
 
     def start_empty(self) -> bytes:
         """Start the server with no data, and return its unseal key."""
-        with self._watched():
+        with self._supervise():
             self._server.start()
-            self._first_key = self._setup.initialise()
+            self._initial_key = self._setup.initialise()
             self._wait_for("become active", NodeState.ACTIVE)
-        return self._first_key
+        return self._initial_key
 
     def load(self, chunks: Iterator[bytes], size: int) -> None:
         """Load a snapshot, and wait until the server has applied it."""
-        self._size = size
-        with self._watched(restoring=True):
+        self._snapshot_size = size
+        with self._supervise(restoring=True):
             self._setup.load(chunks, size)
             # The snapshot has other keys than the server, which seals itself as soon as it has the data.
             self._wait_for("apply the backup", NodeState.SEALED)
             # It also seals itself if it fails to write the data. Then its initial key still unseals it.
             try:
-                self._setup.unseal(self._first_key)
+                self._setup.unseal(self._initial_key)
             except DrillFailedError:
                 return
             raise DrillFailedError(
@@ -70,7 +70,7 @@ class RestoredServer:
 
     def unseal(self, key: bytes) -> None:
         """Restart the server with the backup's data, and unseal it."""
-        with self._watched(restoring=True):
+        with self._supervise(restoring=True):
             self._server.start()  # until restarted, it remembers its initial keys
             self._wait_for("start with the backup's data", NodeState.SEALED)
             self._setup.unseal(key)
@@ -78,28 +78,28 @@ class RestoredServer:
 
     def log_in(self, copy: PreparedCopy) -> None:
         """Log in, and open the namespaces that are locked or sealed."""
-        with self._watched():
+        with self._supervise():
             self._setup.log_in(copy.key)
-            for path in sorted({*copy.namespace_keys, *copy.survey.locked}):  # parents first
+            for path in sorted({*copy.namespace_keys, *copy.survey.locked_namespaces}):  # parents first
                 if path in copy.namespace_keys:
                     self._setup.unseal_namespace(path, copy.namespace_keys[path])
-                if path in copy.survey.locked:
+                if path in copy.survey.locked_namespaces:
                     self._setup.unlock_namespace(path)
 
     def snapshot(self) -> bytes:
         """Return a snapshot of the server in memory. Only for an empty server, whose snapshot is small."""
-        with self._watched(), closing(self._setup.snapshot()) as stream:
+        with self._supervise(), closing(self._setup.snapshot()) as stream:
             return b"".join(stream)
 
     def compare(self, copy: SnapshotCopy) -> RecordComparison:
         """Compare the server's records with those that it loaded."""
-        with self._watched(), closing(self._setup.snapshot()) as stream:
+        with self._supervise(), closing(self._setup.snapshot()) as stream:
             comparison = compare_records(read_records(stream), read_records(copy.chunks()))
         # A loss is only inconclusive: the backup has the records, and the server may drop them on purpose.
         doing = "compare the restored server with the backup"
         hint = "find out why the server dropped the records"
         if comparison.lasting_lost:
-            lost = count_in_words(comparison.lasting_lost, "record")
+            lost = format_count(comparison.lasting_lost, "record")
             why = (
                 f"the server lost {lost} of secret engines and auth methods; it holds {comparison.describe()}"
             )
@@ -110,32 +110,32 @@ class RestoredServer:
             raise DrillInconclusiveError(doing, f"the server holds only {comparison.describe()}", hint=hint)
         return comparison
 
-    def ask_mounts(self, mounts: Iterable[Mount]) -> dict[Mount, str]:
+    def probe_mounts(self, mounts: Iterable[Mount]) -> dict[Mount, str]:
         """Return the error message of each mount that the server does not serve."""
-        with self._watched():
-            return {mount: message for mount in mounts if (message := self._setup.ask_mount(mount))}
+        with self._supervise():
+            return {mount: message for mount in mounts if (message := self._setup.probe_mount(mount))}
 
     def check_canary(self, canary: LocatedCanary) -> None:
         """Read a secret. Raises CanaryError if it is missing or differs."""
-        with self._watched():
+        with self._supervise():
             canary.check(self._setup.read_secret(canary.mount, canary.name))
 
     @contextmanager
-    def _watched(self, *, restoring: bool = False) -> Iterator[None]:
+    def _supervise(self, *, restoring: bool = False) -> Iterator[None]:
         """Stop the server on cancellation, and re-raise a failure with its cause and the server's log.
 
         Only with `restoring` can a failure count against the backup, as a DrillFailedError.
         """
         cancellation = self._context.cancellation
         try:
-            with cancellation.closing(self._server.stop):
+            with cancellation.close_on_cancel(self._server.stop):
                 cancellation.raise_if_cancelled()
                 yield
         except (DrillFailedError, DrillInconclusiveError) as error:
             cancellation.raise_if_cancelled()
-            problem = self._server.trouble(failed=True)
+            problem = self._server.diagnose(request_failed=True)
             if problem:
-                may_be_backup_fault = not problem.of_machine
+                may_be_backup_fault = not problem.is_external
                 why = problem.why
             else:
                 may_be_backup_fault = isinstance(error, DrillFailedError)
@@ -143,24 +143,24 @@ class RestoredServer:
             log = self._server.read_log()
             # On a full disk, the server cannot even log the cause.
             free_bytes = self._server.free_bytes()
-            if free_bytes < _TIMES_THE_SIZE * self._size + _OWN_FILES:
-                why = f"{why}; its folder has only {size_in_words(free_bytes)} free"
-                raise DrillInconclusiveError(error.doing, why, hint=MORE_ROOM, details=log) from error
+            if free_bytes < _DISK_SPACE_FACTOR * self._snapshot_size + _DISK_OVERHEAD_BYTES:
+                why = f"{why}; its folder has only {format_size(free_bytes)} free"
+                raise DrillInconclusiveError(error.doing, why, hint=DISK_SPACE_HINT, details=log) from error
             error_type = DrillFailedError if restoring and may_be_backup_fault else DrillInconclusiveError
             raise error_type(error.doing, why, details=log) from error
 
     def _wait_for(self, doing: str, state: NodeState) -> None:
         clock = self._context.clock
-        deadline = clock.monotonic() + LONGEST
+        deadline = clock.monotonic() + STATE_TIMEOUT
         while (current_state := self._setup.state()) is not state:
-            if self._server.trouble(failed=False) or clock.monotonic() > deadline:
-                why = f"after {LONGEST:g} s, the server is still {current_state}"
+            if self._server.diagnose(request_failed=False) or clock.monotonic() > deadline:
+                why = f"after {STATE_TIMEOUT:g} s, the server is still {current_state}"
                 raise DrillInconclusiveError(f"wait for the drill's server to {doing}", why)
-            self._context.cancellation.wait(LOOK)
+            self._context.cancellation.wait(POLL_INTERVAL)
 
 
 def load_for_browsing(
-    server: RestoredServer, prepared: PreparedCopy, scratch: IO[bytes], context: RunContext
+    server: ScratchServer, prepared: PreparedCopy, scratch: IO[bytes], context: RunContext
 ) -> None:
     """Start the server with the backup's data, and log in. `scratch` is an empty temporary file.
 

@@ -13,14 +13,14 @@ from bao_backup.core.schedule.wakeups import WakeupQueue
 from bao_backup.ports import Clock
 
 #: Each cluster is reconciled at least this often, even if nothing seems to change.
-LONGEST_REST = timedelta(minutes=5)
+RESYNC_PERIOD = timedelta(minutes=5)
 #: The shortest requeue delay that a decision can request.
-SHORTEST_REST = timedelta(milliseconds=50)
+MIN_REQUEUE_DELAY = timedelta(milliseconds=50)
 #: The backoff after an error, doubled each time up to the maximum.
-FIRST_PAUSE = timedelta(seconds=1)
-LONGEST_PAUSE = timedelta(minutes=1)
+INITIAL_BACKOFF = timedelta(seconds=1)
+MAX_BACKOFF = timedelta(minutes=1)
 #: If the clock goes back by more than this, it is assumed to have been reset.
-SET_BACK = timedelta(seconds=1)
+CLOCK_RESET_THRESHOLD = timedelta(seconds=1)
 
 
 class Manager:
@@ -39,72 +39,72 @@ class Manager:
         self,
         reconcile: Callable[[str], Awaitable[datetime | None]],
         clock: Clock,
-        report: Callable[[str, BaoBackupError], None],
+        on_error: Callable[[str, BaoBackupError], None],
         *,
-        at_once: int = 8,
-        longest_nap: float = 1.0,
+        workers: int = 8,
+        max_sleep: float = 1.0,
     ) -> None:
         self._reconcile = reconcile
         self._clock = clock
-        self._report = report
-        self._longest_nap = longest_nap
+        self._on_error = on_error
+        self._max_sleep = max_sleep
         self._wakeups = WakeupQueue()
-        self._known: set[str] = set()
-        self._pauses: dict[str, timedelta] = {}
-        self._at_once = at_once
-        self._due: asyncio.Queue[str] = asyncio.Queue()
+        self._tracked: set[str] = set()
+        self._backoffs: dict[str, timedelta] = {}
+        self._workers = workers
+        self._queue: asyncio.Queue[str] = asyncio.Queue()
         #: The uids that are queued or being reconciled.
-        self._busy: set[str] = set()
+        self._in_flight: set[str] = set()
         #: The uids that changed while in flight, and need another reconcile.
-        self._again: set[str] = set()
+        self._dirty: set[str] = set()
         self._changed = asyncio.Event()
-        self._newest = clock.now()
+        self._latest_time = clock.now()
         #: The monotonic time of the loop's last iteration.
         self.alive_at = clock.monotonic()
-        self.rounds = 0
+        self.iterations = 0
 
-    def follow(self, uids: Iterable[str]) -> None:
+    def set_tracked(self, uids: Iterable[str]) -> None:
         """Track exactly these uids, adding and removing as needed."""
         desired = set(uids)
-        for uid in self._known - desired:
-            self.drop(uid)
-        for uid in desired - self._known:
+        for uid in self._tracked - desired:
+            self.remove(uid)
+        for uid in desired - self._tracked:
             self.add(uid)
 
     def add(self, uid: str) -> None:
         """Track this uid, and queue it for a reconcile."""
-        self._known.add(uid)
-        self.nudge((uid,))
+        self._tracked.add(uid)
+        self.requeue((uid,))
 
-    def drop(self, uid: str) -> None:
+    def remove(self, uid: str) -> None:
         """Stop tracking this uid."""
-        self._known.discard(uid)
+        self._tracked.discard(uid)
         self._wakeups.set(uid, None)
-        self._pauses.pop(uid, None)
+        self._backoffs.pop(uid, None)
 
-    def nudge(self, uids: Iterable[str]) -> None:
+    def requeue(self, uids: Iterable[str]) -> None:
         """Queue these uids for an immediate reconcile. Untracked uids are ignored."""
         for uid in uids:
-            if uid in self._known:
+            if uid in self._tracked:
                 self._wakeups.bring_forward(uid, self._clock.now())
                 self._changed.set()
 
-    async def caught_up(self, step: float) -> None:
+    async def wait_until_idle(self, poll_interval: float) -> None:
         """Wait until the queue is empty, or has made no progress for `poll_interval` seconds."""
         previous_count = -1
-        while not self.rounds or (self._busy and len(self._busy) != previous_count):
-            previous_count = len(self._busy)
-            await asyncio.sleep(step)
+        while not self.iterations or (self._in_flight and len(self._in_flight) != previous_count):
+            previous_count = len(self._in_flight)
+            await asyncio.sleep(poll_interval)
 
     async def run(self, stop: asyncio.Event) -> None:
         """Reconcile until `stop` is set."""
-        tasks = [asyncio.create_task(self._work()) for _ in range(self._at_once)]
-        tasks.append(asyncio.create_task(self._wake_on(stop)))
+        tasks = [asyncio.create_task(self._run_worker()) for _ in range(self._workers)]
+        tasks.append(asyncio.create_task(self._wake_on_stop(stop)))
         try:
             while not stop.is_set():
-                self.rounds += 1
+                self.iterations += 1
                 self.alive_at = self._clock.monotonic()
-                self._notice_set_clock()
+                self._resync_on_clock_reset()
                 self._changed.clear()
                 for uid in self._wakeups.pop_due(self._clock.now()):
                     self._enqueue(uid)
@@ -115,44 +115,44 @@ class Manager:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _wake_on(self, stop: asyncio.Event) -> None:
+    async def _wake_on_stop(self, stop: asyncio.Event) -> None:
         await stop.wait()
         self._changed.set()
 
-    def _notice_set_clock(self) -> None:
+    def _resync_on_clock_reset(self) -> None:
         """Requeue everything if the clock was set back, since all requeue times are then too late."""
         now = self._clock.now()
-        if now < self._newest - SET_BACK:
-            for uid in self._known:
+        if now < self._latest_time - CLOCK_RESET_THRESHOLD:
+            for uid in self._tracked:
                 self._wakeups.set(uid, now)
-            self._newest = now
-        self._newest = max(self._newest, now)
+            self._latest_time = now
+        self._latest_time = max(self._latest_time, now)
 
     def _enqueue(self, uid: str) -> None:
-        if uid in self._busy:
-            self._again.add(uid)
+        if uid in self._in_flight:
+            self._dirty.add(uid)
         else:
-            self._busy.add(uid)
-            self._due.put_nowait(uid)
+            self._in_flight.add(uid)
+            self._queue.put_nowait(uid)
 
-    async def _work(self) -> None:
+    async def _run_worker(self) -> None:
         while True:
-            await self._take_turn(await self._due.get())
+            await self._process(await self._queue.get())
             # Yield to the event loop: a reconcile may never await, and thousands in a row would starve it.
             await asyncio.sleep(0)
 
-    async def _take_turn(self, uid: str) -> None:
+    async def _process(self, uid: str) -> None:
         """Reconcile a dequeued uid and schedule its next reconcile, immediately if it changed meanwhile."""
         requeue_at = self._clock.now()
         try:
-            if uid in self._known:
+            if uid in self._tracked:
                 requeue_at = await self._reconcile_once(uid)
         finally:
-            self._busy.discard(uid)
-        if uid in self._again:
-            self._again.discard(uid)
+            self._in_flight.discard(uid)
+        if uid in self._dirty:
+            self._dirty.discard(uid)
             requeue_at = self._clock.now()
-        if uid in self._known:
+        if uid in self._tracked:
             self._wakeups.bring_forward(uid, requeue_at)
             self._changed.set()
 
@@ -162,24 +162,24 @@ class Manager:
         try:
             requeue_at = await self._reconcile(uid)
         except BaoBackupError as error:
-            if uid in self._known:  # otherwise it was deleted meanwhile
-                self._report(uid, error)
+            if uid in self._tracked:  # otherwise it was deleted meanwhile
+                self._on_error(uid, error)
         except Exception as error:  # noqa: BLE001 - an error of one cluster must not stop the others
             wrapped = InternalError(f"manage {uid}", type(error).__name__)
             wrapped.__cause__ = error
-            self._report(uid, wrapped)
+            self._on_error(uid, wrapped)
         else:
-            self._pauses.pop(uid, None)
-            resync_at = now + _rest_of(uid)
-            return max(min(requeue_at, resync_at), now + SHORTEST_REST) if requeue_at else resync_at
-        backoff = self._pauses.get(uid, FIRST_PAUSE)
-        self._pauses[uid] = min(backoff * 2, LONGEST_PAUSE)
+            self._backoffs.pop(uid, None)
+            resync_at = now + _jittered_resync_period(uid)
+            return max(min(requeue_at, resync_at), now + MIN_REQUEUE_DELAY) if requeue_at else resync_at
+        backoff = self._backoffs.get(uid, INITIAL_BACKOFF)
+        self._backoffs[uid] = min(backoff * 2, MAX_BACKOFF)
         return self._clock.now() + backoff
 
     async def _sleep(self) -> None:
         """Wait for the next wake-up, or until something changes."""
         next_wakeup = self._wakeups.next()
-        seconds = self._longest_nap
+        seconds = self._max_sleep
         if next_wakeup is not None:
             seconds = min(max((next_wakeup - self._clock.now()).total_seconds(), 0.0), seconds)
         with suppress(TimeoutError):
@@ -187,9 +187,9 @@ class Manager:
                 await self._changed.wait()
 
 
-def _rest_of(uid: str) -> timedelta:
+def _jittered_resync_period(uid: str) -> timedelta:
     """Return the uid's resync period, between 50% and 100% of `RESYNC_PERIOD`.
 
     It differs between clusters, so that thousands of them are not reconciled at the same time.
     """
-    return LONGEST_REST * (0.5 + crc32(uid.encode()) / 2**33)
+    return RESYNC_PERIOD * (0.5 + crc32(uid.encode()) / 2**33)

@@ -45,10 +45,10 @@ async def reconcile(runtime: Runtime, clock: Clock, uid: str) -> datetime | None
     changed = (decision.status, decision.lock) != (observed.status, observed.lock)
     if changed and not await runtime.save(uid, version, decision.status, decision.lock):
         return clock.now()
-    failure = await _carry_out(decision.actions, partial(_act, runtime, uid))
+    failure = await _execute_all(decision.actions, partial(_execute_action, runtime, uid))
     if failure is not None:
         raise failure
-    return decision.wake
+    return decision.requeue_at
 
 
 async def reconcile_restore(runtime: RestoreRuntime, clock: Clock, uid: str) -> datetime | None:
@@ -60,23 +60,25 @@ async def reconcile_restore(runtime: RestoreRuntime, clock: Clock, uid: str) -> 
     decision = decide_restore(observed, clock.now())
     if decision.status != observed.status and not await runtime.save(uid, versions, decision.status):
         return clock.now()
-    execute = partial(_act_on_restore, runtime, uid)
+    execute = partial(_execute_restore_action, runtime, uid)
     # Record the events now: the next reconcile would find the status written, and not emit them.
-    failure = await _carry_out(decision.events, execute)
-    requeue_at = decision.wake
+    failure = await _execute_all(decision.events, execute)
+    requeue_at = decision.requeue_at
     observed_lock = observed.cluster.lock if observed.cluster else None
     actions = decision.actions
     if decision.lock != observed_lock and not await runtime.save_lock(uid, versions, decision.lock):
         requeue_at = clock.now()
         if decision.lock is not None:
             actions = ()  # no run starts without the lock
-    failure = await _carry_out(actions, execute) or failure
+    failure = await _execute_all(actions, execute) or failure
     if failure is not None:
         raise failure
     return requeue_at
 
 
-async def _carry_out(actions: Iterable[A], act: Callable[[A], Awaitable[None]]) -> BaoBackupError | None:
+async def _execute_all(
+    actions: Iterable[A], execute: Callable[[A], Awaitable[None]]
+) -> BaoBackupError | None:
     """Execute all actions, even if one fails. Return the first error, if any.
 
     A failed event must not prevent a run.
@@ -84,13 +86,13 @@ async def _carry_out(actions: Iterable[A], act: Callable[[A], Awaitable[None]]) 
     first_error: BaoBackupError | None = None
     for action in actions:
         try:
-            await act(action)
+            await execute(action)
         except BaoBackupError as error:
             first_error = first_error or error
     return first_error
 
 
-async def _act(runtime: Runtime, uid: str, action: Action) -> None:
+async def _execute_action(runtime: Runtime, uid: str, action: Action) -> None:
     match action:
         case StartRun():
             await runtime.start(uid, action)
@@ -106,7 +108,7 @@ async def _act(runtime: Runtime, uid: str, action: Action) -> None:
             pass  # already handled by `reconcile`
 
 
-async def _act_on_restore(runtime: RestoreRuntime, uid: str, action: RestoreAction) -> None:
+async def _execute_restore_action(runtime: RestoreRuntime, uid: str, action: RestoreAction) -> None:
     match action:
         case StartRestore():
             await runtime.start(uid, action)

@@ -19,7 +19,7 @@ from bao_backup.core.notify.ledger import (
 from bao_backup.ports.notifier import LedgerStore
 
 
-class MemoryStore:
+class MemoryLedgerStore:
     """An in-memory `LedgerStore`."""
 
     def __init__(self) -> None:
@@ -50,7 +50,7 @@ class SavedLedger:
         self.summaries: Summaries = {}
         self.outages: Outages = {}
         self.job: JobNotes | None = None
-        self.trouble: BaoBackupError | None = None
+        self.store_error: BaoBackupError | None = None
         self._store = store
         self._warn = warn
         self._saved: tuple[Ledger, Notes] | None = None
@@ -70,11 +70,11 @@ class SavedLedger:
                 self._store.save(encode_ledger(*current))
                 self._saved = current
         except BaoBackupError as error:
-            if self.trouble is None:
+            if self.store_error is None:
                 self._warn(error)
-            self.trouble = error
+            self.store_error = error
         else:
-            self.trouble = None
+            self.store_error = None
 
     def _load(self) -> None:
         """Load the stored state, and merge it with what has accumulated in memory."""

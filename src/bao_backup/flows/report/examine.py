@@ -8,15 +8,15 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from bao_backup.core.attestations.predicates import DamagedBackup, DrilledBackup, ReadBackup
+from bao_backup.core.attestations.predicates import DamagedBackup, DrilledBackup, VerifiedPredicate
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
-from bao_backup.core.catalog.doubts import doubt_about
+from bao_backup.core.catalog.doubts import find_doubt
 from bao_backup.core.catalog.names import (
     AttestationName,
     attestation_key,
-    named_statements,
     parse_attestation_key,
+    parse_attestation_keys,
 )
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.drill import DrillFailedError
@@ -26,26 +26,26 @@ from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.report.report import (
     RECEIPT_ARCHIVED,
     REPORTED_KINDS,
-    Finding,
-    RejectedStatement,
+    RejectedAttestation,
     ReportedBackup,
+    ReportedCheck,
 )
-from bao_backup.flows.attestations.key_proof import read_opening
-from bao_backup.flows.attestations.signatures import signer_of
-from bao_backup.flows.attestations.statements import Statement, read_statement
+from bao_backup.flows.attestations.key_proof import read_prove_result
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.attestations.statements import ValidAttestation, read_attestation
 from bao_backup.flows.storage.read import Readable, read_receipt
 
 #: Maps a damage reason to the check that detects it. Any verification detects the other reasons.
-_CHECK_OF_REASON = {
+_CHECK_BY_DAMAGE_REASON = {
     ArchiveForgedError.reason: AttestationKind.OPENED,
     RecordsUnreadableError.reason: AttestationKind.OPENED,
     DrillFailedError.reason: AttestationKind.DRILLED,
 }
 #: The errors for which an attestation is rejected.
-UNREADABLE = (VerificationError, ObjectNotFoundError, ObjectArchivedError)
+REJECTION_ERRORS = (VerificationError, ObjectNotFoundError, ObjectArchivedError)
 
 
-class _Judged(NamedTuple):
+class _Evaluation(NamedTuple):
     """Why a backup is not good (empty if it is), with its receipt and the key that signed it."""
 
     why: str
@@ -72,58 +72,58 @@ class Examiner:
         self._trusted = trusted
         self._since = since
         self._now = now
-        self._stored = stored
+        self._is_stored = stored
 
-    def concerns(self, backup: StoredBackup) -> bool:
+    def is_relevant(self, backup: StoredBackup) -> bool:
         """Whether the backup was taken or checked in the report period, or is damaged."""
-        return backup.taken >= self._since or backup.damaged or any(self._statements(backup))
+        return backup.taken >= self._since or backup.damaged or any(self._attestations_in_period(backup))
 
-    def _statements(self, backup: StoredBackup) -> Iterator[AttestationName]:
+    def _attestations_in_period(self, backup: StoredBackup) -> Iterator[AttestationName]:
         """Yield the names of the attestations of the backup's checks in the report period."""
         for key in backup.attestations:
             name = parse_attestation_key(key)
-            if name is not None and name.what in REPORTED_KINDS and name.moment >= self._since:
+            if name is not None and name.kind in REPORTED_KINDS and name.moment >= self._since:
                 yield name
 
-    def _judge(self, backup: StoredBackup) -> _Judged:
+    def _evaluate(self, backup: StoredBackup) -> _Evaluation:
         """Decide from its receipt whether the backup counts as good."""
         if backup.lost:  # its receipt still shows that it was taken, and after which backup
-            evaluation = self._judge(replace(backup, lost=False, proven=True))
+            evaluation = self._evaluate(replace(backup, lost=False, proven=True))
             return evaluation._replace(why="it was deleted, and only its receipt remains")
         if not backup.proven and not backup.damaged:
-            return _Judged("it has no receipt")
+            return _Evaluation("it has no receipt")
         signed_by = ""
         try:
             receipt = read_receipt(self._store, backup.key)
             if self._trusted:
-                signed_by = signer_of(self._store, receipt, self._trusted)
+                signed_by = verify_receipt_signature(self._store, receipt, self._trusted)
         except ObjectArchivedError:
-            return _Judged("it is marked as damaged" if backup.damaged else RECEIPT_ARCHIVED)
+            return _Evaluation("it is marked as damaged" if backup.damaged else RECEIPT_ARCHIVED)
         except (ObjectNotFoundError, VerificationError) as error:
-            return _Judged(error.why)
-        doubt = doubt_about(backup, receipt, count_adopted=True)
+            return _Evaluation(error.why)
+        doubt = find_doubt(backup, receipt, count_adopted=True)
         why = doubt.why if doubt else ""
         if backup.damaged:
             why = "its data is damaged"
         elif backup.misdated:
             why = "the time in its name is later than its upload"
-        return _Judged(why, receipt, signed_by)
+        return _Evaluation(why, receipt, signed_by)
 
-    def examine(self, backup: StoredBackup) -> tuple[ReportedBackup, list[RejectedStatement]]:
+    def examine(self, backup: StoredBackup) -> tuple[ReportedBackup, list[RejectedAttestation]]:
         """Return the backup's report entry with its checks, and its rejected attestations."""
-        damages, rejected = self._damages(backup)
-        if backup.damaged and not damages and not self._stored:
+        damages, rejected = self._checks_from_damage_marks(backup)
+        if backup.damaged and not damages and not self._is_stored:
             backup = replace(backup, damaged=False, proven=True)
-        why, receipt, signed_by = self._judge(backup)
-        findings: list[Finding] = []
+        why, receipt, signed_by = self._evaluate(backup)
+        findings: list[ReportedCheck] = []
         if receipt is not None and receipt.verification.level is VerifyLevel.FULL and not why:
             time = receipt.verification.time
-            findings.append(Finding(kind=AttestationKind.VERIFIED, time=time, signed_by=signed_by))
-        for name in self._statements(backup):
+            findings.append(ReportedCheck(kind=AttestationKind.VERIFIED, time=time, signed_by=signed_by))
+        for name in self._attestations_in_period(backup):
             try:
-                findings.append(self._finding(name, receipt))
-            except UNREADABLE as error:
-                rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
+                findings.append(self._read_valid_check(name, receipt))
+            except REJECTION_ERRORS as error:
+                rejected.append(RejectedAttestation(key=attestation_key(*name), why=error.why))
         if backup.damaged and damages and damages[-1].kind is not AttestationKind.VERIFIED:
             why = "it is marked as damaged"
         for damage in damages:
@@ -132,7 +132,7 @@ class Examiner:
                 findings.append(damage)
         reported = ReportedBackup(
             key=backup.key,
-            taken=_time_of(backup, receipt),
+            taken=_data_time(backup, receipt),
             size=backup.size,
             sha256=receipt.sha256 if receipt else "",
             good=not why,
@@ -146,84 +146,88 @@ class Examiner:
         )
         return reported, rejected
 
-    def _damages(self, backup: StoredBackup) -> tuple[list[Finding], list[RejectedStatement]]:
+    def _checks_from_damage_marks(
+        self, backup: StoredBackup
+    ) -> tuple[list[ReportedCheck], list[RejectedAttestation]]:
         """Return a failed check for each `damaged` mark, and the marks that are rejected.
 
         The marks of a stored backup need no signature.
         """
         findings = []
         rejected = []
-        trusted = () if self._stored else self._trusted
-        for name in named_statements(backup.attestations, (AttestationKind.DAMAGED,)):
+        trusted = () if self._is_stored else self._trusted
+        for name in parse_attestation_keys(backup.attestations, (AttestationKind.DAMAGED,)):
             try:
-                damaged = read_statement(self._store, name, DamagedBackup, trusted).predicate
-            except UNREADABLE as error:
-                if not self._stored:  # a stored backup is still reported as damaged
-                    rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
+                damaged = read_attestation(self._store, name, DamagedBackup, trusted).predicate
+            except REJECTION_ERRORS as error:
+                if not self._is_stored:  # a stored backup is still reported as damaged
+                    rejected.append(RejectedAttestation(key=attestation_key(*name), why=error.why))
                 continue
-            kind = _CHECK_OF_REASON.get(damaged.reason, AttestationKind.VERIFIED)
-            findings.append(Finding(kind=kind, time=damaged.found, passed=False, message=damaged.message))
+            kind = _CHECK_BY_DAMAGE_REASON.get(damaged.reason, AttestationKind.VERIFIED)
+            findings.append(
+                ReportedCheck(kind=kind, time=damaged.found, passed=False, message=damaged.message)
+            )
         return findings, rejected
 
-    def _finding(self, name: AttestationName, receipt: Receipt | None) -> Finding:
+    def _read_valid_check(self, name: AttestationName, receipt: Receipt | None) -> ReportedCheck:
         """Read the check that an attestation records. Raises VerificationError if it does not count."""
         if name.moment > self._now:
             raise VerificationError(
                 f"read {attestation_key(*name)}", "the attestation is dated in the future"
             )
-        finding, sha256 = self._read(name)
+        finding, sha256 = self._read_check(name)
         if receipt is not None and sha256 not in {receipt.sha256, receipt.plain.sha256}:
             raise VerificationError(
                 f"read {attestation_key(*name)}", "the attestation's digest does not match the backup"
             )
         return finding
 
-    def _read(self, name: AttestationName) -> tuple[Finding, str]:
+    def _read_check(self, name: AttestationName) -> tuple[ReportedCheck, str]:
         """Return the check that an attestation records, and the SHA-256 of its subject."""
-        kind = AttestationKind(name.what)
+        kind = AttestationKind(name.kind)
         store = self._store
         trusted = self._trusted
         if kind is AttestationKind.DRILLED:
-            drilled = read_statement(store, name, DrilledBackup, trusted)
+            drilled = read_attestation(store, name, DrilledBackup, trusted)
             drill = drilled.predicate
-            check = Finding(
+            check = ReportedCheck(
                 kind=kind,
                 time=drill.time,
                 passed=drill.passed,
-                signed_by=_signer_of(drilled),
+                signed_by=_first_signer(drilled),
                 message=drill.message,
                 drill=drill,
-                decrypted=drilled.of_encrypted,
+                decrypted=drilled.subject_is_encrypted,
             )
             return check, drilled.sha256
         if kind is AttestationKind.OPENED:
-            opened = read_opening(store, name, trusted)
+            opened = read_prove_result(store, name, trusted)
             passed = opened.predicate.succeeded
             unreadable = opened.predicate.records.unreadable
-            check = Finding(
+            check = ReportedCheck(
                 kind=kind,
                 time=opened.predicate.time,
                 passed=passed,
-                signed_by=_signer_of(opened),
+                signed_by=_first_signer(opened),
                 message="" if passed else f"{unreadable} records could not be decrypted",
-                decrypted=opened.of_encrypted,
+                decrypted=opened.subject_is_encrypted,
             )
             return check, opened.sha256
-        verified = read_statement(store, name, ReadBackup, trusted)
-        check = Finding(
+        verified = read_attestation(store, name, VerifiedPredicate, trusted)
+        check = ReportedCheck(
             kind=kind,
             time=name.moment,
-            signed_by=_signer_of(verified),
+            signed_by=_first_signer(verified),
             decrypted=verified.predicate.decrypted,
         )
         return check, verified.sha256
 
 
-def _signer_of(statement: Statement[Any]) -> str:
+def _first_signer(attestation: ValidAttestation[Any]) -> str:
     """Return the id of the first trusted key that signed the attestation. Empty without trusted keys."""
-    return next(iter(statement.signed_by), "")
+    return next(iter(attestation.signed_by), "")
 
 
-def _time_of(backup: StoredBackup, receipt: Receipt | None) -> datetime:
+def _data_time(backup: StoredBackup, receipt: Receipt | None) -> datetime:
     """Return the time of the data from the receipt, or else the backup's slot."""
     return (receipt.taken if receipt else None) or backup.taken

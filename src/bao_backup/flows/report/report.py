@@ -8,45 +8,45 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from bao_backup.core.attestations.history import Entry
+from bao_backup.core.attestations.history import HistoryEntry
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import (
     HistoryName,
     attestation_key,
     history_key,
-    named_statements,
+    parse_attestation_keys,
     parse_history_key,
 )
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.verification import UntrustedBackupError
 from bao_backup.core.report.report import (
-    RejectedStatement,
+    RejectedAttestation,
     Report,
     ReportedBackup,
+    count_totals,
     measure_recovery_point,
-    merged,
-    recovery_time,
-    totals,
+    measure_recovery_time,
+    merge_checks,
 )
-from bao_backup.core.retention.holds import RELEASES, Release
-from bao_backup.flows.attestations.history import EntryObjects, read_record
-from bao_backup.flows.attestations.statements import read_statement
-from bao_backup.flows.report.examine import UNREADABLE, Examiner
-from bao_backup.flows.retention.holds import holds_of, read_release
-from bao_backup.flows.storage.read import Readable, concurrently
+from bao_backup.core.retention.holds import MARKS_BY_RELEASE, Release
+from bao_backup.flows.attestations.history import HistoryEntryStore, read_history_record
+from bao_backup.flows.attestations.statements import read_attestation
+from bao_backup.flows.report.examine import REJECTION_ERRORS, Examiner
+from bao_backup.flows.retention.holds import read_holds, read_release
+from bao_backup.flows.storage.read import Readable, map_concurrently
 
 _NO_RECORD = "it was deleted without a record"
 
 
-class _Past(NamedTuple):
+class _History(NamedTuple):
     """The contents of history records. A backup may appear several times, and may still be stored."""
 
     backups: list[ReportedBackup]
     discards: list[Release]
-    rejected: list[RejectedStatement]
+    rejected: list[RejectedAttestation]
 
 
 class ReportFlow:
@@ -66,28 +66,29 @@ class ReportFlow:
         self._now = now
         self._examiner = Examiner(store, trusted, since, now, stored=True)
 
-    def make(self, prefix: str, backups: Sequence[StoredBackup]) -> Report:
+    def build(self, prefix: str, backups: Sequence[StoredBackup]) -> Report:
         """Build the report on the backups below `prefix`, which are newest first. Raises StorageError."""
         keys = [stored.key for stored in self._store.list(prefix)]
-        history = self._history(prefix, keys)
+        history = self._read_history(prefix, keys)
         checked_keys = {backup.key for backup in history.backups if backup.findings}
         relevant = {
             backup.key: backup
             for backup in backups
-            if self._examiner.concerns(backup) or backup.key in checked_keys
+            if self._examiner.is_relevant(backup) or backup.key in checked_keys
         }
-        examined = concurrently(lambda key: self._examiner.examine(relevant[key]), list(relevant))
+        examined = map_concurrently(lambda key: self._examiner.examine(relevant[key]), list(relevant))
         stored = {key: backup for key, (backup, _) in examined.items()}
-        deleted = _with_history(stored, {backup.key for backup in backups}, history.backups)
+        deleted = _merge_history(stored, {backup.key for backup in backups}, history.backups)
         deleted_in_period = [backup for backup in deleted if backup.taken >= self._since or backup.findings]
         reported = [*stored.values(), *deleted_in_period]
-        releases, invalid_releases = self._releases(prefix, keys)
+        releases, invalid_releases = self._read_releases(prefix, keys)
         rejected = [attestation for _, rejections in examined.values() for attestation in rejections]
         rejected += invalid_releases
         rejected += history.rejected
         unique_releases = dict.fromkeys((*releases, *history.discards))
         rpo_backups = {
-            backup.key: backup for backup in (*self._last_before(backups), *stored.values(), *deleted)
+            backup.key: backup
+            for backup in (*self._last_good_before_period(backups), *stored.values(), *deleted)
         }
         return Report(
             location=self._store.location,
@@ -95,33 +96,35 @@ class ReportFlow:
             since=self._since,
             until=self._now,
             trusted_keys=tuple(key.key_id for key in self._trusted),
-            totals=totals(reported, self._since),
+            totals=count_totals(reported, self._since),
             recovery_point=measure_recovery_point(list(rpo_backups.values()), self._since, self._now),
-            recovery_time=recovery_time(reported),
+            recovery_time=measure_recovery_time(reported),
             backups=tuple(stored.values()),
             rejected=tuple(dict.fromkeys(rejected)),
             older=len(backups) - len(stored),
-            holds=tuple(hold for backup in backups for hold in holds_of(self._store, backup, self._now)),
+            holds=tuple(hold for backup in backups for hold in read_holds(self._store, backup, self._now)),
             releases=tuple(sorted(unique_releases, key=lambda release: release.time, reverse=True)),
             deleted=tuple(deleted_in_period),
         )
 
-    def _releases(self, prefix: str, keys: Iterable[str]) -> tuple[list[Release], list[RejectedStatement]]:
+    def _read_releases(
+        self, prefix: str, keys: Iterable[str]
+    ) -> tuple[list[Release], list[RejectedAttestation]]:
         """Read the period's `accepted` and `unpinned` attestations, newest first, and list the rejected.
 
         These attestations outlive their backups.
         """
         releases = []
         rejected = []
-        for name in reversed(named_statements(keys, RELEASES)):
+        for name in reversed(parse_attestation_keys(keys, MARKS_BY_RELEASE)):
             if name.moment >= self._since and name.backup.rpartition("/")[0] == prefix:
                 try:
                     releases.append(read_release(self._store, name, self._trusted))
-                except UNREADABLE as error:
-                    rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
+                except REJECTION_ERRORS as error:
+                    rejected.append(RejectedAttestation(key=attestation_key(*name), why=error.why))
         return releases, rejected
 
-    def _last_before(self, backups: Sequence[StoredBackup]) -> tuple[ReportedBackup, ...]:
+    def _last_good_before_period(self, backups: Sequence[StoredBackup]) -> tuple[ReportedBackup, ...]:
         """Return the last good backup before the report period, if any: the first gap may start there."""
         for backup in good_backups(backups):
             if backup.taken < self._since:
@@ -130,7 +133,7 @@ class ReportFlow:
                     return (reported,)
         return ()
 
-    def _history(self, prefix: str, keys: Iterable[str]) -> _Past:
+    def _read_history(self, prefix: str, keys: Iterable[str]) -> _History:
         """Read the history records that were written during the report period.
 
         Earlier records are irrelevant, even for the start of the first gap: a backup is kept until the next
@@ -139,61 +142,63 @@ class ReportFlow:
         names = {key: parse_history_key(key, prefix) for key in keys}
         period_start = self._since.replace(microsecond=0)
         in_period = {key: name for key, name in names.items() if name and name.moment >= period_start}
-        history = _Past([], [], [])
-        for record in concurrently(lambda key: self._record(in_period[key]), list(in_period)).values():
+        history = _History([], [], [])
+        for record in map_concurrently(
+            lambda key: self._read_record(in_period[key]), list(in_period)
+        ).values():
             history.backups.extend(record.backups)
             history.discards.extend(record.discards)
             history.rejected.extend(record.rejected)
         return history
 
-    def _record(self, name: HistoryName) -> _Past:
-        history = _Past([], [], [])
+    def _read_record(self, name: HistoryName) -> _History:
+        history = _History([], [], [])
         try:
-            record = read_record(self._store, name)
-        except UNREADABLE as error:
-            history.rejected.append(RejectedStatement(key=history_key(name), why=error.why))
+            record = read_history_record(self._store, name)
+        except REJECTION_ERRORS as error:
+            history.rejected.append(RejectedAttestation(key=history_key(name), why=error.why))
             return history
         for entry in record.backups:
             self._add_entry(history, entry, name)
         return history
 
-    def _add_entry(self, past: _Past, entry: Entry, record: HistoryName) -> None:
+    def _add_entry(self, history: _History, entry: HistoryEntry, record: HistoryName) -> None:
         """Evaluate the backup in one history entry, and add the result to `history`."""
-        objects = EntryObjects(entry)
+        objects = HistoryEntryStore(entry)
         examiner = Examiner(objects, self._trusted, self._since, self._now, stored=False)
-        for backup in catalogue(objects.list(record.prefix), record.prefix):
+        for backup in build_catalog(objects.list(record.prefix), record.prefix):
             reported, rejected = examiner.examine(backup)
-            past.rejected.extend(rejected)
+            history.rejected.extend(rejected)
             reported = replace(reported, deleted=record.moment)
             if not entry.deleted:
                 # It only adds checks to what the store, or another record, says about the backup.
                 if reported.findings:
-                    past.backups.append(replace(reported, good=False, why=_NO_RECORD, sha256=""))
+                    history.backups.append(replace(reported, good=False, why=_NO_RECORD, sha256=""))
             elif self._trusted and not entry.objects:
                 continue  # the leftover of a killed run: it has no attestation to reject
             elif self._trusted and not reported.signed_by:
                 why = f"{backup.key.rpartition('/')[2]} in it: {reported.why}"
-                past.rejected.append(RejectedStatement(key=history_key(record), why=why))
+                history.rejected.append(RejectedAttestation(key=history_key(record), why=why))
             else:
-                past.backups.append(reported)
-            self._add_discards(past, objects, backup)
+                history.backups.append(reported)
+            self._add_discards(history, objects, backup)
 
-    def _add_discards(self, past: _Past, objects: Readable, backup: StoredBackup) -> None:
+    def _add_discards(self, history: _History, objects: Readable, backup: StoredBackup) -> None:
         """Add the backup's `discarded` attestations to `history`.
 
         As with `accept` and `unpin`, an unsigned one is shown as a claim. It affects no totals.
         """
-        for name in named_statements(backup.attestations, {AttestationKind.DISCARDED}):
+        for name in parse_attestation_keys(backup.attestations, {AttestationKind.DISCARDED}):
             try:
                 try:
-                    attestation = read_statement(objects, name, DiscardedBackup, self._trusted)
+                    attestation = read_attestation(objects, name, DiscardedBackup, self._trusted)
                 except UntrustedBackupError:
-                    attestation = read_statement(objects, name, DiscardedBackup)
-            except UNREADABLE as error:
-                past.rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
+                    attestation = read_attestation(objects, name, DiscardedBackup)
+            except REJECTION_ERRORS as error:
+                history.rejected.append(RejectedAttestation(key=attestation_key(*name), why=error.why))
                 continue
             discarded = attestation.predicate
-            past.discards.append(
+            history.discards.append(
                 Release(
                     kind=AttestationKind.DISCARDED,
                     backup=backup.key,
@@ -206,22 +211,22 @@ class ReportFlow:
             )
 
 
-def _with_history(
-    stored: dict[str, ReportedBackup], there: set[str], past: Iterable[ReportedBackup]
+def _merge_history(
+    stored: dict[str, ReportedBackup], existing_keys: set[str], history_backups: Iterable[ReportedBackup]
 ) -> list[ReportedBackup]:
     """Merge the history's checks into `stored` in place, and return the deleted backups, newest first."""
     deleted: dict[str, ReportedBackup] = {}
-    for backup in sorted(past, key=_precedence):
+    for backup in sorted(history_backups, key=_record_precedence):
         if backup.key in stored:
-            stored[backup.key] = merged(stored[backup.key], backup)
+            stored[backup.key] = merge_checks(stored[backup.key], backup)
         elif backup.key in deleted:
-            deleted[backup.key] = merged(deleted[backup.key], backup)
-        elif backup.key not in there:
+            deleted[backup.key] = merge_checks(deleted[backup.key], backup)
+        elif backup.key not in existing_keys:
             deleted[backup.key] = backup
     return sorted(deleted.values(), key=lambda backup: (backup.taken, backup.key), reverse=True)
 
 
-def _precedence(backup: ReportedBackup) -> tuple[bool, ...]:
+def _record_precedence(backup: ReportedBackup) -> tuple[bool, ...]:
     """Rank the records of one backup: those with a receipt first, and among them damaged before good."""
     damaged = not backup.good and not all(check.passed for check in backup.findings)
     return not backup.sha256, not damaged, not backup.good

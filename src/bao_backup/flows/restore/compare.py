@@ -8,20 +8,20 @@ from typing import NamedTuple
 
 from bao_backup.core.errors.server import SnapshotDeniedError
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.restore.standby_check import Undone, find_undone
+from bao_backup.core.restore.standby_check import RestoreChanges, find_restore_changes
 from bao_backup.core.server.nodes import Leader
-from bao_backup.core.snapshot.reader import INPUT_SIZE, ArchiveReader
+from bao_backup.core.snapshot.reader import SMALL_STEP_BYTES, ArchiveReader
 from bao_backup.core.snapshot.record_comparison import RecordComparison, compare_records
 from bao_backup.core.snapshot.records import read_records
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable, snapshot_chunks
-from bao_backup.flows.transfer.handoff import ahead
+from bao_backup.flows.transfer.handoff import read_ahead
 from bao_backup.ports import Bao
 
 #: How many bytes to read to find the seal blob, which follows the records of logins and audit devices.
-KEYS_WITHIN = 256 << 20
+MAX_KEY_SEARCH_BYTES = 256 << 20
 
 
 class StoredSnapshot:
@@ -64,7 +64,7 @@ def compare_with_server(
     """
     cancellation = context.cancellation
     cancellation.raise_if_cancelled()
-    with cancellation.closing(bao.interrupt):
+    with cancellation.close_on_cancel(bao.interrupt):
         stream = bao.snapshot(leader)
 
     def server_chunks() -> Generator[bytes, None, None]:
@@ -77,9 +77,9 @@ def compare_with_server(
 
     with (
         closing(stream),
-        cancellation.closing(stream.close),
-        closing(_ahead(backup.chunks, cancellation)) as backup_chunks,
-        closing(_ahead(before.chunks if before else _nothing, cancellation)) as before_chunks,
+        cancellation.close_on_cancel(stream.close),
+        closing(_prefetch(backup.chunks, cancellation)) as backup_chunks,
+        closing(_prefetch(before.chunks if before else _no_chunks, cancellation)) as before_chunks,
     ):
         return compare_records(
             read_records(server_chunks()),
@@ -88,16 +88,18 @@ def compare_with_server(
         )
 
 
-def compare_stored(before: StoredSnapshot, backup: StoredSnapshot, cancellation: Cancellation) -> Undone:
+def diff_stored_snapshots(
+    before: StoredSnapshot, backup: StoredSnapshot, cancellation: Cancellation
+) -> RestoreChanges:
     """Return what restoring `backup` over the data in `before` changed.
 
     Raises StorageError, ArchiveError, InterruptedRunError.
     """
     with (
-        closing(_ahead(before.chunks, cancellation)) as before_chunks,
-        closing(_ahead(backup.chunks, cancellation)) as backup_chunks,
+        closing(_prefetch(before.chunks, cancellation)) as before_chunks,
+        closing(_prefetch(backup.chunks, cancellation)) as backup_chunks,
     ):
-        return find_undone(read_records(before_chunks), read_records(backup_chunks))
+        return find_restore_changes(read_records(before_chunks), read_records(backup_chunks))
 
 
 class ServerKeys(NamedTuple):
@@ -116,33 +118,35 @@ def read_server_keys(bao: Bao, leader: Leader, cancellation: Cancellation) -> Se
     Reads only as much as is needed. The result is empty if the token may not read snapshots.
     """
     try:
-        with cancellation.closing(bao.interrupt):
+        with cancellation.close_on_cancel(bao.interrupt):
             stream = bao.snapshot(leader)
         reader = ArchiveReader()
-        with closing(stream), cancellation.closing(stream.close):
+        with closing(stream), cancellation.close_on_cancel(stream.close):
             for chunk in stream:
                 cancellation.raise_if_cancelled()
-                for start in range(0, min(len(chunk), KEYS_WITHIN - reader.size), INPUT_SIZE):
-                    reader.feed(chunk[start : start + INPUT_SIZE])
+                for start in range(0, min(len(chunk), MAX_KEY_SEARCH_BYTES - reader.size), SMALL_STEP_BYTES):
+                    reader.feed(chunk[start : start + SMALL_STEP_BYTES])
                     if reader.key_generation:
                         servers = reader.meta.servers if reader.meta else ()
                         members = tuple(server.address for server in servers)
                         return ServerKeys(reader.key_generation, reader.seal_keys, members)
-                if reader.size >= KEYS_WITHIN:
+                if reader.size >= MAX_KEY_SEARCH_BYTES:
                     break
     except (SnapshotDeniedError, ArchiveError):
         return ServerKeys()
     return ServerKeys()
 
 
-def _ahead(chunks: Callable[[], Iterator[bytes]], cancellation: Cancellation) -> Generator[bytes, None, None]:
+def _prefetch(
+    chunks: Callable[[], Iterator[bytes]], cancellation: Cancellation
+) -> Generator[bytes, None, None]:
     """Read a store's chunks ahead in a thread, so that a slow store cannot block the run."""
 
     def source() -> Generator[bytes, None, None]:
         yield from chunks()
 
-    return ahead(source(), cancellation)
+    return read_ahead(source(), cancellation)
 
 
-def _nothing() -> Iterator[bytes]:
+def _no_chunks() -> Iterator[bytes]:
     return iter(())

@@ -7,17 +7,17 @@ from bao_backup.core.errors.server import LoginError, SnapshotDeniedError
 from bao_backup.core.restore.data_origin import (
     Basis,
     Evidence,
-    combine,
-    describe_likeness,
-    evidence_of_identity,
-    evidence_of_marker,
-    needs_neighbours,
+    combine_evidence,
+    describe_similarity,
+    evidence_from_cluster_id,
+    evidence_from_marker,
+    needs_neighbour_check,
 )
 from bao_backup.core.restore.preconditions import MARKER_PATH
 from bao_backup.core.restore.settling import (
     HealthSample,
-    Submitted,
-    cannot_be_applied_yet,
+    SubmittedSnapshot,
+    index_rules_out_restore,
     leadership_changed,
 )
 from bao_backup.core.server.nodes import Leader
@@ -29,20 +29,20 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Detail
 
 #: The backoff between two comparisons of records, in health samples. Each comparison reads a whole snapshot.
-FIRST_PAUSE = 3
-LONGEST_PAUSE = 60
+INITIAL_BACKOFF_SAMPLES = 3
+MAX_BACKOFF_SAMPLES = 60
 #: After this many failed comparisons the records count as unreadable.
-FAILURES = 3
+MAX_FAILED_COMPARISONS = 3
 #: A leader serves no requests while it applies a snapshot, so after this many comparisons none is pending.
-COMPARISONS = 3
+COMPARISONS_UNTIL_SETTLED = 3
 #: How often a login is tried under one leadership: a server may lock out an account that fails too often.
-LOGIN_ATTEMPTS = 3
-_NOT_ASKED = Evidence(origin=DataOrigin.UNKNOWN, text="has not been checked yet")
+MAX_LOGIN_ATTEMPTS = 3
+_NOT_CHECKED = Evidence(origin=DataOrigin.UNKNOWN, text="has not been checked yet")
 #: Says "restored data", not "the backup": only the records show which snapshot was applied.
-_SERVES = "serves restored data now; comparing it with the backup to confirm the restore"
+_SERVING_MESSAGE = "serves restored data now; comparing it with the backup to confirm the restore"
 #: From this size on, the comparison is slow, so the end of the outage is reported before it.
 _LARGE_BACKUP_BYTES = 100 * 1024**2
-_NO_MARKER = f"no marker was written: the token lacks permission to update {MARKER_PATH}"
+_NO_MARKER_MESSAGE = f"no marker was written: the token lacks permission to update {MARKER_PATH}"
 
 
 class EvidenceGatherer:
@@ -59,7 +59,7 @@ class EvidenceGatherer:
 
     def __init__(
         self,
-        submitted: Submitted,
+        submitted: SubmittedSnapshot,
         backup: StoredSnapshot,
         before: StoredSnapshot | None,
         *,
@@ -73,81 +73,81 @@ class EvidenceGatherer:
         self._neighbours = neighbours
         self._server = server
         self._context = context
-        self._last: HealthSample | None = None
+        self._last_sample: HealthSample | None = None
         self._why_not_compared = ""
         self._announced = False
-        self._start_again()
+        self._reset()
 
-    def _start_again(self) -> None:
+    def _reset(self) -> None:
         """Discard the evidence and counters of the previous leader, whose data may differ."""
-        self._evidence = _NOT_ASKED
+        self._evidence = _NOT_CHECKED
         #: Samples until records are compared again.
-        self._due = 0
-        self._pause = FIRST_PAUSE
-        self._logins = 0
-        self._failures = 0
+        self._samples_to_skip = 0
+        self._backoff_samples = INITIAL_BACKOFF_SAMPLES
+        self._failed_logins = 0
+        self._failed_comparisons = 0
         self._comparisons = 0
 
     @property
-    def missing(self) -> tuple[str, ...]:
+    def missing_reasons(self) -> tuple[str, ...]:
         """Messages that explain why evidence is missing."""
         if not self._why_not_compared:
             return ()
-        no_marker = () if self._submitted.marker_until else (_NO_MARKER,)
+        no_marker = () if self._submitted.marker_expiry else (_NO_MARKER_MESSAGE,)
         return (self._why_not_compared, *no_marker)
 
-    def glance(self, sample: HealthSample) -> None:
+    def announce_early(self, sample: HealthSample) -> None:
         """Report if a leader that has not settled yet serves restored data. Does not affect the verdict."""
         # A server that is about to seal itself may still look like a leader.
-        if sample.leader is not None and not self._announced and not self._submitted.seals:
-            self._announce(sample.leader, self._ask_for_marker(sample, sample.leader))
+        if sample.leader is not None and not self._announced and not self._submitted.may_seal:
+            self._announce(sample.leader, self._check_marker(sample, sample.leader))
 
     def _announce(self, leader: Leader, evidence: Evidence) -> None:
         """Report, at most once, that the leader serves restored data, if `evidence` shows that."""
         if evidence.origin is DataOrigin.BACKUP and not self._announced:
             self._announced = True
             # Comparisons that failed while the leader applied the snapshot are no reason to back off.
-            self._due = 0
-            message = f"{leader.address} {_SERVES}"
+            self._samples_to_skip = 0
+            message = f"{leader.address} {_SERVING_MESSAGE}"
             is_large = self._backup.size >= _LARGE_BACKUP_BYTES
             self._context.reporter.report(message if is_large else Detail(message))
 
     def gather(self, sample: HealthSample) -> Evidence:
         """Return the evidence for a settled leader. Queries it only if the evidence may have changed."""
-        leader = sample.leader or sample.elsewhere
+        leader = sample.leader or sample.forwarding_standby
         assert leader is not None  # noqa: S101 - the cluster has settled
-        previous = self._last
-        self._last = sample
+        previous = self._last_sample
+        self._last_sample = sample
         if previous is None or leadership_changed(previous, sample) or not _same_leader(previous, sample):
-            self._start_again()
+            self._reset()
         if self._evidence.origin is not DataOrigin.BACKUP:
-            self._evidence = self._ask(sample, leader)
+            self._evidence = self._query_leader(sample, leader)
         return self._evidence
 
-    def _ask(self, sample: HealthSample, leader: Leader) -> Evidence:
+    def _query_leader(self, sample: HealthSample, leader: Leader) -> Evidence:
         """Check the cluster id and the marker, then compare records if a comparison is due."""
-        indirect = evidence_of_identity(self._submitted, leader) or self._ask_for_marker(sample, leader)
+        indirect = evidence_from_cluster_id(self._submitted, leader) or self._check_marker(sample, leader)
         if indirect.origin is DataOrigin.BEFORE:
             return indirect
         if indirect.basis is Basis.MARKER:
             self._announce(leader, indirect)
-        if cannot_be_applied_yet(self._submitted, sample):
+        if index_rules_out_restore(self._submitted, sample):
             return Evidence(origin=DataOrigin.UNKNOWN, text="has not applied the snapshot yet")
-        if self._due:
-            self._due -= 1
+        if self._samples_to_skip:
+            self._samples_to_skip -= 1
             return self._evidence
-        self._due = self._pause
-        self._pause = min(2 * self._pause, LONGEST_PAUSE)
+        self._samples_to_skip = self._backoff_samples
+        self._backoff_samples = min(2 * self._backoff_samples, MAX_BACKOFF_SAMPLES)
         try:
-            evidence = self._ask_records(sample, leader, indirect)
+            evidence = self._compare_records(sample, leader, indirect)
         except InterruptedRunError:
             raise
         except BaoBackupError as error:
-            return self._without_records(sample, indirect, error)
+            return self._handle_failed_comparison(sample, indirect, error)
         self._why_not_compared = ""
         return evidence
 
-    def _ask_records(self, sample: HealthSample, leader: Leader, other: Evidence) -> Evidence:
+    def _compare_records(self, sample: HealthSample, leader: Leader, indirect: Evidence) -> Evidence:
         """Compare the leader's records with the backup's. Raises if they cannot be read now.
 
         `indirect` is the evidence from the cluster id or the marker.
@@ -158,67 +158,69 @@ class EvidenceGatherer:
             return compare_with_server(self._server.bao, leader, self._backup, neighbour, self._context)
 
         self._log_in(leader)
-        if other.origin is DataOrigin.UNKNOWN:
+        if indirect.origin is DataOrigin.UNKNOWN:
             # The login may have waited until the leader had applied the snapshot.
-            other = self._ask_for_marker(sample, leader)
-            if other.origin is DataOrigin.BEFORE:
-                return other
-        self._announce(leader, other)
+            indirect = self._check_marker(sample, leader)
+            if indirect.origin is DataOrigin.BEFORE:
+                return indirect
+        self._announce(leader, indirect)
         self._context.reporter.report(Detail(f"comparing the records of {leader.address} with the backup's"))
         records = compare_with_server(self._server.bao, leader, self._backup, self._before, self._context)
         self._comparisons += 1
-        is_responsive = self._submitted.accepted and self._comparisons >= COMPARISONS
+        is_responsive = self._submitted.accepted and self._comparisons >= COMPARISONS_UNTIL_SETTLED
         settled = sample.leader is not None and (
             is_responsive or leadership_changed(self._submitted.before, sample)
         )
-        evidence = combine(records, other, settled=settled)
-        if evidence.origin is DataOrigin.BACKUP and needs_neighbours(records):
-            better_match = self._neighbours.find_rival(compare)
+        evidence = combine_evidence(records, indirect, settled=settled)
+        if evidence.origin is DataOrigin.BACKUP and needs_neighbour_check(records):
+            better_match = self._neighbours.find_better_match(compare)
             # A few records that clients deleted may fit a neighbour by chance.
             if better_match is not None and (
-                better_match.comparison.before_witnesses_held or records.much_changed
+                better_match.comparison.before_witnesses_held or records.has_many_changes
             ):
-                text = f"{evidence.text}: {describe_likeness(*better_match)}"
+                text = f"{evidence.text}: {describe_similarity(*better_match)}"
                 return Evidence(origin=DataOrigin.UNKNOWN, basis=Basis.RECORDS, text=text, final=True)
         return evidence
 
-    def _without_records(self, sample: HealthSample, other: Evidence, error: BaoBackupError) -> Evidence:
+    def _handle_failed_comparison(
+        self, sample: HealthSample, indirect: Evidence, error: BaoBackupError
+    ) -> Evidence:
         """Record a failed comparison, and return the evidence that remains.
 
         The `indirect` evidence (cluster id or marker) counts only if access is denied or the failure
         persists.
         """
-        self._failures += 1
+        self._failed_comparisons += 1
         self._why_not_compared = f"its records could not be compared: {error.summary}"
         denied = isinstance(error, LoginError | SnapshotDeniedError)
-        repeated = self._failures >= FAILURES
-        if other.origin is DataOrigin.BACKUP and (denied or repeated):
-            return other
+        repeated = self._failed_comparisons >= MAX_FAILED_COMPARISONS
+        if indirect.origin is DataOrigin.BACKUP and (denied or repeated):
+            return indirect
         # A store may recover, and a leader may still respond about the marker. A denial is permanent.
-        final = repeated and (sample.leader is None or (denied and not self._submitted.marker_until))
+        final = repeated and (sample.leader is None or (denied and not self._submitted.marker_expiry))
         return Evidence(origin=DataOrigin.UNKNOWN, text=self._why_not_compared, final=final)
 
-    def _ask_for_marker(self, sample: HealthSample, leader: Leader) -> Evidence:
+    def _check_marker(self, sample: HealthSample, leader: Leader) -> Evidence:
         """Look up the marker on the leader. An expired marker gives no evidence."""
         has_marker = None
-        if self._context.clock.monotonic() < self._submitted.marker_until:
+        if self._context.clock.monotonic() < self._submitted.marker_expiry:
             try:
                 has_marker = self._server.bao.has_marker(leader)
             except BaoBackupError as error:
                 return Evidence(origin=DataOrigin.UNKNOWN, text=f"does not respond ({error.why})")
-        return evidence_of_marker(sample, found=has_marker)
+        return evidence_from_marker(sample, found=has_marker)
 
     def _log_in(self, leader: Leader) -> None:
         """Log in again if necessary, unless that has failed too often."""
-        if self._logins < LOGIN_ATTEMPTS:
-            self._logins += 1
+        if self._failed_logins < MAX_LOGIN_ATTEMPTS:
+            self._failed_logins += 1
             self._server.login.ensure(leader)
-            self._logins = 0
-        elif self._server.bao.login_facts(leader).known is False:
-            raise LoginError(f"log in to {leader.address}", f"it was refused {self._logins} times")
+            self._failed_logins = 0
+        elif self._server.bao.look_up_token(leader).valid is False:
+            raise LoginError(f"log in to {leader.address}", f"it was refused {self._failed_logins} times")
 
 
-def _same_leader(one: HealthSample, other: HealthSample) -> bool:
-    if one.leader is None or other.leader is None:
-        return one.leader_address == other.leader_address
-    return one.led_by(other.leader)
+def _same_leader(previous: HealthSample, current: HealthSample) -> bool:
+    if previous.leader is None or current.leader is None:
+        return previous.leader_address == current.leader_address
+    return previous.is_led_by(current.leader)

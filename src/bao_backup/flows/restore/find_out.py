@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import cache
 
 from bao_backup.core.attestations.statement import PublicKey
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreUnknownError
@@ -17,34 +17,41 @@ from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginErr
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.restore.compatibility import is_from_other_servers
-from bao_backup.core.restore.data_origin import describe_likeness
+from bao_backup.core.restore.data_origin import describe_similarity
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.core.restore.standby_check import Freshness, NodeCheck, Undone
+from bao_backup.core.restore.standby_check import Freshness, NodeCheck, RestoreChanges
 from bao_backup.core.restore.standbys import (
-    in_restart_order,
-    namespace_of_servers,
+    infer_server_namespace,
     restart_steps,
+    sort_for_restart,
     standbys_serve_reads,
 )
 from bao_backup.core.server.nodes import Leader, StaleStandbys
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.find import complete_key
-from bao_backup.flows.restore.compare import StoredSnapshot, compare_stored, compare_with_server
-from bao_backup.flows.restore.neighbours import Neighbours, Rival, time_of
+from bao_backup.flows.restore.compare import StoredSnapshot, compare_with_server, diff_stored_snapshots
+from bao_backup.flows.restore.neighbours import BetterMatch, Neighbours, read_backup_time
 from bao_backup.flows.restore.session import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
-from bao_backup.flows.restore.standbys import check_nodes, find_behind, find_every_node, read_membership
+from bao_backup.flows.restore.standbys import (
+    check_nodes,
+    find_lagging_standbys,
+    find_standbys_and_leader,
+    read_membership,
+)
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable
 from bao_backup.flows.verify.source import find_receipt
 from bao_backup.ports import Bao, Store
 
-_GIVE_FORMER = (
+_SAFETY_BACKUP_HINT = (
     "give the safety backup of the restore: --former KEY; bao-backup list --class pre-restore shows it"
 )
-_LOOK = "check the server's data yourself; its origin is unclear after another restore or many changes"
-_ASK_FOR_RIVAL = "run this again with --key {key}, or check the server's data yourself"
+_MANUAL_CHECK_HINT = (
+    "check the server's data yourself; its origin is unclear after another restore or many changes"
+)
+_OTHER_BACKUP_HINT = "run this again with --key {key}, or check the server's data yourself"
 
 
 class FindOutResult(Value, frozen=True, kw_only=True):
@@ -97,11 +104,11 @@ def find_out(
         former = complete_key(safety, settings.safety.prefix, former, (), context.reporter)
         safety_object = safety.head(former)
         before = StoredSnapshot(safety, safety_object, context.identities)
-        until = time_of(safety, former, safety_object.modified)
+        until = read_backup_time(safety, former, safety_object.modified)
     server = RestoreServer(bao, context, retry or RestoreRetryPolicy())
     neighbours = Neighbours(source, stored.key, former, until, context.identities)
 
-    def compare() -> tuple[Leader, RecordComparison, Rival | None]:
+    def compare() -> tuple[Leader, RecordComparison, BetterMatch | None]:
         leader = server.find_leader()
 
         def compare_with(alternative: StoredSnapshot | None) -> RecordComparison:
@@ -112,20 +119,20 @@ def find_out(
         comparison = compare_with(before)
         # Only the safety backup dates the restore. Without it, any backup taken since would match better.
         check_neighbours = before is not None and comparison.origin is not DataOrigin.BEFORE
-        better_match = neighbours.find_rival(compare_with) if check_neighbours else None
+        better_match = neighbours.find_better_match(compare_with) if check_neighbours else None
         return leader, comparison, better_match
 
     def check_standbys() -> tuple[tuple[NodeCheck, ...], StaleStandbys | None]:
         leader = bao.find_leader()
         server.login.ensure(leader)
         get_changes = cache(
-            lambda: _find_undone(backup, before, source, stored.key, bao.members(leader), context)
+            lambda: _read_restore_changes(backup, before, source, stored.key, bao.members(leader), context)
         )
         if standbys_serve_reads(leader):
             nodes = check_nodes(bao, leader, get_changes, context.cancellation)
         else:
-            nodes = find_behind(bao, leader, context.cancellation)
-        return nodes, _to_restart(bao, leader, nodes, get_changes, context)
+            nodes = find_lagging_standbys(bao, leader, context.cancellation)
+        return nodes, _find_nodes_to_restart(bao, leader, nodes, get_changes, context)
 
     nodes: tuple[NodeCheck, ...] = ()
     stale = None
@@ -142,7 +149,7 @@ def find_out(
     if better_match is not None or comparison.origin is DataOrigin.UNKNOWN:
         # An error is raised below, so no result will carry the checks.
         _report_node_checks(nodes, stale, unchecked, context)
-    _raise_unless_backup(f"compare {leader.address} with {location}", comparison, better_match)
+    _raise_unless_restored(f"compare {leader.address} with {location}", comparison, better_match)
     unrevoked = f"the login token was not revoked: {revoke_failure}" if revoke_failure else ""
     return FindOutResult(
         location=location,
@@ -150,7 +157,7 @@ def find_out(
         comparison=comparison,
         nodes=nodes,
         stale_standbys=stale,
-        warnings=tuple(filter(None, (unrevoked, unchecked, comparison.doubt, *neighbours.warnings))),
+        warnings=tuple(filter(None, (unrevoked, unchecked, comparison.caveat, *neighbours.warnings))),
     )
 
 
@@ -167,14 +174,14 @@ def _report_node_checks(
             context.reporter.report(line)
 
 
-def _find_undone(
+def _read_restore_changes(
     backup: StoredSnapshot,
     before: StoredSnapshot | None,
     store: Readable,
     key: str,
     members: Sequence[str] | None,
     context: RunContext,
-) -> Undone | None:
+) -> RestoreChanges | None:
     """Return what the restore changed, or None without a readable safety backup.
 
     Compares `backup` with `before`, or else with the newest safety backup of these servers in its folder.
@@ -182,22 +189,23 @@ def _find_undone(
     try:
         if before is None and store.location:
             prefix = key.rpartition("/")[0]
-            backups = catalogue(store.list(prefix), prefix)
+            backups = build_catalog(store.list(prefix), prefix)
             own_safety_backups = (
                 candidate
                 for candidate in backups
-                if candidate.kind == PRE_RESTORE_KIND and not _is_of_others(store, candidate.key, members)
+                if candidate.kind == PRE_RESTORE_KIND
+                and not _was_taken_from_other_servers(store, candidate.key, members)
             )
             newest = next(own_safety_backups, None)
             if newest is not None and newest.key != key:
                 before = StoredSnapshot(store, store.head(newest.key), context.identities)
-        return compare_stored(before, backup, context.cancellation) if before else None
+        return diff_stored_snapshots(before, backup, context.cancellation) if before else None
     except (StorageError, VerificationError, IdentityError) as error:
         context.reporter.report(f"the safety backup cannot be read: {error.summary}")
         return None
 
 
-def _is_of_others(store: Readable, key: str, members: Sequence[str] | None) -> bool:
+def _was_taken_from_other_servers(store: Readable, key: str, members: Sequence[str] | None) -> bool:
     """Whether the receipt of the backup `key` names only servers outside the Raft `members`.
 
     A restore with --to leaves the safety backup of those other servers in the cluster's folder.
@@ -206,11 +214,11 @@ def _is_of_others(store: Readable, key: str, members: Sequence[str] | None) -> b
     return receipt is not None and is_from_other_servers(receipt.snapshot.servers, members)
 
 
-def _to_restart(
+def _find_nodes_to_restart(
     bao: Bao,
     leader: Leader,
     nodes: Sequence[NodeCheck],
-    undone: Callable[[], Undone | None],
+    get_changes: Callable[[], RestoreChanges | None],
     context: RunContext,
 ) -> StaleStandbys | None:
     """Return the nodes that need a restart, or None if no node is stale.
@@ -218,33 +226,37 @@ def _to_restart(
     Normally these are the stale nodes. If one is cut off from the leader, or a partial restart could cut one
     off, all nodes need a restart.
     """
-    stale = in_restart_order(check.node for check in nodes if check.state is Freshness.STALE)
+    stale = sort_for_restart(check.node for check in nodes if check.state is Freshness.STALE)
     if not stale:
         return None
     behind = {(check.node.address, check.node.ip) for check in nodes if check.behind}
     leader_node = None
-    if behind or (changes := undone()) is None or changes.identity:
+    if behind or (changes := get_changes()) is None or changes.identity_changed:
         membership = read_membership(bao, leader, context.cancellation)
-        standbys, leader_node = find_every_node(bao, leader, bao.nodes(), membership)
+        standbys, leader_node = find_standbys_and_leader(bao, leader, bao.nodes(), membership)
         # The quorum needs those that are behind while another node restarts.
         stale = tuple(sorted(standbys, key=lambda standby: (standby.address, standby.ip) not in behind))
     return StaleStandbys(
         nodes=stale,
         unseal_with="" if bao.seal(leader).automatic else "the unseal keys from the time of the backup",
-        namespace=namespace_of_servers([check.node.address for check in nodes], ""),
+        namespace=infer_server_namespace([check.node.address for check in nodes], ""),
         leader=leader_node,
         product=leader.product,
     )
 
 
-def _raise_unless_backup(doing: str, comparison: RecordComparison, rival: Rival | None) -> None:
+def _raise_unless_restored(
+    doing: str, comparison: RecordComparison, better_match: BetterMatch | None
+) -> None:
     """Raise unless the comparison shows that the server holds this backup's data."""
     counts = comparison.describe()
-    if rival is not None:
-        why = f"{describe_likeness(*rival)}; it holds {counts}"
-        raise RestoreUnknownError(doing, why, hint=_ASK_FOR_RIVAL.format(key=rival.key))
+    if better_match is not None:
+        why = f"{describe_similarity(*better_match)}; it holds {counts}"
+        raise RestoreUnknownError(doing, why, hint=_OTHER_BACKUP_HINT.format(key=better_match.key))
     if comparison.origin is DataOrigin.BEFORE:
         raise RestoreNotAppliedError(doing, f"it still holds the data from before the restore: {counts}")
     if comparison.origin is DataOrigin.UNKNOWN:
-        why = f"the origin of its data is unknown: it holds {counts}: {comparison.why_unknown}"
-        raise RestoreUnknownError(doing, why, hint=_LOOK if comparison.with_before else _GIVE_FORMER)
+        why = f"the origin of its data is unknown: it holds {counts}: {comparison.unknown_origin_reason}"
+        raise RestoreUnknownError(
+            doing, why, hint=_MANUAL_CHECK_HINT if comparison.with_before else _SAFETY_BACKUP_HINT
+        )

@@ -22,13 +22,13 @@ from bao_backup.core.server.nodes import NodeState, Standby
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.handoff import ahead
+from bao_backup.flows.transfer.handoff import read_ahead
 from bao_backup.ports.new_servers import NewNode
 
 #: The longest time between two checks of a node, in seconds.
 MAX_POLL_INTERVAL = 0.25
 #: After waiting this long, the user is pointed to the server's log.
-LONG_WAIT = 30.0
+LONG_WAIT_SECONDS = 30.0
 
 
 class FirstNode:
@@ -70,20 +70,20 @@ class FirstNode:
                     self.stage = InitStage.UNTOUCHED
                 raise
             self.stage = InitStage.INITIALIZED
-            if not self._node.is_alone():
+            if not self._node.is_only_node_at_address():
                 why = "it is a load balancer: other nodes respond there, too"
                 raise InitIncompleteError(
                     f"restore into {self._name}", why, hint="give each node's own address"
                 )
             if self._throwaway_keys:
-                self._open(self._throwaway_keys)
+                self._submit_keys(self._throwaway_keys)
             self._wait_for("become active", _is_active, self._retry.leader_wait)
             return self._node.membership()
 
     def restore(self) -> NodeStatus:
         """Send the backup, and wait until it is applied. A node with a Shamir seal is then sealed."""
         self._context.reporter.report(f"sending the backup to {self._name}")
-        self._send()
+        self._send_with_retries()
         with self._cancellable():
             if self._proposal.seal.automatic:
                 return self._confirm_by_token()
@@ -93,12 +93,12 @@ class FirstNode:
         """Unseal the node with the backup's keys, and wait until it is active."""
         self._context.reporter.report(f"unsealing {self._name} with the backup's keys")
         with self._cancellable():
-            self._open(keys)
+            self._submit_keys(keys)
             status = self._wait_for("become active with the backup's data", _is_active, self._settle_seconds)
         self.stage = InitStage.SERVING
         return status
 
-    def _open(self, keys: Sequence[bytes]) -> None:
+    def _submit_keys(self, keys: Sequence[bytes]) -> None:
         if not self._node.unseal(keys):
             why = (
                 "it is still sealed after it received all keys, perhaps because somebody else is entering"
@@ -108,9 +108,9 @@ class FirstNode:
 
     @property
     def _settle_seconds(self) -> float:
-        return self._retry.settling(self._proposal.contents.meta.size)
+        return self._retry.settle_timeout(self._proposal.contents.meta.size)
 
-    def _send(self) -> None:
+    def _send_with_retries(self) -> None:
         """Send the backup, retrying transient failures as long as nothing was applied.
 
         Aborting here would leave a server that nobody can unseal.
@@ -119,7 +119,7 @@ class FirstNode:
             try:
                 return self._send_once()
             except StoredDiffersError as error:
-                raise self._source.explain(error) from error
+                raise self._source.explain_mismatch(error) from error
             except BaoBackupError as error:
                 is_retryable = error.transient or isinstance(error, RestoreCutOffError)
                 if not is_retryable or self.stage is InitStage.SENT or attempt == self._retry.attempts:
@@ -131,7 +131,7 @@ class FirstNode:
     def _send_once(self) -> None:
         proposal = self._proposal
         cancellation = self._context.cancellation
-        chunks = ahead(self._source.again(proposal.stored, proposal.contents), cancellation)
+        chunks = read_ahead(self._source.stream_verified(proposal.stored, proposal.contents), cancellation)
 
         def tracked_chunks() -> Iterator[bytes]:
             yield from chunks
@@ -139,7 +139,7 @@ class FirstNode:
 
         with closing(chunks), self._cancellable():
             try:
-                self._node.load(tracked_chunks(), proposal.contents.size)
+                self._node.force_restore(tracked_chunks(), proposal.contents.size)
             except RestoreUnknownError:
                 self._context.reporter.report("the server's response was lost: watching what it does")
             except BaoBackupError:
@@ -153,7 +153,7 @@ class FirstNode:
         """
         status = self._wait_for("apply the backup", _is_sealed, self._settle_seconds)
         try:
-            self._open(self._throwaway_keys)
+            self._submit_keys(self._throwaway_keys)
         except KeysRefusedError:
             self.stage = InitStage.RESTORED
             return status
@@ -169,7 +169,7 @@ class FirstNode:
 
         def has_applied(status: NodeStatus) -> bool:
             try:
-                return _is_sealed(status) or (_is_active(status) and not self._node.knows_token())
+                return _is_sealed(status) or (_is_active(status) and not self._node.is_token_valid())
             except LeaderLostError:
                 return False  # it does not respond while it applies the snapshot
 
@@ -181,22 +181,22 @@ class FirstNode:
         # The status above may predate the restored data.
         return self._wait_for("become active with the backup's data", _is_active, self._settle_seconds)
 
-    def _wait_for(self, doing: str, reached: Callable[[NodeStatus], bool], seconds: float) -> NodeStatus:
+    def _wait_for(self, doing: str, condition: Callable[[NodeStatus], bool], timeout: float) -> NodeStatus:
         """Poll the node until `condition` holds. Raises LeaderLostError after `timeout` seconds."""
         clock, cancellation, reporter, _ = self._context
         reporter.waiting(f"{self._name} to {doing}")
         started = clock.monotonic()
         reported = False
-        while not reached(status := self._node.status()):
+        while not condition(status := self._node.status()):
             waited = clock.monotonic() - started
-            if not reported and waited >= min(LONG_WAIT, seconds):
+            if not reported and waited >= min(LONG_WAIT_SECONDS, timeout):
                 reporter.report(
-                    f"still waiting for {self._name} to {doing} (up to {seconds:g} s): {status.description}; "
+                    f"still waiting for {self._name} to {doing} (up to {timeout:g} s): {status.description}; "
                     "its log says why, such as a missing folder of an audit log"
                 )
                 reported = True
-            if waited >= seconds:
-                why = f"after {seconds:g} s: {status.description}"
+            if waited >= timeout:
+                why = f"after {timeout:g} s: {status.description}"
                 raise LeaderLostError(f"wait for {self._name} to {doing}", why, hint="its log says why")
             cancellation.wait(min(self._retry.pause, MAX_POLL_INTERVAL))
         return status
@@ -206,7 +206,7 @@ class FirstNode:
         """On cancellation, interrupt the current request, and raise the cancellation instead of its error."""
         cancellation = self._context.cancellation
         try:
-            with cancellation.closing(self._node.interrupt):
+            with cancellation.close_on_cancel(self._node.interrupt):
                 cancellation.raise_if_cancelled()
                 yield
         except BaoBackupError as error:

@@ -19,46 +19,46 @@ from bao_backup.core.errors.keys import KeysRefusedError
 from bao_backup.core.errors.restore import RestoreError, RestoreRefusedError
 from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
 from bao_backup.core.restore.compatibility import (
+    backup_product,
     compare_versions,
-    product_of_backup,
-    slow_source,
+    slow_read_warnings,
     snapshot_version,
 )
 from bao_backup.core.restore.init_outcome import (
     InitStage,
     compare_cluster_ids,
     describe_unchecked,
-    explain_failure,
+    explain_init_failure,
     not_joined_error,
-    steps_after,
+    remaining_init_steps,
 )
 from bao_backup.core.restore.initialization import (
     CompletedInit,
     InitProposal,
-    check_node,
+    check_new_node,
+    check_no_tls_mismatch,
+    check_none_initialized,
     describe_risks,
     no_server_error,
-    refuse_initialized,
-    refuse_unverified,
-    seal_of_backup,
-    sort_nodes,
+    require_backup_seal,
+    split_new_and_absent,
     without_aliases,
 )
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.file_names import ends_with_command
+from bao_backup.file_names import is_descriptor_path
 from bao_backup.flows.restore.first_node import MAX_POLL_INTERVAL, FirstNode
 from bao_backup.flows.restore.session import RestoreRetryPolicy
-from bao_backup.flows.restore.source import BackupSource, ProvenBackup
+from bao_backup.flows.restore.source import BackupSource, VerifiedSource
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports import Detail
 from bao_backup.ports.new_servers import NewNode, NewServers
 
 #: How many retry delays to wait before repeating a step that the node has accepted.
-_PAUSES_FOR_A_STEP = 10
+_DELAYS_AFTER_ACCEPTED_STEP = 10
 
 
 class CheckedKeys(NamedTuple):
@@ -75,8 +75,8 @@ class CheckedKeys(NamedTuple):
 CheckKeys = Callable[[SnapshotSource], CheckedKeys]
 
 
-class _Survey(NamedTuple):
-    given: tuple[NodeStatus, ...]
+class _ServerStatuses(NamedTuple):
+    configured: tuple[NodeStatus, ...]
     former: tuple[NodeStatus, ...]
 
 
@@ -117,7 +117,7 @@ class InitFlow:
         self.started = context.clock.now()
         self._keys = CheckedKeys()
         self._proposal: InitProposal | None = None
-        self._first: FirstNode | None = None
+        self._first_node: FirstNode | None = None
         #: The proposal's warnings.
         self.warnings: tuple[str, ...] = ()
         #: The key or the file of the backup, when it is known.
@@ -126,32 +126,32 @@ class InitFlow:
     @property
     def stage(self) -> InitStage:
         """How far the restore of the first node is known to have progressed."""
-        return self._first.stage if self._first else InitStage.UNTOUCHED
+        return self._first_node.stage if self._first_node else InitStage.UNTOUCHED
 
-    def explain(self, error: BaoBackupError) -> BaoBackupError:
+    def explain_failure(self, error: BaoBackupError) -> BaoBackupError:
         """Return the error to report, with the server's state and the next steps in its hint."""
-        return explain_failure(error, self.stage, self._proposal)
+        return explain_init_failure(error, self.stage, self._proposal)
 
-    def prove(self) -> InitProposal:
+    def prepare(self) -> InitProposal:
         """Verify the backup, then check the servers and the keys. Changes nothing."""
         started = self._context.clock.monotonic()
-        backup = self._source.prove()
+        backup = self._source.verify()
         reading_seconds = self._context.clock.monotonic() - started
         self.key = backup.stored.key
         contents = backup.contents
         self.warnings = (*self._lookup_warnings, *backup.warnings)  # set now, in case a check fails
-        seal = seal_of_backup(contents.inventory, keys_given=self._check_keys is not None)
+        seal = require_backup_seal(contents.inventory, keys_given=self._check_keys is not None)
         configured, former = self._wait_for_new_server(seal, backup.receipt)
-        nodes, absent = sort_nodes(configured)
+        nodes, absent = split_new_and_absent(configured)
         warnings = list(self.warnings)
         for node in nodes:
-            check_node(node, contents.inventory, seal)
+            check_new_node(node, contents.inventory, seal)
             warnings += self._compare_versions(backup, node)
         if self._check_keys is not None:
             snapshot = SnapshotSource(self._source.store, backup.stored, self._context, backup.receipt)
             self._keys = self._check_keys(snapshot)
         warnings += self._keys.warnings
-        _, former_absent = sort_nodes(former)
+        _, former_absent = split_new_and_absent(former)
         warnings += describe_risks(contents, seal, (*absent, *former_absent))
         self.warnings = tuple(dict.fromkeys(warnings))
         return InitProposal(
@@ -166,30 +166,30 @@ class InitFlow:
             receipt=backup.receipt,
             encrypted=backup.encrypted,
             force=True,
-            warnings=(*self.warnings, *slow_source(reading_seconds)),
+            warnings=(*self.warnings, *slow_read_warnings(reading_seconds)),
             new_nodes=nodes,
             absent=absent,
             has_keys=bool(self._keys.shares),
-            ca_file=self._ca_file_for_people(),
+            ca_file=self._ca_file_for_hints(),
             server_name="" if self._settings.restore else self._settings.bao.connection.server_name,
         )
 
-    def _ca_file_for_people(self) -> str:
+    def _ca_file_for_hints(self) -> str:
         """Return the CA file for suggested commands, or "" if its path is a pipe or inside a Job."""
         file = self._settings.bao.connection.ca_file
-        return "" if self._settings.restore or ends_with_command(file) else file
+        return "" if self._settings.restore or is_descriptor_path(file) else file
 
-    def _wait_for_new_server(self, seal: Seal, receipt: Receipt | None) -> _Survey:
+    def _wait_for_new_server(self, seal: Seal, receipt: Receipt | None) -> _ServerStatuses:
         """Poll the servers until an uninitialised one responds. Raises LeaderError on timeout."""
         clock, cancellation, reporter, _ = self._context
         timeout = min(self._retry.leader_wait, self._retry.refused_wait)
         deadline = clock.monotonic() + timeout
         last_reported = ""
         while True:
-            statuses = self._survey(seal, receipt)
-            if any(node.state is NodeState.NOT_INITIALISED for node in statuses.given):
+            statuses = self._check_servers(seal, receipt)
+            if any(node.state is NodeState.NOT_INITIALISED for node in statuses.configured):
                 return statuses
-            error = no_server_error(statuses.given)
+            error = no_server_error(statuses.configured)
             remaining = cancellation.remaining
             if clock.monotonic() >= deadline or (
                 remaining is not None and remaining <= 2 * self._retry.pause
@@ -201,32 +201,32 @@ class InitFlow:
                 last_reported = error.why
             cancellation.wait(self._retry.pause)
 
-    def _survey(self, seal: Seal, receipt: Receipt | None) -> _Survey:
+    def _check_servers(self, seal: Seal, receipt: Receipt | None) -> _ServerStatuses:
         """Fetch the status of all servers. Raises if one of them is, or may be, initialised."""
-        configured = self._servers.survey()
-        former = self._former.survey() if self._former else ()
-        refuse_initialized((*configured, *former), seal, receipt.cluster.id if receipt else "")
-        refuse_unverified((*configured, *former))
-        return _Survey(configured, former)
+        configured = self._servers.fetch_statuses()
+        former = self._former.fetch_statuses() if self._former else ()
+        check_none_initialized((*configured, *former), seal, receipt.cluster.id if receipt else "")
+        check_no_tls_mismatch((*configured, *former))
+        return _ServerStatuses(configured, former)
 
-    def _compare_versions(self, backup: ProvenBackup, node: NodeStatus) -> tuple[str, ...]:
+    def _compare_versions(self, backup: VerifiedSource, node: NodeStatus) -> tuple[str, ...]:
         version = snapshot_version(backup.contents, backup.receipt)
-        products = (product_of_backup(backup.contents.inventory, version), node.product)
+        products = (backup_product(backup.contents.inventory, version), node.product)
         force = self._settings.force
         return compare_versions(backup.location, version, node.version, force=force, products=products)
 
-    def carry_out(self, proposal: InitProposal) -> CompletedInit:
+    def execute(self, proposal: InitProposal) -> CompletedInit:
         """Execute the proposed restore. The caller should pass any error to `explain_failure`."""
-        if self._first is not None:
+        if self._first_node is not None:
             raise InternalError(f"restore {proposal.location}", "this flow has initialised a server already")
         self._proposal = proposal
         # Check the servers again: the user may have taken a long time to confirm.
-        current = self._survey(proposal.seal, proposal.receipt).given
+        current = self._check_servers(proposal.seal, proposal.receipt).configured
         if changed := [node.name for node in proposal.new_nodes if node not in current]:
             why = f"{', '.join(changed)} has changed since the confirmation"
             raise RestoreError(f"restore {proposal.location}", why, hint="run the command again")
         node = self._servers.node(proposal.new_nodes[0])
-        self._first = first = FirstNode(node, proposal, self._source, self._context, self._retry)
+        self._first_node = first = FirstNode(node, proposal, self._source, self._context, self._retry)
         member = first.initialize()
         self._proposal = proposal = self._drop_aliases(proposal)
         status = first.restore()
@@ -264,7 +264,7 @@ class InitFlow:
             started=self.started,
             finished=self._context.clock.now(),
             evidence=evidence,
-            next_steps=steps_after(proposal, sealed=sealed, waiting=waiting),
+            next_steps=remaining_init_steps(proposal, sealed=sealed, waiting=waiting),
             warnings=(*self.warnings, *compare_cluster_ids(proposal, status)),
             not_checked=describe_unchecked(proposal, status),
             node=replace(member, address=status.address, ip=status.ip),
@@ -313,7 +313,7 @@ def join_nodes(
     """
     clock, cancellation, reporter, _ = context
     joiners = [_Joiner(node, leader_addresses, keys, context, retry) for node in nodes]
-    deadline = clock.monotonic() + retry.joining(state_size, automatic=not keys)
+    deadline = clock.monotonic() + retry.join_timeout(state_size, automatic=not keys)
     while True:
         statuses = tuple(joiner.advance() for joiner in joiners)
         if all(status.is_unsealed for status in statuses) or clock.monotonic() >= deadline:
@@ -337,10 +337,10 @@ class _Joiner:
         self._leader_addresses = cycle(dict.fromkeys(filter(None, leader_addresses)))
         self._keys = keys
         self._context = context
-        self._pause = retry.pause
+        self._retry_delay = retry.pause
         #: State -> when the step for a node in that state may be repeated.
         self._next_attempt: dict[NodeState, float] = {}
-        self._refusal = ""
+        self._last_error = ""
 
     def advance(self) -> NodeStatus:
         """Take the next step if it is due. Returns the status before it, with the last error appended."""
@@ -349,21 +349,21 @@ class _Joiner:
         if status.is_unsealed:
             return status
         if clock.monotonic() >= self._next_attempt.get(status.state, 0.0):
-            delays = _PAUSES_FOR_A_STEP
+            delays = _DELAYS_AFTER_ACCEPTED_STEP
             try:
-                with cancellation.closing(self._node.interrupt):
+                with cancellation.close_on_cancel(self._node.interrupt):
                     cancellation.raise_if_cancelled()
-                    self._step(status)
-                self._refusal = ""
+                    self._join_or_unseal(status)
+                self._last_error = ""
             # For a moment, a node with `retry_join` still has a challenge for the throwaway keys.
             except (KeysRefusedError, RestoreRefusedError, LeaderLostError, ServerUntrustedError) as error:
-                self._refusal = error.summary
+                self._last_error = error.summary
                 delays = 1
-            self._next_attempt[status.state] = clock.monotonic() + delays * self._pause
-        description = "; ".join(filter(None, (status.description, self._refusal)))
+            self._next_attempt[status.state] = clock.monotonic() + delays * self._retry_delay
+        description = "; ".join(filter(None, (status.description, self._last_error)))
         return replace(status, description=description)
 
-    def _step(self, status: NodeStatus) -> None:
+    def _join_or_unseal(self, status: NodeStatus) -> None:
         is_first_attempt = status.state not in self._next_attempt
         if status.state is NodeState.NOT_INITIALISED:
             if is_first_attempt:

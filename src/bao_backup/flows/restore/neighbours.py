@@ -7,18 +7,23 @@ from datetime import datetime
 from typing import NamedTuple
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.restore.data_origin import MOST_NEIGHBOURS, Likeness, likeness, neighbours_of
+from bao_backup.core.restore.data_origin import (
+    MAX_NEIGHBOURS,
+    Similarity,
+    classify_similarity,
+    split_neighbours,
+)
 from bao_backup.core.snapshot.record_comparison import RecordComparison
 from bao_backup.flows.restore.compare import StoredSnapshot
 from bao_backup.flows.storage.read import Readable, read_receipt
 
 
-class Rival(NamedTuple):
+class BetterMatch(NamedTuple):
     """A neighbouring backup that matches the server better, and the comparison that shows it."""
 
     key: str
@@ -45,11 +50,11 @@ class Neighbours:
         self._store = store
         self._identities = identities
         self._key = key
-        self._former = former
-        self._until = until
+        self._safety_key = former
+        self._restore_time = until
         self.warnings: list[str] = []
 
-    def find_rival(self, compare: Callable[[StoredSnapshot], RecordComparison]) -> Rival | None:
+    def find_better_match(self, compare: Callable[[StoredSnapshot], RecordComparison]) -> BetterMatch | None:
         """Return a neighbour that matches the server better than the restored backup, or None.
 
         Searches outwards from the backup in both directions, until the remaining neighbours are ruled out.
@@ -58,7 +63,7 @@ class Neighbours:
             compare: compares the server with the backup and one neighbour. Server errors propagate.
         """
         self.warnings = []
-        for side in self._sides():
+        for side in self._list_newer_and_older():
             for backup in self._candidates(side):
                 try:
                     comparison = compare(
@@ -67,19 +72,19 @@ class Neighbours:
                 except (StorageError, VerificationError, IdentityError) as error:
                     self.warnings.append(f"not compared with the backup {backup.key}: {error.why}")
                     continue
-                similarity = likeness(comparison)
-                if similarity in {Likeness.CERTAIN, Likeness.CLOSER}:
-                    return Rival(backup.key, comparison)
-                if similarity is Likeness.RULED_OUT or not comparison.backup_differences:
+                similarity = classify_similarity(comparison)
+                if similarity in {Similarity.CERTAIN, Similarity.CLOSER}:
+                    return BetterMatch(backup.key, comparison)
+                if similarity is Similarity.RULED_OUT or not comparison.backup_differences:
                     break
         return None
 
-    def _sides(self) -> tuple[list[StoredBackup], ...]:
+    def _list_newer_and_older(self) -> tuple[list[StoredBackup], ...]:
         prefix = self._key.rpartition("/")[0]
         if not self._store.location or parse_key(self._key, prefix) is None:
             return ()
         try:
-            return neighbours_of(self._key, catalogue(self._store.list(prefix), prefix))
+            return split_neighbours(self._key, build_catalog(self._store.list(prefix), prefix))
         except StorageError as error:
             self.warnings.append(f"not compared with the cluster's other backups: {error.why}")
             return ()
@@ -89,19 +94,19 @@ class Neighbours:
         before_restore = (
             backup
             for backup in side
-            if backup.key != self._former
-            and backup.taken <= self._until
+            if backup.key != self._safety_key
+            and backup.taken <= self._restore_time
             # The key holds the time of the slot, but the backup may have been taken after the restore.
-            and time_of(self._store, backup.key, backup.taken) <= self._until
+            and read_backup_time(self._store, backup.key, backup.taken) <= self._restore_time
         )
         for index, backup in enumerate(before_restore):
-            if index == MOST_NEIGHBOURS:
+            if index == MAX_NEIGHBOURS:
                 self.warnings.append(f"not compared with {backup.key} or more distant backups")
                 return
             yield backup
 
 
-def time_of(store: Readable, key: str, default: datetime) -> datetime:
+def read_backup_time(store: Readable, key: str, default: datetime) -> datetime:
     """Return when a backup was taken according to its receipt, or `default` if that is unavailable."""
     try:
         return read_receipt(store, key).taken or default

@@ -10,15 +10,20 @@ from bao_backup import __version__
 from bao_backup.core.attestations.predicates import UndoneBackup
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import named_statements, short_name
+from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.names import display_id, parse_attestation_keys
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.storage import ObjectExistsError
 from bao_backup.core.restore.compatibility import is_from_other_servers
 from bao_backup.core.restore.proposal import Proposal
-from bao_backup.core.snapshot.inventory_change import AreaChange, lost_areas, lost_since, outermost
-from bao_backup.core.text import count_in_words
+from bao_backup.core.snapshot.inventory_change import (
+    AreaChange,
+    losses_since_peaks,
+    lost_areas,
+    outermost_changes,
+)
+from bao_backup.core.text import format_count
 from bao_backup.flows.attestations.statements import attest
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.ports import Store
@@ -30,27 +35,27 @@ class NewestBackup(NamedTuple):
     backup: StoredBackup
     receipt: Receipt
 
-    def undone_by(self, proposal: Proposal, percent: int) -> tuple[AreaChange, ...]:
+    def areas_lost_by(self, proposal: Proposal, percent: int) -> tuple[AreaChange, ...]:
         """Return the areas that would lose more than `percent` of their records in the restore."""
         restored = proposal.contents.inventory
         since_newest = lost_areas(self.receipt.inventory, restored, percent)
-        since_peaks = lost_since(self.receipt.peaks, restored, percent)
-        return outermost((*since_newest, *since_peaks))
+        since_peaks = losses_since_peaks(self.receipt.peaks, restored, percent)
+        return outermost_changes((*since_newest, *since_peaks))
 
 
 def find_newest_backup(store: Store, prefix: str) -> NewestBackup | None:
     """Return the cluster's newest good backup, or None. Raises StorageError and VerificationError."""
-    newest = next(good_backups(catalogue(store.list(prefix), prefix)), None)
+    newest = next(good_backups(build_catalog(store.list(prefix), prefix)), None)
     return NewestBackup(newest, read_receipt(store, newest.key)) if newest else None
 
 
-def forecast_loss(newest: NewestBackup, proposal: Proposal, percent: int) -> str:
+def inventory_drop_warning(newest: NewestBackup, proposal: Proposal, percent: int) -> str:
     """Return a warning if the restore will make the next backup shrink by over `percent`, or else ""."""
-    areas = newest.undone_by(proposal, percent)
+    areas = newest.areas_lost_by(proposal, percent)
     if not areas:
         return ""
-    name = short_name(newest.backup.key)
-    lost = count_in_words(sum(area.lost for area in areas), "record")
+    name = display_id(newest.backup.key)
+    lost = format_count(sum(area.lost for area in areas), "record")
     from_other_servers = is_from_other_servers(newest.receipt.snapshot.servers, proposal.members)
     condition = ", if that is taken from these servers" if from_other_servers else ""
     return (
@@ -64,9 +69,9 @@ def record_restore(
     store: Store, newest: NewestBackup, proposal: Proposal, now: datetime, signing_key: SigningKey | None
 ) -> None:
     """Record what the restore removed, in an attestation of the newest backup. Raises StorageError."""
-    areas = newest.undone_by(proposal, 0)  # the next backup's run applies its own threshold
+    areas = newest.areas_lost_by(proposal, 0)  # the next backup's run applies its own threshold
     # Undoing an earlier restore removes nothing, but must still supersede that restore's attestation.
-    if not areas and not named_statements(newest.backup.attestations, {AttestationKind.UNDONE}):
+    if not areas and not parse_attestation_keys(newest.backup.attestations, {AttestationKind.UNDONE}):
         return
     undone = UndoneBackup(
         time=now,

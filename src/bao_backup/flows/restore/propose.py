@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from bao_backup.core.errors.server import LeaderLostError, SnapshotError
 from bao_backup.core.restore.compatibility import (
+    backup_product,
     compare_clusters,
     compare_keys,
     compare_members,
-    compare_safety_backup,
     compare_seals,
     compare_versions,
-    is_foreign,
-    may_be_of_other_nodes,
-    product_of_backup,
+    is_from_other_cluster,
+    may_be_from_other_nodes,
+    safety_backup_warnings,
     snapshot_version,
 )
-from bao_backup.core.restore.outcome import foreseen_doubts
+from bao_backup.core.restore.outcome import unverifiable_outcome_warnings
 from bao_backup.core.restore.preconditions import (
     MARKER_PATH,
     SNAPSHOT_PATH,
     Safety,
-    absent_nodes,
     check_may_restore,
-    decide_safety,
-    may,
+    decide_safety_backup,
+    has_capability,
     restore_path,
+    unavailable_node_warnings,
 )
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
@@ -32,16 +32,16 @@ from bao_backup.core.server.nodes import Leader
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.compare import ServerKeys, read_server_keys
 from bao_backup.flows.restore.session import RestoreServer
-from bao_backup.flows.restore.source import ProvenBackup
-from bao_backup.flows.restore.submit import find_receiver
+from bao_backup.flows.restore.source import VerifiedSource
+from bao_backup.flows.restore.submit import find_direct_leader
 from bao_backup.ports import Bao
 
 
-def propose(
+def propose_restore(
     settings: RestoreSettings,
-    backup: ProvenBackup,
+    backup: VerifiedSource,
     server: RestoreServer,
-    safety_place: str,
+    safety_location: str,
     cancellation: Cancellation,
 ) -> Proposal:
     """Check the server against the backup, and return a proposal with warnings. Changes nothing.
@@ -61,26 +61,32 @@ def propose(
     leader = server.find_leader()
     seal = bao.seal(leader)
     version = snapshot_version(backup.contents, backup.receipt)
-    products = (product_of_backup(backup.contents.inventory, version), leader.product)
+    products = (backup_product(backup.contents.inventory, version), leader.product)
     inventory = backup.contents.inventory
     automatic_seal = inventory.seal is not None and inventory.seal.automatic
     warnings = [
         *backup.warnings,
-        *compare_clusters(backup.receipt, leader, own=backup.own, force=force, automatic=automatic_seal),
+        *compare_clusters(
+            backup.receipt,
+            leader,
+            in_own_folder=backup.in_own_folder,
+            force=force,
+            automatic_seal=automatic_seal,
+        ),
         *compare_versions(backup.location, version, leader.version, force=force, products=products),
     ]
     server.login.ensure(leader)
     paths = tuple(dict.fromkeys((restore_path(force=force), SNAPSHOT_PATH, MARKER_PATH)))
     capabilities = bao.capabilities(leader, paths)
     warnings += check_may_restore(capabilities, leader, force=force)
-    leader = find_receiver(bao, leader, follow=settings.follow_leader)
-    sample = server.sample()
-    if not sample.led_by(leader):
+    leader = find_direct_leader(bao, leader, follow=settings.follow_leader)
+    sample = server.sample_health()
+    if not sample.is_led_by(leader):
         raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
     nodes = sample.nodes
-    safety_decision = decide_safety(capabilities, nodes, leader, wanted=bool(safety_place))
+    safety_decision = decide_safety_backup(capabilities, nodes, leader, wanted=bool(safety_location))
     warnings += safety_decision.warnings
-    may_read = may(capabilities, SNAPSHOT_PATH, "read")
+    may_read = has_capability(capabilities, SNAPSHOT_PATH, "read")
     keys = ServerKeys() if may_read is False else _read_keys(bao, leader, cancellation, force=force)
     accepted = settings.accept_other_keys
     if accepted and not force:
@@ -92,20 +98,24 @@ def propose(
         warnings += compare_keys(
             backup.contents, keys.generation, backup.receipt, leader, seal=seal, accepted=accepted
         )
-    warnings += foreseen_doubts(may_read=may_read, may_mark=may(capabilities, MARKER_PATH, "update"))
+    warnings += unverifiable_outcome_warnings(
+        may_read=may_read, may_mark=has_capability(capabilities, MARKER_PATH, "update")
+    )
     members = bao.members(leader) or keys.members or None
     # Without force, a server accepts other nodes' data only if they share an automatic seal, or it is a
     # restored copy of them.
     may_accept = (
-        force or automatic_seal or (backup.receipt is not None and not is_foreign(backup.receipt, leader))
+        force
+        or automatic_seal
+        or (backup.receipt is not None and not is_from_other_cluster(backup.receipt, leader))
     )
-    of_other_nodes = may_accept and may_be_of_other_nodes(
+    of_other_nodes = may_accept and may_be_from_other_nodes(
         backup.contents, backup.receipt, leader, members, keys.generation
     )
     if of_other_nodes:
         warnings += compare_members(backup.contents, members)
-    warnings += compare_safety_backup(backup.contents, backup.receipt, members)
-    warnings += absent_nodes(nodes)
+    warnings += safety_backup_warnings(backup.contents, backup.receipt, members)
+    warnings += unavailable_node_warnings(nodes)
     return Proposal(
         namespace=settings.namespace,
         name=settings.name,
@@ -121,7 +131,7 @@ def propose(
         members=members,
         of_other_nodes=of_other_nodes,
         server_keys=keys.generation,
-        safety=safety_place if safety_decision.safety is Safety.TAKE else "",
+        safety=safety_location if safety_decision.safety is Safety.TAKE else "",
         warnings=tuple(warnings),
     )
 

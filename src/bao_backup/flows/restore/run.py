@@ -18,40 +18,45 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreRefusedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.errors.verification import StoredDiffersError
-from bao_backup.core.restore.compatibility import slow_source
-from bao_backup.core.restore.outcome import doubts, explain_refusal, next_steps
-from bao_backup.core.restore.preconditions import absent_nodes
+from bao_backup.core.restore.compatibility import slow_read_warnings
+from bao_backup.core.restore.outcome import evidence_warnings, explain_rejection, steps_after_restore
+from bao_backup.core.restore.preconditions import unavailable_node_warnings
 from bao_backup.core.restore.proposal import (
     CompletedRestore,
     Proposal,
+    describe_unseal_keys,
     ends_sealed,
-    seal_afterwards,
-    unseal_with,
+    seal_after_restore,
 )
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.restore.standbys import (
-    IF_ANY,
-    IF_SEVERAL,
-    forecast,
-    namespace_of_servers,
+    RESTART_ALL_NODES_HINT,
+    RESTART_ANY_STANDBYS_HINT,
+    infer_server_namespace,
+    restart_warning,
     standbys_serve_reads,
 )
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
-from bao_backup.core.snapshot.blocks import BLOCK
-from bao_backup.flows.catalog.hints import Advice
+from bao_backup.core.snapshot.blocks import BLOCK_SIZE
+from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.restore.compare import StoredSnapshot
 from bao_backup.flows.restore.data_origin import EvidenceGatherer
 from bao_backup.flows.restore.neighbours import Neighbours
-from bao_backup.flows.restore.propose import propose
+from bao_backup.flows.restore.propose import propose_restore
 from bao_backup.flows.restore.safety_backup import SafetyBackup
 from bao_backup.flows.restore.session import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
-from bao_backup.flows.restore.standbys import Membership, find_every_node, find_stale, read_membership
+from bao_backup.flows.restore.standbys import (
+    Membership,
+    find_stale_standbys,
+    find_standbys_and_leader,
+    read_membership,
+)
 from bao_backup.flows.restore.submit import Submission
-from bao_backup.flows.restore.watch import RestoreFinding, watch_until_known
+from bao_backup.flows.restore.watch import ConfirmedRestore, wait_for_restore
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable
-from bao_backup.flows.targets.failover import Copies
+from bao_backup.flows.targets.failover import FailoverCopies
 from bao_backup.ports import Bao, Store
 
 
@@ -73,7 +78,7 @@ class RestoreFlow:
     """
 
     #: The size of the blocks in which the sent data is compared with the verified data.
-    block: ClassVar[int] = BLOCK
+    block: ClassVar[int] = BLOCK_SIZE
 
     def __init__(  # noqa: PLR0913 - all are named
         self,
@@ -86,9 +91,9 @@ class RestoreFlow:
         retry: RestoreRetryPolicy | None = None,
         signing_key: SigningKey | None = None,
         trusted: Sequence[PublicKey] = (),
-        copies: Copies | None = None,
+        copies: FailoverCopies | None = None,
         lookup_warnings: Sequence[str] = (),
-        advice: Advice | None = None,
+        advice: LookupHints | None = None,
     ) -> None:
         self._settings = settings
         self._lookup_warnings = lookup_warnings
@@ -130,7 +135,7 @@ class RestoreFlow:
     @property
     def submitted(self) -> bool:
         """Whether the submission has begun. There is never a second one."""
-        return self._submission.begun
+        return self._submission.started
 
     def __enter__(self) -> Self:
         return self
@@ -148,43 +153,47 @@ class RestoreFlow:
 
     # --- the first step -----------------------------------------------------------------------
 
-    def prove(self) -> Proposal:
+    def prepare(self) -> Proposal:
         """Verify the backup, then check the server. Changes nothing.
 
         Raises if the restore is impossible or not allowed: ConfigurationError, StorageError,
         VerificationError, LeaderError, LoginError, SnapshotNewerError, RestoreDeniedError, SafetyBackupError,
         OtherKeysError; InterruptedRunError.
         """
-        if self._safety.is_incomplete:
+        if self._safety.is_misconfigured:
             raise ConfigurationError(self._doing, "the safety backup's location and store do not match")
         clock = self._context.clock
         started = clock.monotonic()
-        backup = self._source.prove()
+        backup = self._source.verify()
         reading_seconds = clock.monotonic() - started
         self.key = backup.stored.key
-        safety_location = self._safety.place
+        safety_location = self._safety.location
         cancellation = self._context.cancellation
 
         def check_server() -> Proposal:
-            proposal = propose(self._settings, backup, self._server, safety_location, cancellation)
+            proposal = propose_restore(self._settings, backup, self._server, safety_location, cancellation)
             may_need_restart = standbys_serve_reads(proposal.leader) or proposal.of_other_nodes
             if may_need_restart and len(proposal.members or ()) != 1:
                 self._membership = read_membership(self._server.bao, proposal.leader, cancellation)
             return proposal
 
         proposal = self._server.retry(check_server)
-        cluster_warnings = self._source.check_clusters(backup, proposal.leader.cluster_id)
-        self._safety.check(proposal)
+        cluster_warnings = self._source.check_shared_folder(backup, proposal.leader.cluster_id)
+        self._safety.resolve_recipients(proposal)
         proposal = replace(proposal, warnings=(*proposal.warnings, *cluster_warnings))
         self._warn(proposal.warnings)
-        stale = None if ends_sealed(proposal) else self._find_stale(proposal, proposal.leader, proposal.nodes)
+        stale = (
+            None
+            if ends_sealed(proposal)
+            else self._find_nodes_to_restart(proposal, proposal.leader, proposal.nodes)
+        )
         # These predictions go only into the proposal: the result reports what actually happened.
-        predictions = list(slow_source(reading_seconds))
+        predictions = list(slow_read_warnings(reading_seconds))
         if stale:
-            predictions.append(forecast(stale))
+            predictions.append(restart_warning(stale))
         return replace(proposal, stale_standbys=stale, warnings=(*self.warnings, *predictions))
 
-    def _find_stale(
+    def _find_nodes_to_restart(
         self, proposal: Proposal, leader: Leader, nodes: tuple[Node, ...]
     ) -> StaleStandbys | None:
         """Return the nodes that need a restart, or None. Adds a warning if there may be unknown ones."""
@@ -193,12 +202,12 @@ class RestoreFlow:
             return None
         bao = self._server.bao
         if proposal.of_other_nodes:
-            standbys, leader_node = find_every_node(bao, leader, nodes, membership)
-            generic_hint = IF_SEVERAL
+            standbys, leader_node = find_standbys_and_leader(bao, leader, nodes, membership)
+            generic_hint = RESTART_ALL_NODES_HINT
         else:
-            standbys = find_stale(bao, leader, nodes, membership)
+            standbys = find_stale_standbys(bao, leader, nodes, membership)
             leader_node = None
-            generic_hint = IF_ANY
+            generic_hint = RESTART_ANY_STANDBYS_HINT
         if not standbys:
             if not membership.members:
                 self._warn((generic_hint,))
@@ -207,15 +216,15 @@ class RestoreFlow:
         return StaleStandbys(
             nodes=standbys,
             more=0 if membership.members else None,
-            unseal_with=unseal_with(proposal),
-            namespace=namespace_of_servers([node.address for node in nodes], job_namespace),
+            unseal_with=describe_unseal_keys(proposal),
+            namespace=infer_server_namespace([node.address for node in nodes], job_namespace),
             leader=leader_node,
             product=proposal.leader.product,
         )
 
     # --- the second step ----------------------------------------------------------------------
 
-    def carry_out(self, proposal: Proposal) -> CompletedRestore:
+    def execute(self, proposal: Proposal) -> CompletedRestore:
         """Execute the proposed restore.
 
         After RestoreSealedError and RestoreUnknownError, the server may have the backup's data. After all
@@ -228,7 +237,7 @@ class RestoreFlow:
         if proposal.safety and not self.safety_key:
             self._safety.take(proposal)
         before = self._safety.snapshot()
-        timeout = self._server.retry_policy.settling(proposal.contents.meta.size)
+        timeout = self._server.retry_policy.settle_timeout(proposal.contents.meta.size)
         now = self._context.clock.now()
         neighbours = Neighbours(
             self._source.store, proposal.stored.key, self.safety_key, now, self._context.identities
@@ -236,12 +245,12 @@ class RestoreFlow:
         try:
             submitted = self._submission.submit(proposal, watch_seconds=timeout)
         except StoredDiffersError as error:
-            raise self._source.explain(error) from error
+            raise self._source.explain_mismatch(error) from error
         except RestoreRefusedError as error:
-            raise explain_refusal(error, proposal.contents.inventory) from error.__cause__
+            raise explain_rejection(error, proposal.contents.inventory) from error.__cause__
         backup = StoredSnapshot(self._source.store, proposal.stored, self._context.identities)
         try:
-            outcome = watch_until_known(
+            outcome = wait_for_restore(
                 f"restore {proposal.location} to {submitted.leader.address}",
                 submitted,
                 EvidenceGatherer(
@@ -254,7 +263,7 @@ class RestoreFlow:
                 ),
                 self._server,
                 self._context,
-                longest=timeout,
+                timeout=timeout,
             )
         except RestoreSealedError:
             self._server.login.forget()
@@ -262,20 +271,20 @@ class RestoreFlow:
         except RestoreUnknownError:
             # Warn now: no later check can detect an old Raft TLS key until a node is cut off.
             if (stale := proposal.stale_standbys) and stale.leader:
-                self._warn((f"if the server has the backup: {forecast(stale)}",))
+                self._warn((f"if the server has the backup: {restart_warning(stale)}",))
             raise
-        self._warn(doubts(outcome.evidence))
-        return self._done(proposal, outcome)
+        self._warn(evidence_warnings(outcome.evidence))
+        return self._complete(proposal, outcome)
 
-    def _done(self, proposal: Proposal, found: RestoreFinding) -> CompletedRestore:
+    def _complete(self, proposal: Proposal, outcome: ConfirmedRestore) -> CompletedRestore:
         """Revoke the login token, and build the result of a successful restore."""
-        leader = found.sample.leader or found.sample.elsewhere
+        leader = outcome.sample.leader or outcome.sample.forwarding_standby
         assert leader is not None  # noqa: S101 - the cluster has settled
-        self._warn(absent_nodes(found.sample.nodes))
+        self._warn(unavailable_node_warnings(outcome.sample.nodes))
         self.release()
         contents = proposal.contents
-        seal = seal_afterwards(proposal)
-        stale = self._find_stale(proposal, leader, found.sample.nodes)
+        seal = seal_after_restore(proposal)
+        stale = self._find_nodes_to_restart(proposal, leader, outcome.sample.nodes)
         return CompletedRestore(
             namespace=self._settings.namespace,
             name=self._settings.name,
@@ -288,11 +297,11 @@ class RestoreFlow:
             started=self._started,
             finished=self._context.clock.now(),
             safety_key=self.safety_key,
-            evidence=found.evidence.text,
-            next_steps=next_steps(
-                found.sample,
+            evidence=outcome.evidence.text,
+            next_steps=steps_after_restore(
+                outcome.sample,
                 other_keys=proposal.other_keys,
-                automatic=seal.automatic,
+                automatic_seal=seal.automatic,
                 other_seal=seal.type != proposal.seal.type,
                 stale=stale,
                 old_tls_key=proposal.of_other_nodes and seal.automatic,

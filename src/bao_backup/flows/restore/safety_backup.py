@@ -19,10 +19,10 @@ from bao_backup.flows.backup.run import BackupFlow, RetryPolicy
 from bao_backup.flows.restore.compare import StoredSnapshot
 from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.targets.recipients import proven_recipients, seems_encrypted
+from bao_backup.flows.targets.recipients import confirmed_recipients, seems_encrypted
 from bao_backup.ports import Store
 
-_IN_PLAINTEXT = (
+_PLAINTEXT_WARNING = (
     "safety backup: it is stored in plaintext, although the newest backup there is encrypted; set"
     " encryption.recipients in the document's target"
 )
@@ -56,12 +56,12 @@ class SafetyBackup:
         self.warnings: tuple[str, ...] = ()
 
     @property
-    def is_incomplete(self) -> bool:
+    def is_misconfigured(self) -> bool:
         """Whether only one of location and store is set."""
         return (self._settings.safety is None) != (self._store is None)
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         """The location, for display: "s3://bucket/prefix". Empty if there is no safety backup."""
         if self._settings.safety is None or self._store is None:
             return ""
@@ -84,7 +84,7 @@ class SafetyBackup:
                 return None
         return before
 
-    def check(self, proposal: Proposal) -> None:
+    def resolve_recipients(self, proposal: Proposal) -> None:
         """Determine the encryption recipients, if the target names none. Writes nothing.
 
         Raises SafetyBackupError if they cannot be determined.
@@ -94,9 +94,9 @@ class SafetyBackup:
         if not proposal.safety or location is None or store is None or location.target.recipients:
             return
         try:
-            self._recipients = self._recipients_there(store, proposal, location)
+            self._recipients = self._infer_recipients(store, proposal, location)
         except StorageError as error:
-            raise SafetyBackupError(_doing(proposal), str(error)) from error
+            raise SafetyBackupError(_describe_action(proposal), str(error)) from error
 
     def take(self, proposal: Proposal) -> None:
         """Take the safety backup.
@@ -126,40 +126,42 @@ class SafetyBackup:
         except (InterruptedRunError, InternalError):
             raise
         except BaoBackupError as error:
-            raise SafetyBackupError(_doing(proposal), str(error)) from error
+            raise SafetyBackupError(_describe_action(proposal), str(error)) from error
         finally:
             self.warnings += tuple(f"safety backup: {warning}" for warning in flow.warnings)
-        if result.found:
+        if result.already_existed:
             why = (
                 f"another start of this run took the safety backup {self.key}, and may have sent the snapshot"
             )
             raise RestoreUnknownError(f"restore {self._settings.namespace}/{self._settings.name}", why)
         self._context.reporter.report(f"the safety backup is {self.key}")
 
-    def _recipients_there(self, store: Store, proposal: Proposal, place: BackupLocation) -> tuple[str, ...]:
+    def _infer_recipients(
+        self, store: Store, proposal: Proposal, location: BackupLocation
+    ) -> tuple[str, ...]:
         """Return the recipients of the restored backup for reuse, or () to store plaintext.
 
         A target given as a URL does not say whether it encrypts. Raises SafetyBackupError if the backup or
         the target is encrypted, and no recipients can be verified.
         """
         why = "the backups there are encrypted, and the recipients for the safety backup are unknown"
-        if place == self._settings.source and is_encrypted(proposal.stored.key):
-            if recipients := proven_recipients(proposal.receipt, self._context.identities):
+        if location == self._settings.source and is_encrypted(proposal.stored.key):
+            if recipients := confirmed_recipients(proposal.receipt, self._context.identities):
                 return recipients
         elif self._settings.uid:  # a document without recipients means plaintext
             with suppress(StorageError):  # the listing is only needed for a warning
-                if seems_encrypted(store, place.prefix):
-                    self.warnings += (_IN_PLAINTEXT,)
+                if seems_encrypted(store, location.prefix):
+                    self.warnings += (_PLAINTEXT_WARNING,)
             return ()
         elif proposal.encrypted:
             why = (
                 "the backup to restore is encrypted, and no receipt names the recipients for the safety"
                 " backup"
             )
-        elif not seems_encrypted(store, place.prefix):
+        elif not seems_encrypted(store, location.prefix):
             return ()
         hint = "name them with --encrypt-to or in the document, or give --no-safety-backup"
-        raise SafetyBackupError(f"back up the old data to {self.place}", why, hint=hint)
+        raise SafetyBackupError(f"back up the old data to {self.location}", why, hint=hint)
 
     def _run_settings(self, proposal: Proposal, now: datetime) -> RunSettings:
         """Build the settings of the backup run that takes the safety backup."""
@@ -187,5 +189,5 @@ class SafetyBackup:
         )
 
 
-def _doing(proposal: Proposal) -> str:
+def _describe_action(proposal: Proposal) -> str:
     return f"take a safety backup of {proposal.leader.address}"

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError
-from bao_backup.core.restore.preconditions import no_leader_error
+from bao_backup.core.restore.preconditions import explain_no_leader
 from bao_backup.core.restore.settling import HealthSample
 from bao_backup.core.server.nodes import Leader
 from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
@@ -25,7 +25,7 @@ T = TypeVar("T")
 GIB = 1024**3
 
 #: The most token uses that one step needs: write a marker, send the snapshot, look the token up.
-LEAST_USES = 3
+MIN_TOKEN_USES = 3
 
 
 class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
@@ -45,12 +45,12 @@ class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     join_wait: float = 90.0
     automatic_join_wait: float = 15.0
 
-    def joining(self, size: int, *, automatic: bool) -> float:
+    def join_timeout(self, size: int, *, automatic: bool) -> float:
         """Return the seconds to wait for new nodes to join, for a snapshot state of `size` bytes."""
         base = self.automatic_join_wait if automatic else self.join_wait
         return base + self.settle_wait_per_gib * size / GIB
 
-    def settling(self, size: int) -> float:
+    def settle_timeout(self, size: int) -> float:
         """Return the seconds to wait for a settled leader, for a snapshot state of `size` bytes."""
         return self.settle_wait + self.settle_wait_per_gib * (size // GIB)
 
@@ -77,28 +77,30 @@ class RestoreServer:
         if self._leader is not None:  # a leader was seen, so the addresses are right and the cluster exists
             policy = replace(policy, refused_wait=inf, uninitialized_wait=inf)
         try:
-            leader = wait_for_leader(self.bao, self._context, policy, advise=self._advise, known=self._leader)
+            leader = wait_for_leader(
+                self.bao, self._context, policy, hint_for=self._leader_error_hint, previous=self._leader
+            )
         except LeaderError as error:
-            raise no_leader_error(self.bao.nodes(), error) from error
+            raise explain_no_leader(self.bao.nodes(), error) from error
         self._leader = leader
         return leader
 
-    def _advise(self, error: LeaderError) -> str:
+    def _leader_error_hint(self, error: LeaderError) -> str:
         """Return the error's hint, or for uninitialised servers a hint to restore with --init."""
         if self._leader is None and error.uninitialized:
-            return no_leader_error(self.bao.nodes(), error).hint
+            return explain_no_leader(self.bao.nodes(), error).hint
         return error.hint
 
-    def sample(self) -> HealthSample:
+    def sample_health(self) -> HealthSample:
         """Fetch the current state of every node."""
         return HealthSample(nodes=self.bao.nodes())
 
-    def retry(self, act: Callable[[], T]) -> T:
+    def retry(self, operation: Callable[[], T]) -> T:
         """Call `operation`, and retry if the leader was lost. It must be safe to repeat."""
         attempts = 1
         while True:
             try:
-                return act()
+                return operation()
             except LeaderLostError as error:
                 if attempts >= self.retry_policy.attempts:
                     raise
@@ -124,9 +126,9 @@ class RestoreLogin:
         After an error, the earlier login stays. Raises LoginError, LeaderLostError.
         """
         if self._logged_in:
-            facts = self._bao.login_facts(leader)
-            nearly_used_up = facts.uses_left is not None and facts.uses_left < LEAST_USES
-            if facts.known is not False and not nearly_used_up:
+            facts = self._bao.look_up_token(leader)
+            nearly_used_up = facts.uses_left is not None and facts.uses_left < MIN_TOKEN_USES
+            if facts.valid is not False and not nearly_used_up:
                 return
         self._bao.login(leader)
         self._logged_in = True
@@ -146,7 +148,7 @@ class RestoreLogin:
         self._logged_in = False
         try:
             leader = self._bao.find_leader()
-            if not may_be_gone or self._bao.login_facts(leader).known is not False:
+            if not may_be_gone or self._bao.look_up_token(leader).valid is not False:
                 self._bao.revoke(leader)
         except BaoBackupError as error:
             return error.why

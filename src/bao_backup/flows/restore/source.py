@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Generator, Iterator, Sequence
 
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.selection import describe_newer
-from bao_backup.core.documents.backup_url import fits_target, other_store_error
+from bao_backup.core.catalog.selection import describe_skipped_newer
+from bao_backup.core.documents.backup_url import matches_target, other_store_error
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import BackupUnexpectedError
@@ -26,49 +26,49 @@ from bao_backup.core.errors.verification import (
     VerificationError,
 )
 from bao_backup.core.restore.backup_choice import (
-    candidates,
     check_backup_choice,
-    fitting,
+    eligible_backups,
     is_in_folder,
-    taken_later_error,
+    require_eligible_backups,
     taken_too_late,
+    taken_too_late_error,
 )
-from bao_backup.core.restore.compatibility import check_expected
+from bao_backup.core.restore.compatibility import check_expected_backup
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
-from bao_backup.core.snapshot.blocks import BLOCK, Blocks
+from bao_backup.core.snapshot.blocks import BLOCK_SIZE, BlockSplitter
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
-from bao_backup.flows.attestations.signatures import signer_of
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.catalog.find import (
-    checked_receipt,
     complete_key,
-    describe_nearby,
-    find_twin,
-    native_first,
+    describe_nearby_folders,
+    find_encryption_variant,
+    read_candidate_receipts,
+    require_valid_receipt,
 )
-from bao_backup.flows.catalog.hints import Advice, DocumentAdvice
+from bao_backup.flows.catalog.hints import DocumentLookupHints, LookupHints
 from bao_backup.flows.catalog.latest_checks import (
+    ClusterReplacement,
     Fork,
-    Replacement,
-    describe_fuller,
+    describe_missing_data,
     find_fork,
     find_replacement,
 )
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.long_wait import announcing_wait
+from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.storage.read import Readable, needs_identity, read_receipt, snapshot_chunks
-from bao_backup.flows.targets.failover import Copies, Found, read_any
-from bao_backup.flows.verify.damage import recorded_damage
+from bao_backup.flows.targets.failover import BackupCopy, FailoverCopies, read_with_failover
+from bao_backup.flows.verify.damage import read_damage_mark
 from bao_backup.flows.verify.reader import read_chunks, read_contents
-from bao_backup.flows.verify.source import Recorder, SnapshotSource, find_receipt
+from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, find_receipt
 
 #: How many receipts are read at most to find a backup of the server's own cluster.
-_READ_OF_OTHERS = 50
+_MAX_RECEIPTS_TO_SEARCH = 50
 
 
-class ProvenBackup(Value, frozen=True, kw_only=True):
+class VerifiedSource(Value, frozen=True, kw_only=True):
     """A completely read object that matches its receipt and the expected values."""
 
     stored: Stored
@@ -78,7 +78,7 @@ class ProvenBackup(Value, frozen=True, kw_only=True):
     #: None for a file, and for a backup without a receipt.
     receipt: Receipt | None
     #: Whether it is in the folder of the cluster that is overwritten.
-    own: bool
+    in_own_folder: bool
     #: Whether it is an age file, whatever its name.
     encrypted: bool = False
     #: Warnings about unreadable receipts.
@@ -107,22 +107,22 @@ class BackupSource:
         *,
         trusted: Sequence[PublicKey] = (),
         signing_key: SigningKey | None = None,
-        copies: Copies | None = None,
-        advice: Advice | None = None,
-        block: int = BLOCK,
+        copies: FailoverCopies | None = None,
+        advice: LookupHints | None = None,
+        block: int = BLOCK_SIZE,
     ) -> None:
         self._copies = copies
-        self._advice = advice or DocumentAdvice()
+        self._advice = advice or DocumentLookupHints()
         self._trusted = trusted
         self._signing_key = signing_key
-        self._block = block
+        self._block_size = block
         self._settings = settings
         self._source = source
         self._context = context
         #: Whether the last chunk was yielded: the receiver may have the whole snapshot.
-        self.whole = False
+        self.fully_streamed = False
         #: The SHA-256 of the verified data up to the end of each block.
-        self._sums: list[bytes] = []
+        self._block_digests: list[bytes] = []
         self._warnings: list[str] = []
         self._verified: SnapshotSource | None = None
 
@@ -136,32 +136,32 @@ class BackupSource:
         """The warnings so far, even if `verify` failed."""
         return tuple(self._warnings)
 
-    def prove(self) -> ProvenBackup:
+    def verify(self) -> VerifiedSource:
         """Find and verify the backup.
 
         Raises ConfigurationError, StorageError, or VerificationError (BackupUnexpectedError if it does not
         have the expected values).
         """
         check_backup_choice(self._settings)
-        source, contents = read_any([self._copies] if self._copies else [], self._read)
+        source, contents = read_with_failover([self._copies] if self._copies else [], self._read_and_verify)
         stored = source.stored
         receipt = source.receipt
         key = stored.key
         location = self._location(key)
-        check_expected(location, self._settings.choice, contents, receipt)
+        check_expected_backup(location, self._settings.choice, contents, receipt)
         folder = self._settings.source
         in_own_folder = folder is not None and is_in_folder(key, folder.prefix)
-        return ProvenBackup(
+        return VerifiedSource(
             stored=stored,
             location=location,
             contents=contents,
             receipt=receipt,
-            own=in_own_folder,
+            in_own_folder=in_own_folder,
             encrypted=needs_identity(source.store, key, self._context.identities),
             warnings=tuple(self._warnings),
         )
 
-    def check_clusters(self, backup: ProvenBackup, cluster_id: str) -> tuple[str, ...]:
+    def check_shared_folder(self, backup: VerifiedSource, cluster_id: str) -> tuple[str, ...]:
         """Check whether clusters share the folder, if the selected backup is not from `cluster_id`.
 
         Raises BackupUnexpectedError if an older backup is from `cluster_id`, the server's cluster. Returns a
@@ -178,8 +178,8 @@ class BackupSource:
             return ()
         warning = ""
         store = self._copies.original.target.store if self._copies else self._source
-        backups = catalogue(store.list(folder.prefix), folder.prefix)
-        for candidate in fitting(choice, backups)[:_READ_OF_OTHERS]:
+        backups = build_catalog(store.list(folder.prefix), folder.prefix)
+        for candidate in eligible_backups(choice, backups)[:_MAX_RECEIPTS_TO_SEARCH]:
             try:
                 candidate_id = read_receipt(store, candidate.key).cluster.id
             except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
@@ -211,24 +211,30 @@ class BackupSource:
     def _open(self) -> SnapshotSource:
         """Locate the selected backup and its receipt, and open it for reading."""
         if self._copies is not None:
-            self._refuse_unattended(self._copies.fork, self._copies.replacement)
+            self._reject_ambiguous_if_unattended(self._copies.fork, self._copies.replacement)
             return self._copies.open(self._open_copy)
         folder = self._settings.source
         origin = self._source.location or self._settings.choice.file
-        with announcing_wait(self._context.reporter, lambda: f"{origin} to find the backup"):
+        with report_long_wait(self._context.reporter, lambda: f"{origin} to find the backup"):
             try:
                 key, receipt = self._resolve()
                 stored = self._source.head(key)
             except (ObjectNotFoundError, UntrustedBackupError):  # a missing backup has no signature
-                key = find_twin(self._source, folder.prefix, self._settings.choice.key) if folder else ""
+                key = (
+                    find_encryption_variant(self._source, folder.prefix, self._settings.choice.key)
+                    if folder
+                    else ""
+                )
                 if not key:
                     raise
-                receipt = self._receipt_of(key)
+                receipt = self._load_receipt(key)
                 stored = self._source.head(key)
-        recorder = Recorder(folder.target if folder else None, lambda: self._signing_key)
+        recorder = DamageRecorder(folder.target if folder else None, lambda: self._signing_key)
         return SnapshotSource(self._source, stored, self._context, receipt, recorder)
 
-    def _refuse_unattended(self, fork: Fork | None, replacement: Replacement | None) -> None:
+    def _reject_ambiguous_if_unattended(
+        self, fork: Fork | None, replacement: ClusterReplacement | None
+    ) -> None:
         """Raise if an unattended restore would have to make a choice that needs the user.
 
         Only the user may pick a side of a fork, or a new cluster's backup over a fuller one. They do so by
@@ -241,43 +247,45 @@ class BackupSource:
         if replacement is not None:
             is_expected = bool(choice.cluster_id) and choice.cluster_id == replacement.cluster_id
             if not is_expected:
-                raise replacement.refusal(self._advice)
+                raise replacement.to_error(self._advice)
         if fork is not None:
-            raise fork.refusal(self._advice)
+            raise fork.to_error(self._advice)
 
-    def _open_copy(self, copy: Found) -> SnapshotSource:
+    def _open_copy(self, copy: BackupCopy) -> SnapshotSource:
         """Open one copy of the backup, and switch to its store for all further reads."""
         self._source = copy.target.store
         key = copy.backup.key
         if self._settings.choice.key:
-            receipt = self._receipt_of(key)
+            receipt = self._load_receipt(key)
         else:  # the lookup has checked the signature; an archived receipt raises here
             receipt = copy.receipt or read_receipt(self._source, key)
         return SnapshotSource(
             self._source, self._source.head(key), self._context, receipt, copy.target.recorder
         )
 
-    def _read(self) -> tuple[SnapshotSource, Contents]:
+    def _read_and_verify(self) -> tuple[SnapshotSource, Contents]:
         """Verify the object, and store the digests that a second reading is compared with."""
         source = self._open()
         self._context.reporter.report(f"verifying {self._location(source.stored.key)}")
-        blocks = Blocks(self._block)
+        blocks = BlockSplitter(self._block_size)
         reader = ArchiveReader()
-        self._sums = [block.sum for chunk in read_chunks(source, reader) for block in blocks.feed(chunk)]
+        self._block_digests = [
+            block.digest for chunk in read_chunks(source, reader) for block in blocks.feed(chunk)
+        ]
         self._verified = source
         if source.receipt is not None and self._settings.choice.key:  # only a key selects a damaged backup
-            self._warn_of_damage(source)
+            self._warn_if_marked_damaged(source)
             if source.receipt.moved:
                 self._warnings.append(f"the backup was moved here from {source.receipt.moved_from}")
         return source, reader.finish()
 
-    def _warn_of_damage(self, source: SnapshotSource) -> None:
+    def _warn_if_marked_damaged(self, source: SnapshotSource) -> None:
         """Add a warning if the backup is marked as damaged.
 
-        Intact bytes do not rule out damage that the `prove` command or a drill found.
+        Intact bytes do not rule out damage that the `verify` command or a drill found.
         """
         try:
-            damaged = recorded_damage(source)
+            damaged = read_damage_mark(source)
         except (StorageError, VerificationError) as error:
             self._warnings.append(f"cannot check whether the backup is marked as damaged: {error.why}")
             return
@@ -286,7 +294,7 @@ class BackupSource:
                 f"the backup has been marked as damaged since {damaged.found:%Y-%m-%d}: {damaged.reason}"
             )
 
-    def explain(self, error: StoredDiffersError) -> ReadingsDifferError:
+    def explain_mismatch(self, error: StoredDiffersError) -> ReadingsDifferError:
         """Verify the object once more after `stream_verified` found a mismatch, and return the error.
 
         If the stored object itself is damaged, raises the errors of `read_chunks` instead.
@@ -295,7 +303,7 @@ class BackupSource:
         read_contents(self._verified)
         return ReadingsDifferError(error.doing, f"{error.why}, but the stored backup is intact")
 
-    def again(self, stored: Stored, proven: Contents) -> Generator[bytes, None, None]:
+    def stream_verified(self, stored: Stored, verified: Contents) -> Generator[bytes, None, None]:
         """Stream the object again, checking each block against the first reading before yielding it.
 
         The check uses SHA-256, without unpacking the archive again. The last chunk is held back until the
@@ -303,38 +311,38 @@ class BackupSource:
         error.
         """
         doing = f"read {stored.key} again"
-        blocks = Blocks(self._block)
+        blocks = BlockSplitter(self._block_size)
         size = 0
         block_index = 0
         held_back = b""
-        for chunk in self._unverified(stored, doing):
+        for chunk in self._unverified_chunks(stored, doing):
             self._context.cancellation.raise_if_cancelled()
             size += len(chunk)
-            if size > proven.size:
+            if size > verified.size:
                 raise StoredDiffersError(
-                    doing, f"it is now longer than the {proven.size} bytes that were verified"
+                    doing, f"it is now longer than the {verified.size} bytes that were verified"
                 )
-            self._context.reporter.progress(size, proven.size)
+            self._context.reporter.progress(size, verified.size)
             for block in blocks.feed(chunk):
-                if block.sum != self._sums[block_index]:
-                    end = (block_index + 1) * self._block
+                if block.digest != self._block_digests[block_index]:
+                    end = (block_index + 1) * self._block_size
                     why = f"its SHA-256 up to byte {end} differs from the first reading"
                     raise StoredDiffersError(doing, why)
                 block_index += 1
                 if held_back:
                     yield held_back
                 held_back = block.content
-        rest = blocks.rest()
-        if rest.sum.hex() != proven.sha256:
+        rest = blocks.flush()
+        if rest.digest.hex() != verified.sha256:
             raise StoredDiffersError(doing, "its SHA-256 differs from the first reading")
         self._context.cancellation.raise_if_cancelled()
         self._context.reporter.waiting("the server")
         if held_back and rest.content:
             yield held_back
-        self.whole = True
+        self.fully_streamed = True
         yield rest.content or held_back
 
-    def _unverified(self, stored: Stored, doing: str) -> Iterator[bytes]:
+    def _unverified_chunks(self, stored: Stored, doing: str) -> Iterator[bytes]:
         try:
             yield from snapshot_chunks(self._source, stored, self._context.identities)
         except (ArchiveError, IdentityError) as error:
@@ -350,20 +358,20 @@ class BackupSource:
             return choice.file, None
         assert folder is not None  # noqa: S101 - ensured by check_backup_choice
         if choice.key:
-            if not fits_target(choice.key, folder.prefix, folder.target):
+            if not matches_target(choice.key, folder.prefix, folder.target):
                 raise other_store_error(choice.key, folder.prefix, folder.target)
             reporter = self._context.reporter
             key = complete_key(self._source, folder.prefix, choice.key, self._trusted, reporter)
-            return key, self._receipt_of(key)
-        return self._newest(folder)
+            return key, self._load_receipt(key)
+        return self._find_newest(folder)
 
-    def _receipt_of(self, key: str) -> Receipt | None:
+    def _load_receipt(self, key: str) -> Receipt | None:
         """Read the receipt of a backup selected by key. Returns None if it is missing or unusable.
 
         With trusted keys, a signed receipt is required.
         """
         if self._trusted:
-            return self._signed_receipt(key)
+            return self._load_signed_receipt(key)
         try:
             return find_receipt(self._source, key)
         except ReceiptVersionError:
@@ -375,7 +383,7 @@ class BackupSource:
             self._warnings.append("the backup's receipt is archived, so only its own checksums were verified")
             return None
 
-    def _signed_receipt(self, key: str) -> Receipt:
+    def _load_signed_receipt(self, key: str) -> Receipt:
         """Read the backup's receipt. Raises UntrustedBackupError unless a trusted key signed it."""
         doing = f"check the signature of {key}"
         try:
@@ -387,27 +395,29 @@ class BackupSource:
             raise
         except VerificationError as error:
             raise UntrustedBackupError(doing, f"its receipt is damaged: {error.why}") from error
-        signer_of(self._source, receipt, self._trusted)
+        verify_receipt_signature(self._source, receipt, self._trusted)
         return receipt
 
-    def _newest(self, place: BackupLocation) -> tuple[str, Receipt]:
+    def _find_newest(self, location: BackupLocation) -> tuple[str, Receipt]:
         """Return the key and receipt of the newest backup that matches the settings.
 
         Backups with a damaged or untrusted receipt are skipped with a warning.
         """
         choice = self._settings.choice
         receipt_errors: list[BaoBackupError] = []
-        backups = catalogue(self._source.list(place.prefix), place.prefix)
-        if not backups and (nearby := describe_nearby(self._source, place.prefix)):
-            doing = f"find the newest good backup below {place.prefix}/"
+        backups = build_catalog(self._source.list(location.prefix), location.prefix)
+        if not backups and (nearby := describe_nearby_folders(self._source, location.prefix)):
+            doing = f"find the newest good backup below {location.prefix}/"
             raise ObjectNotFoundError(doing, "there is no backup in this folder", hint=nearby)
-        newest_first = candidates(choice, place.prefix, backups)
-        for backup, receipt_or_error in native_first(self._source, newest_first, self._warnings.append):
+        newest_first = require_eligible_backups(choice, location.prefix, backups)
+        for backup, receipt_or_error in read_candidate_receipts(
+            self._source, newest_first, self._warnings.append
+        ):
             try:
                 if self._trusted and isinstance(receipt_or_error, BaoBackupError):
-                    receipt = self._signed_receipt(backup.key)  # reports the failure as a trust error
+                    receipt = self._load_signed_receipt(backup.key)  # reports the failure as a trust error
                 else:
-                    receipt = checked_receipt(self._source, receipt_or_error, self._trusted)
+                    receipt = require_valid_receipt(self._source, receipt_or_error, self._trusted)
             except ReceiptVersionError:
                 raise
             except ObjectArchivedError as error:  # do not fall back to an older backup
@@ -419,17 +429,17 @@ class BackupSource:
                 receipt_errors.append(error)
                 continue
             if not taken_too_late(choice, receipt):
-                self._warnings += describe_newer(backup, backups, choice.before)
-                if fuller_warning := describe_fuller(self._source, backup, backups):
+                self._warnings += describe_skipped_newer(backup, backups, choice.before)
+                if fuller_warning := describe_missing_data(self._source, backup, backups):
                     self._warnings.append(fuller_warning)
                 if fork := find_fork(self._source, backup, backups):
                     self._warnings.append(fork.warning)
                 replacement = find_replacement(self._source, backup, backups, self._trusted, receipt)
-                self._refuse_unattended(fork, replacement)
+                self._reject_ambiguous_if_unattended(fork, replacement)
                 return backup.key, receipt
             self._context.reporter.report(
                 f"{backup.key} was skipped: its run was late, and took it after the requested time"
             )
         if receipt_errors:
             raise receipt_errors[0]
-        raise taken_later_error(choice, place.prefix)
+        raise taken_too_late_error(choice, location.prefix)

@@ -13,23 +13,23 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreCutOffError, RestoreError, RestoreUnknownError
 from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 from bao_backup.core.restore.compatibility import compare_versions
-from bao_backup.core.restore.preconditions import reaches_leader, uncertain_node_error
-from bao_backup.core.restore.proposal import Proposal, seal_afterwards
+from bao_backup.core.restore.preconditions import always_reaches_leader, uncertain_node_error
+from bao_backup.core.restore.proposal import Proposal, seal_after_restore
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.core.restore.settling import HealthSample, Submitted
-from bao_backup.core.server.connection import pause_after_refusal
+from bao_backup.core.restore.settling import HealthSample, SubmittedSnapshot
+from bao_backup.core.server.connection import rate_limit_delay
 from bao_backup.core.server.nodes import Leader
-from bao_backup.flows.leader import pause_for_rate_limit
+from bao_backup.flows.leader import wait_for_rate_limit
 from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.handoff import ahead
+from bao_backup.flows.transfer.handoff import read_ahead
 from bao_backup.ports import Bao, Detail
 
 #: How much longer the marker lives than the watch, to cover the upload and clock skew.
-MARKER_RESERVE = 7200.0
+MARKER_EXTRA_TTL_SECONDS = 7200.0
 #: The marker is ignored in its last seconds, because a new leader's clock may be ahead.
-CLOCKS_DIFFER = 600.0
+MARKER_CLOCK_SKEW_SECONDS = 600.0
 
 
 class Submission:
@@ -47,9 +47,9 @@ class Submission:
         self._source = source
         self._context = context
         self._doing = f"restore {settings.namespace}/{settings.name}"
-        self.begun = False
+        self.started = False
 
-    def submit(self, proposal: Proposal, *, watch_seconds: float) -> Submitted:
+    def submit(self, proposal: Proposal, *, watch_seconds: float) -> SubmittedSnapshot:
         """Send the snapshot once. Returns what was sent, and whether the server accepted it.
 
         Args:
@@ -60,20 +60,20 @@ class Submission:
         report = self._context.reporter.report
         self._context.cancellation.raise_if_cancelled()
         report(f"sending the backup to {leader.address}")
-        accepted = self._send_past_rate_limit(leader, proposal)
+        accepted = self._send_with_backoff(leader, proposal)
         if accepted:
             report(Detail("the server accepted the snapshot"))
         else:
             report("the server's response was lost: finding out whether it applied the snapshot")
         inventory = proposal.contents.inventory
-        return Submitted(
+        return SubmittedSnapshot(
             before=before,
             leader=leader,
             accepted=accepted,
-            seals=proposal.seals,
+            may_seal=proposal.seals,
             automatic_seal=inventory.seal_in_words if inventory.seal and inventory.seal.automatic else "",
-            other_seal=seal_afterwards(proposal).type != proposal.seal.type,
-            marker_until=marker_expiry,
+            other_seal=seal_after_restore(proposal).type != proposal.seal.type,
+            marker_expiry=marker_expiry,
         )
 
     def _prepare(self, proposal: Proposal, watch_seconds: float) -> tuple[Leader, HealthSample, float]:
@@ -91,16 +91,18 @@ class Submission:
         if leader.version != proposed.version:
             compare_versions(proposal.location, proposal.version, leader.version, force=self._settings.force)
         self._server.login.ensure(leader)
-        leader = find_receiver(self._server.bao, leader, follow=self._settings.follow_leader)
+        leader = find_direct_leader(self._server.bao, leader, follow=self._settings.follow_leader)
         written_at = self._context.clock.monotonic()
-        ttl = self._server.bao.write_marker(leader, watch_seconds + MARKER_RESERVE)
-        sample = self._server.sample()
-        if not sample.led_by(leader):
+        ttl = self._server.bao.write_marker(leader, watch_seconds + MARKER_EXTRA_TTL_SECONDS)
+        sample = self._server.sample_health()
+        if not sample.is_led_by(leader):
             raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
-        marker_expiry = written_at + ttl - CLOCKS_DIFFER if ttl > CLOCKS_DIFFER else 0.0
+        marker_expiry = (
+            written_at + ttl - MARKER_CLOCK_SKEW_SECONDS if ttl > MARKER_CLOCK_SKEW_SECONDS else 0.0
+        )
         return leader, sample, marker_expiry
 
-    def _send_past_rate_limit(self, leader: Leader, proposal: Proposal) -> bool:
+    def _send_with_backoff(self, leader: Leader, proposal: Proposal) -> bool:
         """Call `_send`, and retry while the server rate-limits the request.
 
         That is safe, because a rate limit rejects a request before the server reads it.
@@ -110,10 +112,10 @@ class Submission:
             try:
                 return self._send(leader, proposal)
             except ServerThrottledError as error:
-                delay = pause_after_refusal(waited, error.retry_after)
+                delay = rate_limit_delay(waited, error.retry_after)
                 if delay is None:
                     raise
-            pause_for_rate_limit(self._context, delay, "the server rate-limited the snapshot")
+            wait_for_rate_limit(self._context, delay, "the server rate-limited the snapshot")
             waited += delay
 
     def _send(self, leader: Leader, proposal: Proposal) -> bool:
@@ -122,10 +124,10 @@ class Submission:
         Raises if nothing was applied, and RestoreUnknownError for an unexpected error after the last chunk.
         """
         cancellation = self._context.cancellation
-        chunks = ahead(self._source.again(proposal.stored, proposal.contents), cancellation)
-        self.begun = True
+        chunks = read_ahead(self._source.stream_verified(proposal.stored, proposal.contents), cancellation)
+        self.started = True
         try:
-            with closing(chunks), cancellation.closing(self._server.bao.interrupt):
+            with closing(chunks), cancellation.close_on_cancel(self._server.bao.interrupt):
                 self._server.bao.restore(leader, chunks, proposal.contents.size, force=proposal.force)
         except RestoreUnknownError:
             return False
@@ -135,14 +137,14 @@ class Submission:
         except BaoBackupError:
             raise
         except Exception as error:
-            if not self._source.whole:
+            if not self._source.fully_streamed:
                 raise
-            why = InternalError.unforeseen("send", error).why
+            why = InternalError.from_exception("send", error).why
             raise RestoreUnknownError(f"restore {proposal.location} to {leader.address}", why) from error
         return True
 
 
-def find_receiver(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
+def find_direct_leader(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
     """Return the leader at an address that reaches no other node, and prefer that address from now on.
 
     Needs the login, and changes nothing on the server.
@@ -158,29 +160,29 @@ def find_receiver(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
     if route.direct:
         return leader
     members = bao.members(leader)
-    if direct := _among_addresses(bao, leader, members):
+    if direct := _prefer_direct_address(bao, leader, members):
         return direct
     if not follow or not route.leader_address:
         raise uncertain_node_error(leader, route)
     try:
-        bao.prefer(route.leader_address)
+        bao.prefer_address(route.leader_address)
     except ConfigurationError as error:
-        raise uncertain_node_error(leader, route, followed=error.summary) from error
-    if direct := _among_addresses(bao, leader, members):
+        raise uncertain_node_error(leader, route, follow_failure=error.summary) from error
+    if direct := _prefer_direct_address(bao, leader, members):
         return direct
     node = bao.nodes()[0]
     reason = "it may reach other nodes than this cluster's leader" if node.leader else node.description
-    raise uncertain_node_error(leader, route, followed=f"{node.address}: {reason}")
+    raise uncertain_node_error(leader, route, follow_failure=f"{node.address}: {reason}")
 
 
-def _among_addresses(bao: Bao, leader: Leader, members: tuple[str, ...] | None) -> Leader | None:
+def _prefer_direct_address(bao: Bao, leader: Leader, members: tuple[str, ...] | None) -> Leader | None:
     """Prefer the first address that reaches only the leader, and return the leader there, or None."""
     nodes = bao.nodes()
     active = [node.leader for node in nodes if node.leader and node.leader.cluster_id == leader.cluster_id]
     if not active:
         raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
     for candidate in active:
-        if reaches_leader(bao.route(candidate), nodes, members):
-            bao.prefer(candidate.address)
+        if always_reaches_leader(bao.route(candidate), nodes, members):
+            bao.prefer_address(candidate.address)
             return candidate
     return None

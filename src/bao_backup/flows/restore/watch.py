@@ -6,15 +6,15 @@ from collections import deque
 from typing import NamedTuple
 
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
-from bao_backup.core.restore.data_origin import Basis, Evidence, Verdict, conclude
-from bao_backup.core.restore.outcome import not_applied_error, sealed_error, unknown_error
+from bao_backup.core.restore.data_origin import Basis, Evidence, Verdict, decide_verdict
+from bao_backup.core.restore.outcome import not_applied_error, sealed_error, unknown_outcome_error
 from bao_backup.core.restore.settling import (
-    LONGEST_SAMPLES,
+    MAX_WAIT_SAMPLES,
     Assessment,
     HealthSample,
     Stability,
-    Submitted,
-    assess,
+    SubmittedSnapshot,
+    assess_stability,
 )
 from bao_backup.flows.restore.data_origin import EvidenceGatherer
 from bao_backup.flows.restore.session import RestoreServer
@@ -22,25 +22,25 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Detail
 
 #: A server usually settles within this time. Until then, its states are reported only as details.
-_USUAL_WAIT = 15.0
+_USUAL_SETTLE_SECONDS = 15.0
 
 
-class RestoreFinding(NamedTuple):
+class ConfirmedRestore(NamedTuple):
     """A successful restore: the nodes at the end, and the evidence."""
 
     sample: HealthSample
     evidence: Evidence
 
 
-def watch_until_known(
+def wait_for_restore(
     doing: str,
-    submitted: Submitted,
+    submitted: SubmittedSnapshot,
     gatherer: EvidenceGatherer,
     server: RestoreServer,
     context: RunContext,
     *,
-    longest: float,
-) -> RestoreFinding:
+    timeout: float,
+) -> ConfirmedRestore:
     """Wait until a settled leader has the backup's data.
 
     Args:
@@ -56,12 +56,12 @@ def watch_until_known(
     """
     clock, cancellation, reporter, _ = context
     started = clock.monotonic()
-    samples: deque[HealthSample] = deque(maxlen=LONGEST_SAMPLES)
+    samples: deque[HealthSample] = deque(maxlen=MAX_WAIT_SAMPLES)
     last_reported = ("", False)
     while True:
-        sample, sample_error = _sample(server)
+        sample, sample_error = _try_sample_health(server)
         samples.append(sample)
-        assessment = assess(submitted, tuple(samples))
+        assessment = assess_stability(submitted, tuple(samples))
         if assessment.stability is Stability.SEALED:
             raise sealed_error(doing, submitted, sample)
         observation = sample_error or assessment.why
@@ -69,47 +69,55 @@ def watch_until_known(
         try:
             if assessment.stability is Stability.SETTLED:
                 evidence = gatherer.gather(sample)
-                verdict = conclude(submitted, sample, evidence)
+                verdict = decide_verdict(submitted, sample, evidence)
                 if verdict is Verdict.NOT_RESTORED:
                     raise not_applied_error(doing, submitted, sample, evidence)
-                timed_out = clock.monotonic() - started >= longest
+                timed_out = clock.monotonic() - started >= timeout
                 # Nodes that are behind will catch up later.
                 if verdict is Verdict.RESTORED and (assessment.complete or timed_out):
-                    return RestoreFinding(sample, evidence)
-                observation = _describe(assessment, sample, evidence, gatherer.missing, verdict)
+                    return ConfirmedRestore(sample, evidence)
+                observation = _describe_observation(
+                    assessment, sample, evidence, gatherer.missing_reasons, verdict
+                )
             else:
-                gatherer.glance(sample)
+                gatherer.announce_early(sample)
             if verdict is Verdict.UNKNOWN:
                 when = "although the server has settled"
-                raise unknown_error(doing, submitted, observation, when, missing=gatherer.missing)
-            is_late = clock.monotonic() - started >= _USUAL_WAIT
+                raise unknown_outcome_error(
+                    doing, submitted, observation, when, missing=gatherer.missing_reasons
+                )
+            is_late = clock.monotonic() - started >= _USUAL_SETTLE_SECONDS
             if (observation, is_late) != last_reported:
                 message = f"waiting for the server: {observation}"
                 reporter.report(message if is_late else Detail(message))
                 last_reported = (observation, is_late)
-            if clock.monotonic() - started >= longest:
-                when = f"after {longest:g} s"
-                raise unknown_error(doing, submitted, observation, when, missing=gatherer.missing)
+            if clock.monotonic() - started >= timeout:
+                when = f"after {timeout:g} s"
+                raise unknown_outcome_error(
+                    doing, submitted, observation, when, missing=gatherer.missing_reasons
+                )
             reporter.waiting("the server")
             cancellation.wait(server.retry_policy.pause)
         except InterruptedRunError as error:
             when = f"when this run was interrupted ({error.why})"
-            raise unknown_error(doing, submitted, observation, when, missing=gatherer.missing) from error
+            raise unknown_outcome_error(
+                doing, submitted, observation, when, missing=gatherer.missing_reasons
+            ) from error
 
 
-def _sample(server: RestoreServer) -> tuple[HealthSample, str]:
+def _try_sample_health(server: RestoreServer) -> tuple[HealthSample, str]:
     """Return a health sample and "", or on failure an empty sample and the error's summary.
 
     No failure ends the watch: a CA file that is being replaced, or a new certificate, says nothing about what
     the server did with the snapshot.
     """
     try:
-        return server.sample(), ""
+        return server.sample_health(), ""
     except BaoBackupError as error:
         return HealthSample(nodes=()), error.summary
 
 
-def _describe(
+def _describe_observation(
     assessment: Assessment,
     sample: HealthSample,
     evidence: Evidence,

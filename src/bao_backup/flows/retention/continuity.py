@@ -19,9 +19,15 @@ from bao_backup import __version__
 from bao_backup.core.attestations.predicates import ForkedBackup, PastRestore, ShrunkBackup, UndoneBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.doubts import doubt_about
-from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import KINDS_BY_NAME, named_statements, parse_key, plain_key, short_name
+from bao_backup.core.catalog.doubts import find_doubt
+from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.names import (
+    EXPLICIT_ONLY_KINDS,
+    display_id,
+    parse_attestation_keys,
+    parse_key,
+    plain_key,
+)
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.documents.target_url import format_target_url
@@ -30,27 +36,27 @@ from bao_backup.core.errors.storage import ObjectArchivedError, ObjectExistsErro
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.retention.continuity import (
     Mark,
-    break_of,
-    describe_restore,
+    break_from_mark,
+    describe_restore_cause,
+    fork_side,
     has_forked,
-    is_caused_by,
+    is_caused_by_restore,
     is_certainly_earlier,
     is_explained,
-    side_of,
 )
-from bao_backup.core.run.outcome import SHRUNK
+from bao_backup.core.run.outcome import SHRUNK_PREFIX
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.inventory_change import (
     AreaChange,
     Peak,
-    follow_peaks,
+    losses_since_peaks,
     lost_areas,
-    lost_since,
-    outermost,
+    outermost_changes,
+    update_peaks,
 )
-from bao_backup.flows.attestations.signatures import signer_of
-from bao_backup.flows.attestations.statements import attest, read_statement
-from bao_backup.flows.retention.holds import known_breaks
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.attestations.statements import attest, read_attestation
+from bao_backup.flows.retention.holds import read_known_breaks
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.ports import Store
 
@@ -89,7 +95,7 @@ def compare_with_predecessors(
     name = parse_key(receipt.key, receipt.key.rpartition("/")[0])
     now = receipt.finished
     taken = receipt.taken
-    if name is None or name.kind in KINDS_BY_NAME or now is None or taken is None:
+    if name is None or name.kind in EXPLICIT_ONLY_KINDS or now is None or taken is None:
         return Comparison()
     # No stream starts before its slot, so a later slot is no predecessor.
     earlier = [
@@ -107,7 +113,7 @@ def compare_with_predecessors(
         """Add the restore that caused the loss to the mark, if there is one."""
         previous = next(backup for backup in earlier if backup.key == before.key)
         undone = _last_restore(store, previous, trusted)
-        if undone is None or not is_caused_by(mark, undone, receipt, percent):
+        if undone is None or not is_caused_by_restore(mark, undone, receipt, percent):
             return mark
         return replace(mark, restore=PastRestore(time=undone.time, restored=undone.restored))
 
@@ -127,8 +133,8 @@ def compare_with_predecessors(
             loss_compared = before.compared or shrunk is not None
         if index_compared and loss_compared:
             break
-    if not predecessors.found and not comparison.marks and predecessors.doubtful is not None:
-        return compare_pair(predecessors.doubtful, receipt, percent)
+    if not predecessors.counted and not comparison.marks and predecessors.newest_doubtful is not None:
+        return compare_pair(predecessors.newest_doubtful, receipt, percent)
     return comparison
 
 
@@ -147,7 +153,7 @@ def write_mark(
 ) -> None:
     """Store the mark next to the backup `key`. Raises StorageError."""
     with suppress(ObjectExistsError):  # another start of the same run marked it
-        attest(store, break_of(key, mark).kind, key, sha256, mark, signing_key)
+        attest(store, break_from_mark(key, mark).kind, key, sha256, mark, signing_key)
 
 
 class _Predecessors:
@@ -170,10 +176,10 @@ class _Predecessors:
         self._earlier = earlier[:_MAX_RECEIPTS]
         self._trusted = trusted
         #: How many of the receipts read so far count, excluding relayed ones.
-        self.found = 0
+        self.counted = 0
         #: The newest receipt that does not count: of another cluster, adopted or moved. It can still reveal a
         #: break if none counts, as after the servers were reinitialised.
-        self.doubtful: Receipt | None = None
+        self.newest_doubtful: Receipt | None = None
 
     def __iter__(self) -> Iterator[Receipt]:
         pending: list[tuple[datetime, Receipt]] = []
@@ -182,46 +188,46 @@ class _Predecessors:
             # stored, so a pending receipt that started after this backup was stored is certainly newer.
             while pending and backup.modified < pending[-1][0]:
                 yield pending.pop()[1]
-            if self.found == _MAX_PREDECESSORS:
+            if self.counted == _MAX_PREDECESSORS:
                 break
-            if (before := self._read(backup)) is not None:
+            if (before := self._read_if_predecessor(backup)) is not None:
                 pending.insert(0, (before.taken or backup.taken, before))
                 pending.sort(key=lambda entry: entry[0])
         while pending:
             yield pending.pop()[1]
 
-    def _read(self, backup: StoredBackup) -> Receipt | None:
+    def _read_if_predecessor(self, backup: StoredBackup) -> Receipt | None:
         """Return the backup's receipt, if the backup counts and did not start after the new one."""
         try:
             receipt = read_receipt(self._store, backup.key)
             if self._trusted:
-                signer_of(self._store, receipt, self._trusted)
+                verify_receipt_signature(self._store, receipt, self._trusted)
         except (ObjectNotFoundError, VerificationError):
             return None
         if (receipt.taken or backup.taken) > self._taken:
             return None
-        if doubt_about(backup, receipt, cluster_id=self._cluster_id) is not None:
-            self.doubtful = self.doubtful or receipt
+        if find_doubt(backup, receipt, cluster_id=self._cluster_id) is not None:
+            self.newest_doubtful = self.newest_doubtful or receipt
             return None
         if backup.relayed:
             # It may reveal a break, but must not hide one: the comparison continues with its predecessor.
             return replace(receipt, compared=False)
-        self.found += 1
+        self.counted += 1
         return receipt
 
 
 def _last_restore(store: Store, backup: StoredBackup, trusted: Sequence[PublicKey]) -> UndoneBackup | None:
     """Return the last restore made while this backup was the newest. None without a valid attestation."""
-    names = named_statements(backup.attestations, {AttestationKind.UNDONE})
+    names = parse_attestation_keys(backup.attestations, {AttestationKind.UNDONE})
     if names:
         with suppress(ObjectNotFoundError, ObjectArchivedError, VerificationError):
-            return read_statement(store, names[-1], UndoneBackup, trusted).predicate
+            return read_attestation(store, names[-1], UndoneBackup, trusted).predicate
     return None
 
 
 def _fork_mark(before: Receipt, after: Receipt, now: datetime) -> ForkedBackup:
     return ForkedBackup(
-        time=now, previous=before.key, before=side_of(before), after=side_of(after), tool=_TOOL
+        time=now, previous=before.key, before=fork_side(before), after=fork_side(after), tool=_TOOL
     )
 
 
@@ -229,9 +235,9 @@ def _find_loss(
     before: Receipt, after: Receipt, percent: int, now: datetime
 ) -> tuple[ShrunkBackup | None, tuple[Peak, ...]]:
     """Return the `shrunk` mark, if `after` lost enough data, and the peaks to carry in its receipt."""
-    peaks = follow_peaks(before.peaks, before.inventory, before.key, after.inventory, now)
+    peaks = update_peaks(before.peaks, before.inventory, before.key, after.inventory, now)
     sudden_losses = lost_areas(before.inventory, after.inventory, percent)
-    lost = outermost((*sudden_losses, *lost_since(peaks, after.inventory, percent)))
+    lost = outermost_changes((*sudden_losses, *losses_since_peaks(peaks, after.inventory, percent)))
     if not lost:
         return None, peaks
     previous = before.key if sudden_losses else next(peak.key for peak in peaks if peak.name == lost[0].name)
@@ -263,19 +269,19 @@ class InventoryWatch:
         self._trusted = trusted
         self._signing_key = signing_key
         #: What the new backup lost.
-        self.lost: tuple[AreaChange, ...] = ()
+        self.lost_areas: tuple[AreaChange, ...] = ()
         #: The key of the last backup that had the lost data.
-        self.previous = ""
+        self.previous_key = ""
         #: The restore that probably caused the loss.
         self.restore: PastRestore | None = None
         #: Why the comparison failed. Empty if it succeeded.
-        self.fault = ""
+        self.failure = ""
         #: The cluster's backups at the comparison. None: they could not be listed.
         self.backups: tuple[StoredBackup, ...] | None = None
 
     def describe_loss(self, settings: RunSettings, key: str, credentials: str) -> tuple[str, ...]:
         """Return warnings for the losses in the new backup `key`, with commands to list and accept them."""
-        if not self.lost:
+        if not self.lost_areas:
             return ()
         options = [
             "--target",
@@ -284,16 +290,18 @@ class InventoryWatch:
             f"{settings.namespace}/{settings.name}",
             *(["--credentials", credentials] if credentials else []),
         ]
-        command = f"bao-backup secrets list {join(options)} {short_name(self.previous)} --raw --unseal-keys -"
-        losses = (area.loss_in_words for area in self.lost)
-        accept = f"bao-backup accept {short_name(key)}"
+        command = (
+            f"bao-backup secrets list {join(options)} {display_id(self.previous_key)} --raw --unseal-keys -"
+        )
+        losses = (area.loss_description for area in self.lost_areas)
+        accept = f"bao-backup accept {display_id(key)}"
         hold = f"retention keeps all older backups until you accept this loss with {accept}"
         if self.restore is not None:
             # The cause comes first: a result keeps only a few warnings.
-            lines = (f"{describe_restore(self.restore)}; {hold}", *losses)
+            lines = (f"{describe_restore_cause(self.restore)}; {hold}", *losses)
         else:
             lines = (*losses, f"to list the paths of these mounts, run: {command}", hold)
-        return tuple(SHRUNK + line for line in lines)
+        return tuple(SHRUNK_PREFIX + line for line in lines)
 
     def compare(self, receipt: Receipt) -> Receipt:
         """Mark the backup if it has shrunk or forked. Returns the receipt with `compared` and `peaks` set.
@@ -301,30 +309,34 @@ class InventoryWatch:
         Call this before the receipt is written, so that a run killed in between leaves no backup that counts
         without its mark. A failure does not raise: the next run then compares with an older backup, too.
         """
-        self.lost = ()
-        self.fault = ""
+        self.lost_areas = ()
+        self.failure = ""
         self.backups = None
         comparison = Comparison()
         try:
-            self.backups = catalogue(self._store.list(self._prefix), self._prefix)
+            self.backups = build_catalog(self._store.list(self._prefix), self._prefix)
             comparison = compare_with_predecessors(
                 self._store, receipt, self.backups, self._percent, self._trusted
             )
-            for mark in self._new_marks(receipt.key, comparison.marks, self.backups):
+            for mark in self._unexplained_marks(receipt.key, comparison.marks, self.backups):
                 write_mark(self._store, receipt.key, receipt.sha256, mark, self._signing_key)
                 if isinstance(mark, ShrunkBackup):
-                    self.lost = mark.areas
-                    self.previous = mark.previous
+                    self.lost_areas = mark.areas
+                    self.previous_key = mark.previous
                     self.restore = mark.restore
         except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
-            cause = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("compare", error)
-            self.fault = f"cannot compare with the previous backup: {cause.why}"
-        return replace(receipt, compared=not self.fault, peaks=comparison.peaks)
+            cause = (
+                error if isinstance(error, BaoBackupError) else InternalError.from_exception("compare", error)
+            )
+            self.failure = f"cannot compare with the previous backup: {cause.why}"
+        return replace(receipt, compared=not self.failure, peaks=comparison.peaks)
 
-    def _new_marks(self, key: str, marks: Sequence[Mark], backups: Sequence[StoredBackup]) -> list[Mark]:
+    def _unexplained_marks(
+        self, key: str, marks: Sequence[Mark], backups: Sequence[StoredBackup]
+    ) -> list[Mark]:
         """Filter out the marks for events that are already marked on another backup, or were accepted."""
         if not marks:
             return []
         others = (backup for backup in backups if backup.key != key)
-        breaks = known_breaks(self._store, self._prefix, others, self._trusted)
-        return [mark for mark in marks if not is_explained(break_of(key, mark), breaks, self._percent)]
+        breaks = read_known_breaks(self._store, self._prefix, others, self._trusted)
+        return [mark for mark in marks if not is_explained(break_from_mark(key, mark), breaks, self._percent)]

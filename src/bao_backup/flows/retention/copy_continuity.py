@@ -12,20 +12,20 @@ from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import KINDS_BY_NAME
+from bao_backup.core.catalog.listing import age_sort_key
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.retention.continuity import Break, Mark, break_of, is_explained
+from bao_backup.core.retention.continuity import ContinuityBreak, Mark, break_from_mark, is_explained
 from bao_backup.flows.retention.continuity import compare_pair, compare_with_predecessors, write_mark
-from bao_backup.flows.retention.holds import acceptances_in, known_breaks
+from bao_backup.flows.retention.holds import read_acceptances, read_known_breaks
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.ports import Reporter, Store
 
 
-class Arrivals:
+class CopyContinuity:
     """Checks the copies that arrive in one target during a run for losses and forks, and marks them.
 
     Args:
@@ -51,13 +51,13 @@ class Arrivals:
         self._store = store
         self._prefix = prefix
         self._backups = list(backups)
-        self._were_there = {backup.key for backup in self._backups}
+        self._preexisting_keys = {backup.key for backup in self._backups}
         self._percent = percent
         self._trusted = trusted
         self._reporter = reporter
         self._authority = authority
         #: The breaks whose marks were copied or written during this run.
-        self._new_breaks: list[Break] = []
+        self._new_breaks: list[ContinuityBreak] = []
 
     def missing_marks(self, receipt: Receipt) -> list[Mark]:
         """Return the marks that this backup needs here, except for events already marked or accepted.
@@ -71,33 +71,33 @@ class Arrivals:
         except ObjectArchivedError as error:  # retention keeps a backup whose receipt it cannot read
             self._reporter.report(f"{receipt.key} was not compared with the previous backup: {error.why}")
             return []
-        return self._unexplained(receipt.key, comparison.marks)
+        return self._unexplained_marks(receipt.key, comparison.marks)
 
-    def admit(self, copy: StoredBackup, receipt: Receipt, marks: Iterable[Break]) -> None:
+    def admit(self, copy: StoredBackup, receipt: Receipt, copied_breaks: Iterable[ContinuityBreak]) -> None:
         """Compare a new copy with its neighbours, write the missing marks, and add it to the backups.
 
         Call this when everything but its `receipt` is stored. `copied_breaks` are the breaks whose marks were
         copied with it. Raises StorageError.
         """
-        self._new_breaks += marks
-        self._mark(receipt, self.missing_marks(receipt))
-        if (successor := self._successor_of(copy, receipt)) is not None:
+        self._new_breaks += copied_breaks
+        self._write_marks(receipt, self.missing_marks(receipt))
+        if (successor := self._find_uncompared_successor(copy, receipt)) is not None:
             comparison = compare_pair(receipt, successor, self._percent)
-            self._mark(successor, self._unexplained(successor.key, comparison.marks))
+            self._write_marks(successor, self._unexplained_marks(successor.key, comparison.marks))
         arrived = replace(
             copy, key=receipt.key, size=receipt.size, shrunk=False, forked=False, attestations=()
         )
         others = (backup for backup in self._backups if backup.key != arrived.key)
-        self._backups = sorted((arrived, *others), key=age_order, reverse=True)
+        self._backups = sorted((arrived, *others), key=age_sort_key, reverse=True)
 
-    def _successor_of(self, copy: StoredBackup, receipt: Receipt) -> Receipt | None:
+    def _find_uncompared_successor(self, copy: StoredBackup, receipt: Receipt) -> Receipt | None:
         """Return the receipt of the cluster's next backup, if that was in the target before this run.
 
         Such a backup was never compared with the copy. It is the primary target's first backup after an
         outage, or after it was emptied.
         """
         later = [backup for backup in good_backups(self._backups) if backup.taken > copy.taken]
-        if not later or later[-1].key not in self._were_there or copy.kind in KINDS_BY_NAME:
+        if not later or later[-1].key not in self._preexisting_keys or copy.kind in EXPLICIT_ONLY_KINDS:
             return None
         try:
             successor = read_receipt(self._store, later[-1].key)
@@ -107,20 +107,21 @@ class Arrivals:
             return None
         return successor if successor.cluster.id == receipt.cluster.id and not receipt.moved else None
 
-    def _unexplained(self, key: str, marks: Sequence[Mark]) -> list[Mark]:
+    def _unexplained_marks(self, key: str, marks: Sequence[Mark]) -> list[Mark]:
         breaks = [*self._earlier_breaks, *self._new_breaks] if marks else []
-        return [mark for mark in marks if not is_explained(break_of(key, mark), breaks, self._percent)]
+        return [mark for mark in marks if not is_explained(break_from_mark(key, mark), breaks, self._percent)]
 
-    def _mark(self, receipt: Receipt, marks: Iterable[Mark]) -> None:
+    def _write_marks(self, receipt: Receipt, marks: Iterable[Mark]) -> None:
         for mark in marks:
             write_mark(self._store, receipt.key, receipt.sha256, mark)
-            self._new_breaks.append(break_of(receipt.key, mark))
+            self._new_breaks.append(break_from_mark(receipt.key, mark))
 
     @cached_property
-    def _earlier_breaks(self) -> list[Break]:
-        breaks = known_breaks(self._store, self._prefix, self._backups, self._trusted)
+    def _earlier_breaks(self) -> list[ContinuityBreak]:
+        breaks = read_known_breaks(self._store, self._prefix, self._backups, self._trusted)
         if self._authority is not None:
             breaks += (
-                acceptance.what for acceptance in acceptances_in(self._authority, self._prefix, self._trusted)
+                acceptance.accepted_break
+                for acceptance in read_acceptances(self._authority, self._prefix, self._trusted)
             )
         return breaks

@@ -15,8 +15,8 @@ from msgspec.structs import replace
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey, encode_attestation
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import attestation_key, named_statements, receipt_key, short_name
+from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.names import attestation_key, display_id, parse_attestation_keys, receipt_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
@@ -26,26 +26,26 @@ from bao_backup.core.errors.storage import (
     StorageError,
     StorageFullError,
 )
-from bao_backup.core.retention.holds import RELEASES, describe_mark, is_held_by, marked_backups
+from bao_backup.core.retention.holds import MARKS_BY_RELEASE, describe_mark, is_held_by, marked_backups
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import time_in_words
-from bao_backup.flows.attestations.history import read_entry, write_entries
+from bao_backup.core.text import format_time
+from bao_backup.flows.attestations.history import collect_history_entry, write_history_entries
 from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.retention.plan import check_deleted
 from bao_backup.ports import Store
 
 
-def refuse_if_held(
+def check_not_held(
     backup: StoredBackup, backups: Sequence[StoredBackup], receipt: Receipt | None, now: datetime
 ) -> None:
     """Raise ConfigurationError or ObjectLockedError if the backup has a lock, or a hold besides damage."""
     doing = f"discard {backup.key}"
     if backup.pinned_until is not None and backup.pinned_until > now:
-        hint = f"run bao-backup unpin {short_name(backup.key)} first"
+        hint = f"run bao-backup unpin {display_id(backup.key)} first"
         raise ConfigurationError(doing, "the backup is pinned", hint=hint)
     for marked in marked_backups(backups, now):
         if is_held_by(marked, backup):
-            name = short_name(marked.key)
+            name = display_id(marked.key)
             hint = f"the backup may contain the missing data; run bao-backup accept {name} first"
             raise ConfigurationError(
                 doing, f"the backup is on hold because {describe_mark(marked)}", hint=hint
@@ -56,18 +56,18 @@ def refuse_if_held(
     until = receipt.locked_until if receipt else None
     if until is not None and until > now:
         raise ObjectLockedError(
-            doing, f"the backup is locked until {time_in_words(until)}, according to its receipt"
+            doing, f"the backup is locked until {format_time(until)}, according to its receipt"
         )
 
 
-def refuse_if_last_good(backup: StoredBackup, backups: Sequence[StoredBackup]) -> None:
+def check_not_last_good(backup: StoredBackup, backups: Sequence[StoredBackup]) -> None:
     """Raise ConfigurationError if the backup is good, and the target has no other good one."""
     if backup.good and not any(other.good and other.key != backup.key for other in backups):
         why = "this is the last good backup in the target"
         raise ConfigurationError(f"discard {backup.key}", why, hint="make a new backup first")
 
 
-def find_body(store: Store, key: str) -> Stored | None:
+def head_snapshot(store: Store, key: str) -> Stored | None:
     """Return the metadata of the backup's snapshot object, or None if it is gone. Raises StorageError."""
     try:
         return store.head(key)
@@ -78,9 +78,9 @@ def find_body(store: Store, key: str) -> Stored | None:
 def discard(
     store: Store,
     key: str,
-    judged: Stored | None,
+    checked: Stored | None,
     receipt: Receipt | None,
-    trace: DiscardedBackup,
+    predicate: DiscardedBackup,
     *,
     signing_key: SigningKey | None,
     evidence_days: int,
@@ -93,29 +93,31 @@ def discard(
     """
     doing = f"discard {store.location}/{key}"
     folder = key.rpartition("/")[0]
-    backups = catalogue(store.list(folder), folder)
+    backups = build_catalog(store.list(folder), folder)
     backup = next((candidate for candidate in backups if candidate.key == key), None)
-    if backup is None or find_body(store, key) != judged:
+    if backup is None or head_snapshot(store, key) != checked:
         raise ObjectChangedError(doing, "the backup was replaced or deleted after it was checked")
-    refuse_if_held(backup, backups, receipt, trace.time)
-    entry, errors = read_entry(store, backup)
+    check_not_held(backup, backups, receipt, predicate.time)
+    entry, errors = collect_history_entry(store, backup)
     if errors:
         raise errors[0]
     kind = AttestationKind.DISCARDED
-    attestation = encode_attestation(kind, key, receipt.sha256 if receipt else "", trace, signing_key)
-    objects = {**entry.objects, attestation_key("", kind, trace.time): attestation.decode()}
-    if judged is not None:
+    attestation = encode_attestation(kind, key, receipt.sha256 if receipt else "", predicate, signing_key)
+    objects = {**entry.objects, attestation_key("", kind, predicate.time): attestation.decode()}
+    if checked is not None:
         store.delete(key)
         check_deleted(store, key)
     try:
-        write_entries(store, [replace(entry, objects=objects)], trace.time, evidence_days)
+        write_history_entries(store, [replace(entry, objects=objects)], predicate.time, evidence_days)
     except StorageError as error:
         if receipt is not None and not isinstance(error, StorageFullError):
             why = f"the snapshot is deleted, but recording that failed, so its receipt remains: {error.why}"
             raise type(error)(doing, why, hint="retry with credentials that have write permission") from error
         warn(f"reports will not show that it was discarded: {error.why}")
     store.delete(receipt_key(key))
-    releases = {attestation_key(*name) for name in named_statements(backup.attestations, RELEASES)}
+    releases = {
+        attestation_key(*name) for name in parse_attestation_keys(backup.attestations, MARKS_BY_RELEASE)
+    }
     for companion_key in sorted(set(backup.attestations) - releases):
         with suppress(ObjectLockedError):  # without its backup it counts for nothing, and a prune deletes it
             delete_mark(store, companion_key)

@@ -12,27 +12,33 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.attestations.predicates import DamagedBackup, ForkedBackup, ShrunkBackup
-from bao_backup.core.attestations.statement import MAXIMUM_ATTESTATION_SIZE, AttestationKind, PublicKey
+from bao_backup.core.attestations.statement import MAX_ATTESTATION_BYTES, AttestationKind, PublicKey
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import (
-    KINDS_BY_NAME,
+    EXPLICIT_ONLY_KINDS,
     AttestationName,
     attestation_key,
-    beside,
+    companion_key_for,
     folder_of,
-    moved_to,
-    named_statements,
+    parse_attestation_keys,
     plain_key,
+    relocate_key,
 )
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
-from bao_backup.core.retention.continuity import Break, Mark, break_of, describe_break, describe_restore
+from bao_backup.core.retention.continuity import (
+    ContinuityBreak,
+    Mark,
+    break_from_mark,
+    describe_break,
+    describe_restore_cause,
+)
 from bao_backup.core.retention.holds import (
-    MARKS,
+    MARK_KINDS,
+    MARKS_BY_RELEASE,
     PINNED,
-    RELEASES,
-    EndedMark,
+    ClearedMark,
     Hold,
     HoldKind,
     Pin,
@@ -40,58 +46,58 @@ from bao_backup.core.retention.holds import (
     ReleasedBackup,
     describe_mark,
 )
-from bao_backup.flows.attestations.statements import read_statement
-from bao_backup.flows.storage.read import DECODING, Readable, read_small
+from bao_backup.flows.attestations.statements import read_attestation
+from bao_backup.flows.storage.read import DECODE_LOCK, Readable, read_small
 
-_UNREADABLE = "its record cannot be read"
+_UNREADABLE_REASON = "its record cannot be read"
 
 
-def holds_of(store: Readable, backup: StoredBackup, now: datetime) -> Iterator[Hold]:
+def read_holds(store: Readable, backup: StoredBackup, now: datetime) -> Iterator[Hold]:
     """Yield the holds on this backup. Sends no request if it has none. Raises StorageError."""
-    for name in named_statements(backup.attestations, {PINNED, *MARKS}):
-        if name.what != PINNED or name.moment > now:
+    for name in parse_attestation_keys(backup.attestations, {PINNED, *MARK_KINDS}):
+        if name.kind != PINNED or name.moment > now:
             with suppress(ObjectNotFoundError):  # released since the LIST
-                yield read_mark(store, name)
+                yield read_hold(store, name)
     if backup.damaged:
-        *_, newest = named_statements(backup.attestations, {AttestationKind.DAMAGED})
+        *_, newest = parse_attestation_keys(backup.attestations, {AttestationKind.DAMAGED})
         with suppress(ObjectNotFoundError):
-            yield _damage(store, newest)
+            yield _read_damage_hold(store, newest)
     for key in backup.unknown:
         reason = f"this release does not recognise {key.rpartition('/')[2]}"
         yield Hold(kind=HoldKind.UNKNOWN, backup=backup.key, reason=reason)
-    if backup.kind in KINDS_BY_NAME:
+    if backup.kind in EXPLICIT_ONLY_KINDS:
         yield Hold(
             kind=HoldKind.CLASS, backup=backup.key, reason=f"retention never deletes {backup.kind} backups"
         )
 
 
-def read_mark(store: Readable, name: AttestationName) -> Hold:
+def read_hold(store: Readable, name: AttestationName) -> Hold:
     """Read a pin, or a `shrunk` or `forked` mark, as a hold. Raises StorageError.
 
     The key alone makes it a hold, even if the content is unreadable.
     """
-    if name.what == PINNED:
+    if name.kind == PINNED:
         try:
-            body = read_small(store, attestation_key(*name), MAXIMUM_ATTESTATION_SIZE)
-            with DECODING:
+            body = read_small(store, attestation_key(*name), MAX_ATTESTATION_BYTES)
+            with DECODE_LOCK:
                 pin = decode_json(body, Pin)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, ObjectArchivedError):
-            pin = Pin(reason=_UNREADABLE)
+            pin = Pin(reason=_UNREADABLE_REASON)
         kind = HoldKind.PINNED
         return Hold(
             kind=kind, backup=name.backup, time=pin.time, until=name.moment, by=pin.by, reason=pin.reason
         )
-    mark = read_break(store, name)
-    reason = describe_break(mark) if mark else _UNREADABLE
-    return Hold(kind=HoldKind(name.what), backup=name.backup, time=name.moment, reason=reason)
+    mark = read_break_mark(store, name)
+    reason = describe_break(mark) if mark else _UNREADABLE_REASON
+    return Hold(kind=HoldKind(name.kind), backup=name.backup, time=name.moment, reason=reason)
 
 
-def read_break(store: Readable, name: AttestationName) -> Mark | None:
+def read_break_mark(store: Readable, name: AttestationName) -> Mark | None:
     """Read the predicate of a `shrunk` or `forked` mark. None if invalid or archived. Raises StorageError."""
     try:
-        if name.what == AttestationKind.FORKED:
-            return read_statement(store, name, ForkedBackup).predicate
-        return read_statement(store, name, ShrunkBackup).predicate
+        if name.kind == AttestationKind.FORKED:
+            return read_attestation(store, name, ForkedBackup).predicate
+        return read_attestation(store, name, ShrunkBackup).predicate
     except (VerificationError, ObjectArchivedError):
         return None
 
@@ -101,11 +107,11 @@ def describe_fork(store: Readable, backups: Iterable[StoredBackup]) -> str:
     forked = next((backup for backup in backups if backup.forked), None)
     if forked is None:
         return ""
-    *_, name = named_statements(forked.attestations, {AttestationKind.FORKED})
+    *_, name = parse_attestation_keys(forked.attestations, {AttestationKind.FORKED})
     try:
-        sides = read_mark(store, name).reason
+        sides = read_hold(store, name).reason
     except StorageError:  # the key alone makes it a hold, so report it anyway
-        sides = _UNREADABLE
+        sides = _UNREADABLE_REASON
     return f"{describe_mark(forked)}: {sides}"
 
 
@@ -116,27 +122,27 @@ def describe_loss(store: Readable, backups: Iterable[StoredBackup]) -> str:
     """
     explained_loss = ""
     for backup in (backup for backup in backups if backup.shrunk):
-        *_, name = named_statements(backup.attestations, {AttestationKind.SHRUNK})
+        *_, name = parse_attestation_keys(backup.attestations, {AttestationKind.SHRUNK})
         loss = f"{backup.key.rpartition('/')[2]} has shrunk"
         mark = None
         with suppress(StorageError):  # the key alone makes it a hold, so report it anyway
-            mark = read_break(store, name)
+            mark = read_break_mark(store, name)
         if not isinstance(mark, ShrunkBackup):
             return loss
         more = f", and {len(mark.areas) - 1} more" if len(mark.areas) > 1 else ""
-        details = f" ({mark.areas[0].loss_in_words}{more})" if mark.areas else ""
+        details = f" ({mark.areas[0].loss_description}{more})" if mark.areas else ""
         loss += f" since {mark.previous.rpartition('/')[2]}{details}"
         if mark.restore is None:
             return loss
-        explained_loss = explained_loss or f"{loss}; {describe_restore(mark.restore)}"
+        explained_loss = explained_loss or f"{loss}; {describe_restore_cause(mark.restore)}"
     return explained_loss
 
 
-def _damage(store: Readable, name: AttestationName) -> Hold:
+def _read_damage_hold(store: Readable, name: AttestationName) -> Hold:
     try:
-        damaged = read_statement(store, name, DamagedBackup).predicate
+        damaged = read_attestation(store, name, DamagedBackup).predicate
     except (VerificationError, ObjectArchivedError):
-        return Hold(kind=HoldKind.DAMAGED, backup=name.backup, reason=_UNREADABLE)
+        return Hold(kind=HoldKind.DAMAGED, backup=name.backup, reason=_UNREADABLE_REASON)
     return Hold(kind=HoldKind.DAMAGED, backup=name.backup, time=damaged.found, reason=damaged.message)
 
 
@@ -145,16 +151,16 @@ def read_release(store: Readable, name: AttestationName, trusted: Sequence[Publi
 
     Raises VerificationError if it is invalid or its marks still exist, and StorageError.
     """
-    released = read_statement(store, name, ReleasedBackup).predicate
-    if still_there(store, marks_of(name, released)):
+    released = read_attestation(store, name, ReleasedBackup).predicate
+    if marks_still_stored(store, releasable_marks(name, released)):
         why = "the hold is still active: its marks were not deleted"
         raise VerificationError(f"read {attestation_key(*name)}", why)
     signed_by: tuple[str, ...] = ()
     if trusted:
         with suppress(UntrustedBackupError):
-            signed_by = read_statement(store, name, ReleasedBackup, trusted).signed_by
+            signed_by = read_attestation(store, name, ReleasedBackup, trusted).signed_by
     return Release(
-        kind=AttestationKind(name.what),
+        kind=AttestationKind(name.kind),
         backup=name.backup,
         time=released.time,
         by=released.by,
@@ -164,31 +170,35 @@ def read_release(store: Readable, name: AttestationName, trusted: Sequence[Publi
     )
 
 
-def marks_of(name: AttestationName, released: ReleasedBackup) -> list[EndedMark]:
+def releasable_marks(name: AttestationName, released: ReleasedBackup) -> list[ClearedMark]:
     """Return the marks listed in a release that belong to its own backup and kind.
 
     Any others are ignored, since anybody may have written the release.
     """
-    marks = [replace(mark, key=moved_to(folder_of(name.backup), mark.key)) for mark in released.marks]
-    mark_names = named_statements((mark.key for mark in marks), RELEASES[name.what])
+    marks = [replace(mark, key=relocate_key(folder_of(name.backup), mark.key)) for mark in released.marks]
+    mark_names = parse_attestation_keys((mark.key for mark in marks), MARKS_BY_RELEASE[name.kind])
     allowed_keys = {
         attestation_key(*mark_name)
         for mark_name in mark_names
         if plain_key(mark_name.backup) == plain_key(name.backup)
     }
     # An encrypted copy keeps its original's releases unchanged, so their keys need translating.
-    return [replace(mark, key=beside(name.backup, mark.key)) for mark in marks if mark.key in allowed_keys]
+    return [
+        replace(mark, key=companion_key_for(name.backup, mark.key))
+        for mark in marks
+        if mark.key in allowed_keys
+    ]
 
 
-def still_there(store: Readable, marks: Iterable[EndedMark]) -> list[EndedMark]:
+def marks_still_stored(store: Readable, marks: Iterable[ClearedMark]) -> list[ClearedMark]:
     """Return the marks that still exist in the store, with identical content."""
-    return [mark for mark in marks if digest_of(store, mark.key) == mark.sha256]
+    return [mark for mark in marks if read_digest(store, mark.key) == mark.sha256]
 
 
-def digest_of(store: Readable, key: str) -> str | None:
+def read_digest(store: Readable, key: str) -> str | None:
     """Return the SHA-256 of a small object, or None if it does not exist."""
     try:
-        return sha256(read_small(store, key, MAXIMUM_ATTESTATION_SIZE)).hexdigest()
+        return sha256(read_small(store, key, MAX_ATTESTATION_BYTES)).hexdigest()
     except ObjectNotFoundError:
         return None
 
@@ -196,50 +206,54 @@ def digest_of(store: Readable, key: str) -> str | None:
 class Acceptance(NamedTuple):
     """A break that a user has accepted."""
 
-    what: Break
+    accepted_break: ContinuityBreak
     by: str
     reason: str
 
 
-def breaks_of(store: Readable, backup: StoredBackup) -> Iterator[Break]:
+def read_breaks(store: Readable, backup: StoredBackup) -> Iterator[ContinuityBreak]:
     """Yield the breaks that the backup's marks record.
 
     Sends no request without marks. Raises StorageError.
     """
-    for name in named_statements(backup.attestations, MARKS):
+    for name in parse_attestation_keys(backup.attestations, MARK_KINDS):
         with suppress(ObjectNotFoundError):  # accepted since the LIST
-            mark = read_break(store, name)
-            yield break_of(backup.key, mark) if mark else Break(AttestationKind(name.what), backup.key)
+            mark = read_break_mark(store, name)
+            yield (
+                break_from_mark(backup.key, mark)
+                if mark
+                else ContinuityBreak(AttestationKind(name.kind), backup.key)
+            )
 
 
-def acceptances_in(store: Readable, prefix: str, trusted: Sequence[PublicKey]) -> Iterator[Acceptance]:
+def read_acceptances(store: Readable, prefix: str, trusted: Sequence[PublicKey]) -> Iterator[Acceptance]:
     """Yield the acceptances in a cluster's folder, including those of deleted backups.
 
     An acceptance counts only if its mark is gone, and with `trusted` keys only if it is signed. Raises
     StorageError.
     """
     keys = [stored.key for stored in store.list(prefix)]
-    for name in named_statements(keys, {AttestationKind.ACCEPTED}):
+    for name in parse_attestation_keys(keys, {AttestationKind.ACCEPTED}):
         try:
-            released = read_statement(store, name, ReleasedBackup, trusted).predicate
+            released = read_attestation(store, name, ReleasedBackup, trusted).predicate
         except (VerificationError, ObjectNotFoundError, ObjectArchivedError):
             continue  # the hold stays, and each copy warns of it
-        for mark in marks_of(name, released):
-            if not still_there(store, [mark]):
-                (mark_name,) = named_statements([mark.key], MARKS)
-                accepted_break = Break(
-                    AttestationKind(mark_name.what), name.backup, mark.previous, mark.areas
+        for mark in releasable_marks(name, released):
+            if not marks_still_stored(store, [mark]):
+                (mark_name,) = parse_attestation_keys([mark.key], MARK_KINDS)
+                accepted_break = ContinuityBreak(
+                    AttestationKind(mark_name.kind), name.backup, mark.previous, mark.areas
                 )
                 yield Acceptance(accepted_break, released.by, released.reason)
 
 
-def known_breaks(
+def read_known_breaks(
     store: Readable, prefix: str, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey]
-) -> list[Break]:
+) -> list[ContinuityBreak]:
     """Return the breaks that need no new mark: those marked on these backups, or accepted in their folder.
 
     A later backup detects the same break again if the marked one is damaged or does not count. Raises
     StorageError.
     """
-    marked = [marked_break for backup in backups for marked_break in breaks_of(store, backup)]
-    return [*marked, *(acceptance.what for acceptance in acceptances_in(store, prefix, trusted))]
+    marked = [marked_break for backup in backups for marked_break in read_breaks(store, backup)]
+    return [*marked, *(acceptance.accepted_break for acceptance in read_acceptances(store, prefix, trusted))]

@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.doubts import Doubt, doubt_about
+from bao_backup.core.catalog.doubts import Doubt, find_doubt
 from bao_backup.core.catalog.names import receipt_key
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt, decode_receipt
+from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, Receipt, decode_receipt
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
@@ -30,18 +30,18 @@ from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.schedule.clock_skew import clock_offset
 from bao_backup.core.storage.objects import probe_keys
 from bao_backup.core.storage.settings import MIB
-from bao_backup.core.text import duration_in_words
-from bao_backup.flows.attestations.signatures import signer_of
+from bao_backup.core.text import humanize_duration
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.storage.read import concurrently
+from bao_backup.flows.storage.read import map_concurrently
 from bao_backup.ports import Clock, Store
 
 #: If the clocks differ by more than this, nothing is deleted: with a fast clock, every backup looks old.
-CLOCKS_AGREE = timedelta(minutes=1)
+MAX_RETENTION_CLOCK_SKEW = timedelta(minutes=1)
 #: The number of receipts that are read into memory together.
-BATCH = 500
+RECEIPT_BATCH_SIZE = 500
 #: Receipts are cached up to this size, to be written back if a deletion fails. The others are read again.
-HELD = 8 * MIB
+MAX_CACHED_RECEIPT_BYTES = 8 * MIB
 
 
 class JustifiedPlan(NamedTuple):
@@ -49,12 +49,12 @@ class JustifiedPlan(NamedTuple):
 
     plan: Plan
     #: The errors of receipts that could not be read, by backup.
-    unread: dict[str, BaoBackupError]
+    read_errors: dict[str, BaoBackupError]
     #: The receipts of the backups to delete, up to `MAX_CACHED_RECEIPT_BYTES`.
     receipts: dict[str, bytes]
 
 
-def justified_plan(
+def build_justified_plan(
     store: Store,
     backups: Sequence[StoredBackup],
     policy: RetentionPolicy,
@@ -77,23 +77,25 @@ def justified_plan(
     checked_keys: set[str] = set()
     cached_receipts: dict[str, bytes] = {}
     plan = plan_retention(backups, policy, now)
-    while keys := [key for key in plan.evidence if key not in checked_keys][:BATCH]:
+    while keys := [key for key in plan.evidence if key not in checked_keys][:RECEIPT_BATCH_SIZE]:
         checked_keys.update(keys)
         bodies, errors = read_receipts(store, keys, stop)
         if stop is not None:
             stop.raise_if_cancelled()
         dropped = {decision.backup.key for decision in plan.dropped}
-        read_errors |= _failures(errors, dropped)
-        _hold(cached_receipts, {key: body for key, body in bodies.items() if body and key in dropped})
+        read_errors |= _retention_failures(errors, dropped)
+        _cache_receipts(
+            cached_receipts, {key: body for key, body in bodies.items() if body and key in dropped}
+        )
         receipts: list[Receipt] = []
         for key in keys:
-            decoded = _decoded(key, bodies.get(key), errors.get(key))
+            decoded = _decode_or_doubt(key, bodies.get(key), errors.get(key))
             if isinstance(decoded, Doubt):
                 doubts[key] = decoded
                 continue
             if not cluster_id and not decoded.moved:
                 cluster_id = decoded.cluster.id
-            doubt = doubt_about(
+            doubt = find_doubt(
                 by_key[key], decoded, cluster_id=cluster_id, count_adopted=policy.count_adopted
             )
             if doubt is None:
@@ -101,19 +103,19 @@ def justified_plan(
             else:
                 doubts[key] = doubt
         if trusted:
-            doubts |= _unsigned(store, receipts, trusted)
+            doubts |= _signature_doubts(store, receipts, trusted)
         if not doubts.keys().isdisjoint(keys):
             plan = plan_retention(backups, policy, now, doubts)
     return JustifiedPlan(plan, read_errors, cached_receipts)
 
 
-def _hold(held: dict[str, bytes], more: Mapping[str, bytes]) -> None:
+def _cache_receipts(cache: dict[str, bytes], bodies: Mapping[str, bytes]) -> None:
     """Add the bodies to the cache, if they all fit."""
-    if sum(map(len, (*held.values(), *more.values()))) <= HELD:
-        held |= more
+    if sum(map(len, (*cache.values(), *bodies.values()))) <= MAX_CACHED_RECEIPT_BYTES:
+        cache |= bodies
 
 
-def _failures(
+def _retention_failures(
     errors: Mapping[str, BaoBackupError], dropped: Container[str]
 ) -> Iterator[tuple[str, BaoBackupError]]:
     """Yield the read errors that fail retention. An archived receipt does only if its backup is dropped."""
@@ -125,24 +127,26 @@ def _failures(
             yield key, ObjectArchivedError(error.doing, why, hint=error.hint)
 
 
-def _unsigned(store: Store, receipts: Sequence[Receipt], trusted: Sequence[PublicKey]) -> dict[str, Doubt]:
+def _signature_doubts(
+    store: Store, receipts: Sequence[Receipt], trusted: Sequence[PublicKey]
+) -> dict[str, Doubt]:
     """Return a doubt for each backup whose signature is untrusted or unreadable, by key."""
     by_key = {receipt.key: receipt for receipt in receipts}
 
     def check_signature(key: str) -> Doubt | None:
         try:
-            signer_of(store, by_key[key], trusted)
+            verify_receipt_signature(store, by_key[key], trusted)
         except UntrustedBackupError as error:
             return Doubt(why=f"not trusted: {error.why}")
         except StorageError as error:
             return Doubt(why=f"its signature cannot be read now: {error.why}", keep=True)
         return None
 
-    results = concurrently(check_signature, list(by_key))
+    results = map_concurrently(check_signature, list(by_key))
     return {key: doubt for key, doubt in results.items() if doubt is not None}
 
 
-def _decoded(key: str, body: bytes | None, error: BaoBackupError | None) -> Receipt | Doubt:
+def _decode_or_doubt(key: str, body: bytes | None, error: BaoBackupError | None) -> Receipt | Doubt:
     """Decode a receipt, or return a doubt if it is unreadable, missing or invalid."""
     if error is not None:
         return Doubt(why=f"its receipt cannot be read now: {error.why}", keep=True)
@@ -156,28 +160,28 @@ def _decoded(key: str, body: bytes | None, error: BaoBackupError | None) -> Rece
         return Doubt(why="its receipt is invalid")
 
 
-def refuse_wrong_clock(offset: timedelta | None, whose: str) -> None:
+def check_clock_skew(offset: timedelta | None, peer: str) -> None:
     """Raise StorageClockError if the clocks are too far apart to delete by age.
 
     Args:
         offset: how far the other clock is ahead of this machine's. None if unknown.
-        whose: the owner of the other clock: "server" or "store".
+        peer: the owner of the other clock: "server" or "store".
     """
-    if offset is None or abs(offset) <= CLOCKS_AGREE:
+    if offset is None or abs(offset) <= MAX_RETENTION_CLOCK_SKEW:
         return
     direction = "behind" if offset < timedelta() else "ahead of"
-    skew = duration_in_words(abs(offset))
-    why = f"the {whose}'s clock is {skew} {direction} this machine's, so nothing was deleted"
+    skew = humanize_duration(abs(offset))
+    why = f"the {peer}'s clock is {skew} {direction} this machine's, so nothing was deleted"
     raise StorageClockError("apply the retention policy", why, hint="synchronise this machine's clock (NTP)")
 
 
-def check_store_clock(store: Store, prefix: str, clock: Clock, number: int, *, required: bool) -> None:
+def check_store_clock(store: Store, prefix: str, clock: Clock, probe_number: int, *, required: bool) -> None:
     """Raise StorageClockError if the store's clock and this machine's are too far apart to delete by age.
 
     With `required`, raise StorageError if the store's clock is unknown.
     """
     try:
-        offset = store_clock_offset(store, prefix, clock, number)
+        offset = measure_store_clock_offset(store, prefix, clock, probe_number)
     except StorageError as error:
         if not required:
             return
@@ -186,22 +190,22 @@ def check_store_clock(store: Store, prefix: str, clock: Clock, number: int, *, r
         if isinstance(error, StorageFullError):
             hint = "free some space with bao-backup prune --max-count N, which needs no clock"
         if isinstance(error, StorageDeniedError):
-            key, _ = probe_keys(prefix, number)
+            key, _ = probe_keys(prefix, probe_number)
             hint = (
                 f"allow these credentials to write, read and delete {key.rpartition('-')[0]}-*; "
                 "bao-backup policy store --for prune prints all permissions"
             )
         raise type(error)("apply the retention policy", why, hint=hint, details=error.details) from error
-    refuse_wrong_clock(offset, "store")
+    check_clock_skew(offset, "store")
 
 
-def store_clock_offset(store: Store, prefix: str, clock: Clock, number: int) -> timedelta:
+def measure_store_clock_offset(store: Store, prefix: str, clock: Clock, probe_number: int) -> timedelta:
     """Measure how far the store's clock is ahead of this machine's.
 
     Writes a small probe object, reads its modification time, and deletes it. If the store is full, queries
     its time instead. Raises StorageError if the time is unknown.
     """
-    key, _ = probe_keys(prefix, number)
+    key, _ = probe_keys(prefix, probe_number)
     before = clock.now()
     try:
         store.create(key, b"written to compare clocks\n")
@@ -229,9 +233,9 @@ def read_receipts(
 
     def read_unless_cancelled(key: str) -> bytes | BaoBackupError | None:
         cancellation = stop.error() if stop else None
-        return cancellation or _read(store, key)
+        return cancellation or _read_receipt_body(store, key)
 
-    results = concurrently(read_unless_cancelled, keys)
+    results = map_concurrently(read_unless_cancelled, keys)
     bodies = {key: body for key, body in results.items() if not isinstance(body, BaoBackupError)}
     errors = {key: error for key, error in results.items() if isinstance(error, BaoBackupError)}
     return bodies, errors
@@ -253,14 +257,14 @@ def check_deleted(store: Store, key: str) -> None:
     )
 
 
-def _read(store: Store, key: str) -> bytes | BaoBackupError | None:
+def _read_receipt_body(store: Store, key: str) -> bytes | BaoBackupError | None:
     """Return the bytes of a backup's receipt, None if it does not exist, or the error of a failed read."""
     body = bytearray()
     try:
         for chunk in store.get(receipt_key(key)):
             body += chunk
-            if len(body) > MAXIMUM_RECEIPT_SIZE:
-                why = f"not a receipt: larger than {MAXIMUM_RECEIPT_SIZE} bytes"
+            if len(body) > MAX_RECEIPT_BYTES:
+                why = f"not a receipt: larger than {MAX_RECEIPT_BYTES} bytes"
                 hint = "check the object; bao-backup did not write it, and does not delete it"
                 return VerificationError(f"read {store.location}/{receipt_key(key)}", why, hint=hint)
         return bytes(body)

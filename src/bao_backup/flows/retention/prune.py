@@ -16,14 +16,14 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import (
     AttestationName,
-    named_statements,
     parse_attestation_key,
+    parse_attestation_keys,
     receipt_key,
 )
-from bao_backup.core.catalog.receipt import locked_until
+from bao_backup.core.catalog.receipt import parse_lock_expiry
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.storage import (
     ObjectExistsError,
@@ -32,28 +32,28 @@ from bao_backup.core.errors.storage import (
     StorageError,
 )
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.retention.holds import RELEASE_LASTS, RELEASES
+from bao_backup.core.retention.holds import MARKS_BY_RELEASE, RELEASE_RETENTION
 from bao_backup.core.retention.plan import Plan
 from bao_backup.core.retention.policy import EVIDENCE_DAYS
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.retention.plan import check_deleted, read_receipts
-from bao_backup.flows.retention.save_history import EvidenceKeeper
-from bao_backup.flows.storage.read import concurrently
+from bao_backup.flows.retention.save_history import HistoryWriter
+from bao_backup.flows.storage.read import map_concurrently
 from bao_backup.ports import Store
 
 #: The number of backups per batch. If a prune is killed, those in the running batches lose their receipts.
-BATCH = 50
+BATCH_SIZE = 50
 #: Each batch costs three listings, so batches grow after this many deletions without a failure.
-LARGE_AFTER = 500
+LARGE_BATCH_THRESHOLD = 500
 #: A large batch still fits the short page of a listing.
-LARGE_BATCH = 190
+LARGE_BATCH_SIZE = 190
 #: The store serves the listings of one large batch while it deletes the other.
-LARGE_AT_ONCE = 2
+CONCURRENT_LARGE_BATCHES = 2
 
 
-class _Left(NamedTuple):
+class _Undeleted(NamedTuple):
     """The backups that were not deleted, each with the reason."""
 
     errors: Mapping[str, BaoBackupError]
@@ -61,21 +61,21 @@ class _Left(NamedTuple):
     locked: Mapping[str, BaoBackupError] = MappingProxyType({})
 
 
-def _ignore(_news: object) -> None:
+def _ignore(_value: object) -> None:
     """Do nothing: the default callback."""
 
 
-def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
+def execute_plan(  # noqa: PLR0913 - what the caller has read already is optional
     store: Store,
     plan: Plan,
     stop: Cancellation | None = None,
     *,
     on_failure: Callable[[BaoBackupError], None] = _ignore,
     on_locked: Callable[[BaoBackupError], None] = _ignore,
-    unread: Mapping[str, BaoBackupError] = MappingProxyType({}),
+    read_errors: Mapping[str, BaoBackupError] = MappingProxyType({}),
     receipts: Mapping[str, bytes] = MappingProxyType({}),
-    listed: AbstractSet[str] | None = None,
-    batch: int = BATCH,
+    listed_keys: AbstractSet[str] | None = None,
+    batch_size: int = BATCH_SIZE,
     evidence_days: int = EVIDENCE_DAYS,
     warn: Callable[[str], None] = _ignore,
 ) -> RetentionOutcome:
@@ -91,23 +91,25 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         stop: cancels the deletions; the next prune deletes the rest.
         on_failure: gets the error of each backup that could not be deleted.
         on_locked: gets an error for each backup that is locked until a known time. This is not a failure.
-        unread: errors of backups kept only because their receipts are unreadable. They are failures.
+        read_errors: errors of backups kept only because their receipts are unreadable. They are failures.
         receipts: receipts that were read for the plan, by backup. The others are read here.
-        listed: the folder's keys when the plan was made. If None, it is listed again to find orphans.
-        batch: how many backups are deleted together, at first.
+        listed_keys: the folder's keys when the plan was made. If None, it is listed again to find orphans.
+        batch_size: how many backups are deleted together, at first.
         evidence_days: how long the history keeps the evidence of the deleted backups.
         warn: receives a warning if evidence is lost.
     """
-    history = EvidenceKeeper(store, plan, evidence_days, warn)
+    history = HistoryWriter(store, plan, evidence_days, warn)
     dropped: list[str] = []
     failed: list[str] = []
     locked_count = 0
-    for key, read_error in unread.items():
+    for key, read_error in read_errors.items():
         failed.append(f"{key}: {read_error.why}")
         on_failure(read_error)
     pending = (decision.backup for decision in plan.dropped)
-    while batches := _next_batches(pending, batch, large=not failed and len(dropped) >= LARGE_AFTER):
-        undeleted = _drop_all(store, batches, plan, receipts, stop, history)
+    while batches := _next_batches(
+        pending, batch_size, large=not failed and len(dropped) >= LARGE_BATCH_THRESHOLD
+    ):
+        undeleted = _delete_batches(store, batches, plan, receipts, stop, history)
         for backup in chain.from_iterable(batches):
             error = undeleted.errors.get(backup.key)
             if backup.key in undeleted.locked:
@@ -120,54 +122,58 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
                 on_failure(error)
     if dropped:
         folder = dropped[0].rpartition("/")[0]
-        history.expire(folder, delete_orphaned_statements(store, folder, plan.made, listed))
+        history.delete_expired(folder, delete_orphaned_attestations(store, folder, plan.made, listed_keys))
     return RetentionOutcome(
-        kept=len(plan.kept) + locked_count + len(failed) - len(unread),
+        kept=len(plan.kept) + locked_count + len(failed) - len(read_errors),
         dropped=tuple(dropped),
         failed=tuple(failed),
     )
 
 
-def _next_batches(waiting: Iterator[StoredBackup], size: int, *, large: bool) -> list[list[StoredBackup]]:
-    sizes = [LARGE_BATCH] * LARGE_AT_ONCE if large else [size]
-    batches = [list(islice(waiting, batch_size)) for batch_size in sizes]
+def _next_batches(pending: Iterator[StoredBackup], size: int, *, large: bool) -> list[list[StoredBackup]]:
+    sizes = [LARGE_BATCH_SIZE] * CONCURRENT_LARGE_BATCHES if large else [size]
+    batches = [list(islice(pending, batch_size)) for batch_size in sizes]
     return [batch for batch in batches if batch]
 
 
-def _drop_all(
+def _delete_batches(
     store: Store,
     batches: Sequence[Sequence[StoredBackup]],
     plan: Plan,
-    held: Mapping[str, bytes],
+    cached_receipts: Mapping[str, bytes],
     stop: Cancellation | None,
-    keeper: EvidenceKeeper,
-) -> _Left:
+    history: HistoryWriter,
+) -> _Undeleted:
     """Delete the batches concurrently, and merge their results."""
     by_key = {batch[0].key: batch for batch in batches}
-    results = concurrently(lambda key: _drop(store, by_key[key], plan, held, stop, keeper), list(by_key))
+    results = map_concurrently(
+        lambda key: _delete_batch(store, by_key[key], plan, cached_receipts, stop, history), list(by_key)
+    )
     errors = {key: error for result in results.values() for key, error in result.errors.items()}
     locked = {key: error for result in results.values() for key, error in result.locked.items()}
-    return _Left(errors, locked)
+    return _Undeleted(errors, locked)
 
 
-def _drop(
+def _delete_batch(
     store: Store,
     backups: Sequence[StoredBackup],
     plan: Plan,
-    held: Mapping[str, bytes],
+    cached_receipts: Mapping[str, bytes],
     stop: Cancellation | None,
-    keeper: EvidenceKeeper,
-) -> _Left:
+    history: HistoryWriter,
+) -> _Undeleted:
     """Delete the backups. Returns those that still exist, with the reason."""
     proven = [backup.key for backup in backups if backup.proven]
-    receipts, read_errors = read_receipts(store, [key for key in proven if key not in held], stop)
-    receipts |= {key: held[key] for key in proven if key in held}
-    locked = _still_locked(store, receipts, plan.made)
+    receipts, read_errors = read_receipts(store, [key for key in proven if key not in cached_receipts], stop)
+    receipts |= {key: cached_receipts[key] for key in proven if key in cached_receipts}
+    locked = _find_locked(store, receipts, plan.made)
     deletable = [backup for backup in backups if backup.key not in read_errors and backup.key not in locked]
-    entries, evidence_errors = keeper.read([] if _ending(stop) else deletable, receipts)
-    abort_error = _ending(stop) or _change(store, plan)
+    entries, evidence_errors = history.collect_entries(
+        [] if _cancellation_error(stop) else deletable, receipts
+    )
+    abort_error = _cancellation_error(stop) or _stale_plan_error(store, plan)
     if abort_error is not None:
-        return _Left({backup.key: abort_error for backup in backups})
+        return _Undeleted({backup.key: abort_error for backup in backups})
     deletable = [backup for backup in deletable if backup.key in entries]
     receipt_errors = store.delete_many([receipt_key(backup.key) for backup in deletable])
     pinned: Mapping[str, BaoBackupError] = {}
@@ -181,12 +187,14 @@ def _drop(
             for key in find_pinned(store, without_receipt, plan.made)
         }
         # Write the history only now: if deletions are denied, every run would save the same backups again.
-        unwritten = keeper.write([entries[key] for key in without_receipt if key not in pinned])
-        delete_errors = _delete_without_receipts(store, deletable, receipt_errors, pinned)
-        keeper.write_late(unwritten)
+        unwritten = history.write_before_deletion(
+            [entries[key] for key in without_receipt if key not in pinned]
+        )
+        delete_errors = _delete_snapshots_and_attestations(store, deletable, receipt_errors, pinned)
+        history.write_after_deletion(unwritten)
     except Exception as error:  # noqa: BLE001 - the receipts must be written back after any error
-        delete_errors = dict.fromkeys((backup.key for backup in deletable), _known(error))
-    undeleted = _restore_all(store, receipts, delete_errors, stop)
+        delete_errors = dict.fromkeys((backup.key for backup in deletable), _wrap_error(error))
+    undeleted = _write_back_receipts(store, receipts, delete_errors, stop)
     timed_locks = {
         key: error
         for key, error in delete_errors.items()
@@ -195,26 +203,26 @@ def _drop(
     # A pin or a timed lock is no failure, provided that the receipt was written back.
     intact = {key: error for key, error in {**pinned, **timed_locks}.items() if undeleted.get(key) is error}
     errors = {key: error for key, error in undeleted.items() if key not in intact}
-    return _Left({**read_errors, **evidence_errors, **errors}, locked | intact)
+    return _Undeleted({**read_errors, **evidence_errors, **errors}, locked | intact)
 
 
-def _change(store: Store, plan: Plan) -> BaoBackupError | None:
+def _stale_plan_error(store: Store, plan: Plan) -> BaoBackupError | None:
     """Return an error if the plan's newest good backup is no longer good, or cannot be checked."""
     try:
         check_newest_kept(store, plan)
     except Exception as error:  # noqa: BLE001 - never delete if the check fails
-        return _known(error)
+        return _wrap_error(error)
     return None
 
 
-def _known(error: Exception) -> BaoBackupError:
-    return error if isinstance(error, BaoBackupError) else InternalError.unforeseen("prune", error)
+def _wrap_error(error: Exception) -> BaoBackupError:
+    return error if isinstance(error, BaoBackupError) else InternalError.from_exception("prune", error)
 
 
-def _delete_without_receipts(
+def _delete_snapshots_and_attestations(
     store: Store,
     backups: Sequence[StoredBackup],
-    kept: Mapping[str, StorageError],
+    receipt_errors: Mapping[str, StorageError],
     pinned: Mapping[str, BaoBackupError],
 ) -> dict[str, BaoBackupError]:
     """Delete snapshots and attestations, except of pinned backups and those whose receipts remain.
@@ -223,12 +231,14 @@ def _delete_without_receipts(
     """
     errors: dict[str, BaoBackupError] = dict(pinned)
     errors |= {
-        backup.key: kept[receipt_key(backup.key)] for backup in backups if receipt_key(backup.key) in kept
+        backup.key: receipt_errors[receipt_key(backup.key)]
+        for backup in backups
+        if receipt_key(backup.key) in receipt_errors
     }
     errors |= _delete_attestations(store, [backup for backup in backups if backup.key not in errors])
     keys = [backup.key for backup in backups if backup.key not in errors]
-    errors |= _delete_bodies(store, keys)
-    errors |= _still_there(store, [key for key in keys if key not in errors])
+    errors |= _delete_snapshots(store, keys)
+    errors |= _find_undeleted(store, [key for key in keys if key not in errors])
     return errors
 
 
@@ -249,24 +259,24 @@ def _delete_attestations(store: Store, backups: Sequence[StoredBackup]) -> dict[
     }
 
 
-def _ending(stop: Cancellation | None) -> BaoBackupError | None:
+def _cancellation_error(stop: Cancellation | None) -> BaoBackupError | None:
     return None if stop is None else stop.error()
 
 
-def _still_locked(
+def _find_locked(
     store: Store, receipts: Mapping[str, bytes | None], now: datetime | None
 ) -> dict[str, StorageError]:
     """Return an error for each backup that is still locked according to its receipt."""
     locked: dict[str, StorageError] = {}
     for key, body in receipts.items():
-        until = locked_until(body) if body and now else None
+        until = parse_lock_expiry(body) if body and now else None
         if until is not None and now is not None and until > now:
             why = f"the backup is locked until {until:%Y-%m-%d %H:%M:%S} UTC, according to its receipt"
             locked[key] = ObjectLockedError(f"delete {store.location}/{key}", why)
     return locked
 
 
-def _delete_bodies(store: Store, keys: Sequence[str]) -> dict[str, StorageError]:
+def _delete_snapshots(store: Store, keys: Sequence[str]) -> dict[str, StorageError]:
     """Delete the snapshots. Transient failures are retried once, since the receipts are already deleted."""
     errors = dict(store.delete_many(keys))
     retry_keys = [key for key, error in errors.items() if error.transient]
@@ -275,7 +285,7 @@ def _delete_bodies(store: Store, keys: Sequence[str]) -> dict[str, StorageError]
     return errors | dict(store.delete_many(retry_keys))
 
 
-def _still_there(store: Store, keys: Sequence[str]) -> dict[str, StorageError]:
+def _find_undeleted(store: Store, keys: Sequence[str]) -> dict[str, StorageError]:
     """Return an error for each backup that still exists although the store reported its deletion.
 
     One LIST finds them. Some stores list deleted objects for a while, so each is confirmed with a HEAD.
@@ -291,14 +301,14 @@ def _still_there(store: Store, keys: Sequence[str]) -> dict[str, StorageError]:
             return error
         return None
 
-    results = concurrently(deletion_error, [key for key in keys if key in listed])
+    results = map_concurrently(deletion_error, [key for key in keys if key in listed])
     return {key: error for key, error in results.items() if error is not None}
 
 
-def _restore_all(
+def _write_back_receipts(
     store: Store,
     receipts: Mapping[str, bytes | None],
-    refused: Mapping[str, BaoBackupError],
+    delete_errors: Mapping[str, BaoBackupError],
     stop: Cancellation | None,
 ) -> dict[str, BaoBackupError]:
     """Write back the receipts of backups that could not be deleted. Returns the reason for each.
@@ -309,19 +319,19 @@ def _restore_all(
     failures: list[BaoBackupError] = []
 
     def write_back(key: str) -> BaoBackupError | None:
-        if failures and _ending(stop) is not None:
-            return _not_written_back(refused[key], failures[0])
+        if failures and _cancellation_error(stop) is not None:
+            return _write_back_error(delete_errors[key], failures[0])
         try:
-            return refused[key] if _restore(store, key, receipts.get(key)) else None
+            return delete_errors[key] if _write_back_receipt(store, key, receipts.get(key)) else None
         except BaoBackupError as write_error:
             failures.append(write_error)
-            return _not_written_back(refused[key], write_error)
+            return _write_back_error(delete_errors[key], write_error)
 
-    results = concurrently(write_back, list(refused))
+    results = map_concurrently(write_back, list(delete_errors))
     return {key: error for key, error in results.items() if error is not None}
 
 
-def _restore(store: Store, key: str, receipt: bytes | None) -> bool:
+def _write_back_receipt(store: Store, key: str, receipt: bytes | None) -> bool:
     """Write a receipt back. Returns False if the backup was deleted, and only the response was lost."""
     try:
         store.head(key)
@@ -334,19 +344,19 @@ def _restore(store: Store, key: str, receipt: bytes | None) -> bool:
     return True
 
 
-def _not_written_back(error: BaoBackupError, second: BaoBackupError) -> BaoBackupError:
+def _write_back_error(error: BaoBackupError, write_error: BaoBackupError) -> BaoBackupError:
     """Extend a deletion's error with the failure to write the receipt back."""
-    why = f"{error.why}; restoring its receipt also failed: {second.why}"
+    why = f"{error.why}; restoring its receipt also failed: {write_error.why}"
     hint = "bao-backup verify writes a new receipt; without one, only maxAge drops the backup"
     return type(error)(error.doing, why, hint=hint, details=error.details)
 
 
 def _is_release(key: str) -> bool:
-    return bool(named_statements([key], RELEASES))
+    return bool(parse_attestation_keys([key], MARKS_BY_RELEASE))
 
 
-def delete_orphaned_statements(
-    store: Store, folder: str, now: datetime | None, listed: AbstractSet[str] | None
+def delete_orphaned_attestations(
+    store: Store, folder: str, now: datetime | None, listed_keys: AbstractSet[str] | None
 ) -> AbstractSet[str]:
     """Delete attestations whose backup is gone. Releases are kept until `RELEASE_RETENTION` has passed.
 
@@ -354,21 +364,23 @@ def delete_orphaned_statements(
     have arrived. Returns the folder's keys, from that listing or a new one.
     """
     with suppress(StorageError):  # the next prune tries again
-        if listed is None:
-            listed = {stored.key for stored in store.list(folder)}
-            store.delete_many(list(_orphans(listed, now)))
-        elif candidates := _orphans(listed, now):
+        if listed_keys is None:
+            listed_keys = {stored.key for stored in store.list(folder)}
+            store.delete_many(list(_find_orphans(listed_keys, now)))
+        elif candidates := _find_orphans(listed_keys, now):
             relisted = list_between(store, min(candidates.values()), max(candidates.values()))
-            orphans = _orphans({stored.key for stored in relisted}, now)
+            orphans = _find_orphans({stored.key for stored in relisted}, now)
             store.delete_many([key for key in orphans if key in candidates])
-    return listed or set()
+    return listed_keys or set()
 
 
-def _orphans(keys: AbstractSet[str], now: datetime | None) -> dict[str, str]:
+def _find_orphans(keys: AbstractSet[str], now: datetime | None) -> dict[str, str]:
     """Map the key of each deletable orphaned attestation to the key of its missing backup."""
 
     def is_expired(name: AttestationName) -> bool:
-        return name.what not in RELEASES or (now is not None and now - name.moment > RELEASE_LASTS)
+        return name.kind not in MARKS_BY_RELEASE or (
+            now is not None and now - name.moment > RELEASE_RETENTION
+        )
 
     parsed = ((key, parse_attestation_key(key)) for key in keys)
     return {key: name.backup for key, name in parsed if name and name.backup not in keys and is_expired(name)}
@@ -383,7 +395,7 @@ def check_newest_kept(store: Store, plan: Plan) -> None:
         return
     # rclone lists by age, so a part of its listing can miss the backup.
     folder = newest.key.rpartition("/")[0]
-    if any(backup.good and backup.key == newest.key for backup in catalogue(store.list(folder), folder)):
+    if any(backup.good and backup.key == newest.key for backup in build_catalog(store.list(folder), folder)):
         return
     raise VerificationError(
         f"delete backups older than {newest.key}",
@@ -420,4 +432,4 @@ def list_between(store: Store, first: str, last: str) -> Iterator[Stored]:
 
 
 def _backups_between(store: Store, first: str, last: str) -> tuple[StoredBackup, ...]:
-    return catalogue(list_between(store, first, last), first.rpartition("/")[0])
+    return build_catalog(list_between(store, first, last), first.rpartition("/")[0])

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from bao_backup import __version__
 from bao_backup.core.attestations.statement import (
-    MAXIMUM_ATTESTATION_SIZE,
+    MAX_ATTESTATION_BYTES,
     AttestationKind,
     PublicKey,
     SigningKey,
@@ -25,8 +25,8 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import (
     AttestationName,
     attestation_key,
-    beside,
-    named_statements,
+    companion_key_for,
+    parse_attestation_keys,
     plain_key,
 )
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -39,17 +39,17 @@ from bao_backup.core.errors.storage import (
     StorageFullError,
 )
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
-from bao_backup.core.retention.continuity import break_of, is_explained, is_same_event
-from bao_backup.core.retention.holds import MARKS, RELEASES, EndedMark, ReleasedBackup
-from bao_backup.flows.attestations.statements import attest, read_statement
+from bao_backup.core.retention.continuity import break_from_mark, is_explained, is_same_event
+from bao_backup.core.retention.holds import MARK_KINDS, MARKS_BY_RELEASE, ClearedMark, ReleasedBackup
+from bao_backup.flows.attestations.statements import attest, read_attestation
 from bao_backup.flows.retention.holds import (
-    acceptances_in,
-    breaks_of,
-    digest_of,
-    marks_of,
-    read_break,
-    read_mark,
-    still_there,
+    marks_still_stored,
+    read_acceptances,
+    read_break_mark,
+    read_breaks,
+    read_digest,
+    read_hold,
+    releasable_marks,
 )
 from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.run_context import RunContext
@@ -59,7 +59,7 @@ from bao_backup.ports import Store
 _COMMANDS = {AttestationKind.ACCEPTED: "accept", AttestationKind.UNPINNED: "unpin"}
 
 
-def release(
+def release_hold(
     store: Store,
     backup: StoredBackup,
     kind: AttestationKind,
@@ -68,7 +68,7 @@ def release(
     reason: str,
     now: datetime,
     signing_key: SigningKey | None = None,
-    pruner: Callable[[], Store] | None = None,
+    open_prune_store: Callable[[], Store] | None = None,
 ) -> str:
     """Record who releases the backup's hold and why, then delete the marks or pins that `kind` clears.
 
@@ -77,16 +77,16 @@ def release(
     may delete, in case those of `store` may not. Raises StorageError.
     """
     marks = []
-    for name in named_statements(backup.attestations, RELEASES[kind]):
+    for name in parse_attestation_keys(backup.attestations, MARKS_BY_RELEASE[kind]):
         key = attestation_key(*name)
-        hold = read_mark(store, name)
+        hold = read_hold(store, name)
         digest = ""
         with suppress(ObjectArchivedError):  # an archived pin can be released, too
-            digest = digest_of(store, key) or ""
-        cleared = EndedMark(key=key, sha256=digest, said=f"{hold.kind} {hold.words}")
-        if name.what in MARKS and (break_mark := read_break(store, name)):
+            digest = read_digest(store, key) or ""
+        cleared = ClearedMark(key=key, sha256=digest, said=f"{hold.kind} {hold.description}")
+        if name.kind in MARK_KINDS and (break_mark := read_break_mark(store, name)):
             cleared = replace(
-                cleared, previous=break_mark.previous, areas=break_of(backup.key, break_mark).areas
+                cleared, previous=break_mark.previous, areas=break_from_mark(backup.key, break_mark).areas
             )
         marks.append(cleared)
     released = ReleasedBackup(
@@ -94,47 +94,47 @@ def release(
     )
     warning = ""
     try:
-        _record(store, backup, kind, released, signing_key)
+        _attest_release(store, backup, kind, released, signing_key)
     except (StorageDeniedError, StorageFullError) as error:
         warning = f"this change was not recorded, so reports and copies will not reflect it: {error.why}"
     for mark in marks:
         try:
-            _delete(store, kind, mark.key)
+            _delete_hold(store, kind, mark.key)
         except StorageDeniedError:
-            if pruner is None:
+            if open_prune_store is None:
                 raise
-            _delete(pruner(), kind, mark.key)
+            _delete_hold(open_prune_store(), kind, mark.key)
     return warning
 
 
-def _delete(store: Store, kind: AttestationKind, key: str) -> None:
+def _delete_hold(store: Store, kind: AttestationKind, key: str) -> None:
     if kind is AttestationKind.ACCEPTED:
         delete_mark(store, key)
     else:
         store.delete(key)  # a pin must stay while its object holds are in place
 
 
-def _record(
+def _attest_release(
     store: Store,
     backup: StoredBackup,
     kind: AttestationKind,
     released: ReleasedBackup,
-    key: SigningKey | None,
+    signing_key: SigningKey | None,
 ) -> None:
     try:
         sha256 = read_receipt(store, backup.key).sha256
     except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
         sha256 = ""  # a hold outlasts the loss of the receipt
     # Keys have a resolution of one second, so avoid those of earlier releases.
-    used_times = {name.moment for name in named_statements(backup.attestations, {kind})}
+    used_times = {name.moment for name in parse_attestation_keys(backup.attestations, {kind})}
     while released.time.replace(microsecond=0) in used_times:
         released = replace(released, time=released.time + timedelta(seconds=1))
-    attest(store, kind, backup.key, sha256, released, key)
+    attest(store, kind, backup.key, sha256, released, signing_key)
 
 
-def pass_on_releases(
+def propagate_releases(
     source: Store,
-    second: Store,
+    destination: Store,
     copies: Sequence[StoredBackup],
     trusted: Sequence[PublicKey],
     context: RunContext,
@@ -150,20 +150,20 @@ def pass_on_releases(
     if not held_copies:
         return
     listed = source.list(min(held_copies).rpartition("/")[0])
-    for name in named_statements([stored.key for stored in listed], RELEASES):
+    for name in parse_attestation_keys([stored.key for stored in listed], MARKS_BY_RELEASE):
         if plain_key(name.backup) not in held_copies:
             continue
         context.cancellation.raise_if_cancelled()
         try:
-            if _pass_on(source, second, name, held_copies[plain_key(name.backup)], trusted):
-                context.reporter.report(f"{name.backup} is {name.what} in {second.location}, too")
+            if _propagate_release(source, destination, name, held_copies[plain_key(name.backup)], trusted):
+                context.reporter.report(f"{name.backup} is {name.kind} in {destination.location}, too")
         except (StorageError, VerificationError) as error:
-            yield _not_repeated(name.backup, AttestationKind(name.what), second, error.why)
+            yield _propagation_warning(name.backup, AttestationKind(name.kind), destination, error.why)
 
 
-def pass_on_acceptances(
+def propagate_acceptances(
     source: Store,
-    second: Store,
+    destination: Store,
     prefix: str,
     copies: Sequence[StoredBackup],
     percent: int,
@@ -175,73 +175,81 @@ def pass_on_acceptances(
     Yields a warning if that fails. Raises StorageError if a target cannot be read.
     """
     marked = [copy for copy in copies if copy.marked]
-    acceptances = list(acceptances_in(source, prefix, trusted)) if marked else []
+    acceptances = list(read_acceptances(source, prefix, trusted)) if marked else []
     if not acceptances:
         return
-    accepted = [acceptance.what for acceptance in acceptances]
+    accepted = [acceptance.accepted_break for acceptance in acceptances]
     for copy in marked:
         context.cancellation.raise_if_cancelled()
-        breaks = list(breaks_of(second, copy))
+        breaks = list(read_breaks(destination, copy))
         if not breaks or not all(is_explained(marked_break, accepted, percent) for marked_break in breaks):
             continue
-        *_, last = (acceptance for acceptance in acceptances if is_same_event(breaks[0], acceptance.what))
+        *_, last = (
+            acceptance for acceptance in acceptances if is_same_event(breaks[0], acceptance.accepted_break)
+        )
         try:
             now = context.clock.now()
-            warning = release(second, copy, AttestationKind.ACCEPTED, by=last.by, reason=last.reason, now=now)
+            warning = release_hold(
+                destination, copy, AttestationKind.ACCEPTED, by=last.by, reason=last.reason, now=now
+            )
             if warning:
                 yield warning
         except StorageError as error:
-            yield _not_repeated(copy.key, AttestationKind.ACCEPTED, second, error.why)
+            yield _propagation_warning(copy.key, AttestationKind.ACCEPTED, destination, error.why)
         else:
-            context.reporter.report(f"{copy.key} is accepted in {second.location}, too")
+            context.reporter.report(f"{copy.key} is accepted in {destination.location}, too")
 
 
-def _not_repeated(key: str, kind: AttestationKind, second: Store, why: str) -> str:
+def _propagation_warning(key: str, kind: AttestationKind, destination: Store, why: str) -> str:
     command = f"bao-backup {_COMMANDS[kind]} {key.rpartition('/')[2]}"
-    return f"{key} is not {kind} in {second.location}: {why}; run `{command}` there"
+    return f"{key} is not {kind} in {destination.location}: {why}; run `{command}` there"
 
 
-def _pass_on(
-    source: Store, second: Store, name: AttestationName, copy: str, trusted: Sequence[PublicKey]
+def _propagate_release(
+    source: Store, destination: Store, name: AttestationName, copy_key: str, trusted: Sequence[PublicKey]
 ) -> bool:
     """Copy one release to the destination, and delete its marks there. Returns False if it has none."""
-    marks = marks_of(name, read_statement(source, name, ReleasedBackup).predicate)
-    in_force = still_there(source, marks)
-    to_delete = still_there(second, (_beside(copy, mark) for mark in marks if mark not in in_force))
+    marks = releasable_marks(name, read_attestation(source, name, ReleasedBackup).predicate)
+    in_force = marks_still_stored(source, marks)
+    to_delete = marks_still_stored(
+        destination, (_mark_for_copy(copy_key, mark) for mark in marks if mark not in in_force)
+    )
     if not to_delete:
         return False
-    signed = read_statement(source, name, ReleasedBackup, trusted).predicate
-    if marks_of(name, signed) != marks:
+    signed = read_attestation(source, name, ReleasedBackup, trusted).predicate
+    if releasable_marks(name, signed) != marks:
         raise UntrustedBackupError(
             f"read {attestation_key(*name)}", "the attestation changed while it was being read"
         )
-    _copy(source, second, attestation_key(*name), copy)
+    _copy_attestation(source, destination, attestation_key(*name), copy_key)
     for mark in to_delete:
-        second.delete(mark.key)
+        destination.delete(mark.key)
         with suppress(ObjectNotFoundError):  # it exists if a user pinned it again with the same expiry
-            _copy(source, second, beside(name.backup, mark.key), copy)
+            _copy_attestation(source, destination, companion_key_for(name.backup, mark.key), copy_key)
     return True
 
 
-def _beside(backup: str, mark: EndedMark) -> EndedMark:
-    return replace(mark, key=beside(backup, mark.key))
+def _mark_for_copy(copy_key: str, mark: ClearedMark) -> ClearedMark:
+    return replace(mark, key=companion_key_for(copy_key, mark.key))
 
 
-def _copy(source: Store, second: Store, key: str, copy: str) -> None:
+def _copy_attestation(source: Store, destination: Store, key: str, copy_key: str) -> None:
     with suppress(ObjectExistsError):
-        second.create(beside(copy, key), read_small(source, key, MAXIMUM_ATTESTATION_SIZE))
+        destination.create(companion_key_for(copy_key, key), read_small(source, key, MAX_ATTESTATION_BYTES))
 
 
-def was_released(source: Readable, second: Readable, key: str, there: Sequence[str]) -> bool:
+def was_released(source: Readable, destination: Readable, key: str, destination_keys: Sequence[str]) -> bool:
     """Whether a user released exactly this mark, `key` in the source, in the destination.
 
     `destination_keys` are the keys of the destination's attestations.
     """
-    for name in named_statements(there, RELEASES):
+    for name in parse_attestation_keys(destination_keys, MARKS_BY_RELEASE):
         with suppress(VerificationError, ObjectNotFoundError):
-            marks = marks_of(name, read_statement(second, name, ReleasedBackup).predicate)
-            matching = (replace(mark, key=key) for mark in marks if mark.key == beside(name.backup, key))
-            if still_there(source, matching):
+            marks = releasable_marks(name, read_attestation(destination, name, ReleasedBackup).predicate)
+            matching = (
+                replace(mark, key=key) for mark in marks if mark.key == companion_key_for(name.backup, key)
+            )
+            if marks_still_stored(source, matching):
                 return True
     return False
 
@@ -259,12 +267,12 @@ class MarkedBackup(NamedTuple):
         return self.backup.key.rpartition("/")[2]
 
 
-class Accepted(NamedTuple):
+class AcceptResult(NamedTuple):
     """The result of `accept`."""
 
-    ended: list[MarkedBackup]
+    released: list[MarkedBackup]
     #: The backups that are still marked: for other events, or in targets where the release failed.
-    left: list[MarkedBackup]
+    remaining: list[MarkedBackup]
     warnings: list[str]
 
 
@@ -277,8 +285,8 @@ def accept_everywhere(
     reason: str,
     now: datetime,
     signing_key: SigningKey | None,
-    pruner_of: Callable[[str], Callable[[], Store] | None],
-) -> Accepted:
+    prune_store_opener: Callable[[str], Callable[[], Store] | None],
+) -> AcceptResult:
     """Release the marks on the backup `key`, and those that the same event left on other backups.
 
     `targets` has the store and the backups of each target, the primary one first. `prune_store_opener`
@@ -293,20 +301,20 @@ def accept_everywhere(
     ]
     requested = [entry for entry in marked if plain_key(entry.backup.key) == plain_key(key)]
     if not requested:
-        hint = f"marked: {', '.join(names_of(marked))}" if marked else "no backup is marked"
+        hint = f"marked: {', '.join(unique_backup_names(marked))}" if marked else "no backup is marked"
         raise ConfigurationError(f"accept {key}", "the backup is not marked as shrunk or forked", hint=hint)
-    events = [event for entry in requested for event in breaks_of(entry.store, entry.backup)]
-    result = Accepted([], [], [])
+    events = [event for entry in requested for event in read_breaks(entry.store, entry.backup)]
+    result = AcceptResult([], [], [])
     others = [entry for entry in marked if entry not in requested]
     for entry in (*requested, *others):
         try:
             if entry not in requested and not all(
-                is_explained(event, events, percent) for event in breaks_of(entry.store, entry.backup)
+                is_explained(event, events, percent) for event in read_breaks(entry.store, entry.backup)
             ):
-                result.left.append(entry)
+                result.remaining.append(entry)
                 continue
             kind = AttestationKind.ACCEPTED
-            warning = release(
+            warning = release_hold(
                 entry.store,
                 entry.backup,
                 kind,
@@ -314,24 +322,24 @@ def accept_everywhere(
                 reason=reason,
                 now=now,
                 signing_key=signing_key,
-                pruner=pruner_of(entry.target),
+                open_prune_store=prune_store_opener(entry.target),
             )
         except StorageError as error:
-            if not result.ended:
+            if not result.released:
                 raise
-            result.left.append(entry)
+            result.remaining.append(entry)
             result.warnings.append(
                 f"{entry.name} is still marked in the target {entry.target}: {error.why}; "
                 "run accept again with credentials that can delete the mark there"
             )
         else:
-            result.ended.append(entry)
+            result.released.append(entry)
             if warning:
                 result.warnings.append(warning)
     return result
 
 
-def names_of(marked: Sequence[MarkedBackup]) -> list[str]:
+def unique_backup_names(marked: Sequence[MarkedBackup]) -> list[str]:
     """Return each backup's file name once, as it is in the first target that has marked it."""
     names: dict[str, str] = {}
     for entry in marked:

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 
-from bao_backup.core.attestations.history import Entry, expired_records
+from bao_backup.core.attestations.history import HistoryEntry, expired_records
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.storage import StorageError, StorageFullError
 from bao_backup.core.retention.plan import Plan
-from bao_backup.flows.attestations.history import read_entry, write_entries
-from bao_backup.flows.storage.read import concurrently
+from bao_backup.flows.attestations.history import collect_history_entry, write_history_entries
+from bao_backup.flows.storage.read import map_concurrently
 from bao_backup.ports import Store
 
 
-class EvidenceKeeper:
+class HistoryWriter:
     """Writes the history records of one prune.
 
     After a transient error, the backup's deletion is deferred to the next prune. After any other, it is
@@ -29,12 +29,12 @@ class EvidenceKeeper:
         self._warn = warn
         self._warned = False
 
-    def read(
+    def collect_entries(
         self, backups: Sequence[StoredBackup], receipts: Mapping[str, bytes | None]
-    ) -> tuple[dict[str, Entry], dict[str, StorageError]]:
+    ) -> tuple[dict[str, HistoryEntry], dict[str, StorageError]]:
         """Return the backups' history entries, and the transient errors of those to defer, by key."""
         by_key = {backup.key: backup for backup in backups}
-        entries: dict[str, Entry] = {}
+        entries: dict[str, HistoryEntry] = {}
         deferred: dict[str, StorageError] = {}
 
         def read(key: str) -> None:
@@ -42,18 +42,18 @@ class EvidenceKeeper:
                 first_failed_key = next(iter(deferred.copy()))
                 deferred[key] = deferred[first_failed_key]
                 return
-            entry, errors = read_entry(self._store, by_key[key], receipts.get(key))
+            entry, errors = collect_history_entry(self._store, by_key[key], receipts.get(key))
             if errors and errors[-1].transient:
                 deferred[key] = errors[-1]
                 return
             entries[key] = entry
             if errors:
-                self._lose(errors[0])
+                self._warn_once(errors[0])
 
-        concurrently(read, list(by_key))
+        map_concurrently(read, list(by_key))
         return entries, deferred
 
-    def write(self, entries: Sequence[Entry]) -> Sequence[Entry]:
+    def write_before_deletion(self, entries: Sequence[HistoryEntry]) -> Sequence[HistoryEntry]:
         """Write the entries before their backups are deleted. Returns them unwritten if the store is full.
 
         Raises a transient StorageError.
@@ -65,30 +65,30 @@ class EvidenceKeeper:
         except StorageError as error:
             if error.transient:
                 raise
-            self._lose(error)
+            self._warn_once(error)
         return ()
 
-    def write_late(self, entries: Sequence[Entry]) -> None:
+    def write_after_deletion(self, entries: Sequence[HistoryEntry]) -> None:
         """Write the entries that did not fit earlier, now that the deletions have freed space."""
         try:
             self._write(entries)
         except StorageError as error:
-            self._lose(error)
+            self._warn_once(error)
 
-    def expire(self, folder: str, listed: Iterable[str]) -> None:
+    def delete_expired(self, folder: str, listed_keys: Iterable[str]) -> None:
         """Delete the listed history records that have expired by both the local and the store's clock."""
         if self._plan.made is not None:
             now = min(self._plan.made, max(decision.backup.modified for decision in self._plan.decisions))
-            if expired := expired_records(listed, folder, now, self._days):
+            if expired := expired_records(listed_keys, folder, now, self._days):
                 with suppress(StorageError):  # the next prune tries again
                     self._store.delete_many(expired)
 
-    def _write(self, entries: Sequence[Entry]) -> None:
+    def _write(self, entries: Sequence[HistoryEntry]) -> None:
         if entries:
             now = self._plan.made or max(decision.backup.modified for decision in self._plan.decisions)
-            write_entries(self._store, entries, now, self._days)
+            write_history_entries(self._store, entries, now, self._days)
 
-    def _lose(self, error: StorageError) -> None:
+    def _warn_once(self, error: StorageError) -> None:
         if not self._warned:
             self._warned = True
             self._warn(f"reports will have no record of the deleted backups: {error.message}")

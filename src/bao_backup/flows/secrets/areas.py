@@ -11,14 +11,20 @@ import msgspec
 
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import Mount, MountCollector, decompress
-from bao_backup.core.barrier.record_forms import Form, form_of
+from bao_backup.core.barrier.record_forms import RecordForm, classify_record
 from bao_backup.core.barrier.sealed import namespace_prefix
-from bao_backup.core.secrets.areas import PRESET, Area, area_in_mount, area_in_namespace, members_of
+from bao_backup.core.secrets.areas import (
+    BUILT_IN_RECORDS,
+    Area,
+    area_in_mount,
+    area_in_namespace,
+    parse_members,
+)
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.flows.secrets.spill import Sorter
 
 _AUDIT_TABLES = ("core/audit", "core/local-audit")
-_AUDIT = Area("sys/audit/", "the audit devices")
+_AUDIT_AREA = Area("sys/audit/", "the audit devices")
 
 
 class AuditDevice(msgspec.Struct):
@@ -73,12 +79,12 @@ class AreaReader:
         self._namespaces = {
             folder: path for path, folder in mounts.namespaces.items() if path not in gaps.closed
         }
-        self._from_logins = Sorter(keyrings.aes)
+        self._login_members = Sorter(keyrings.aes)
         self.areas: dict[AreaKey, AreaSummary] = {}
         self.audit_devices: dict[tuple[str, str], AuditDevice] = {}
-        self.lacks_audit_devices = False
+        self.audit_table_unreadable = False
 
-    def take(self, mount: Mount | None, path: bytes, value: bytes) -> None:
+    def add_record(self, mount: Mount | None, path: bytes, value: bytes) -> None:
         """Add a non-item record to its area. `mount` is the engine or auth method that it belongs to."""
         folder = mount.engine_folder if mount else namespace_prefix(path)
         namespace = mount.namespace if mount else self._namespaces.get(folder)
@@ -87,55 +93,57 @@ class AreaReader:
         name = path.removeprefix(mount.folder if mount else folder).decode("utf-8", "replace")
         area = area_in_mount(mount, name) if mount else area_in_namespace(name)
         if mount is None and name in _AUDIT_TABLES:
-            area = None if self._take_audit_table(namespace, self._open(path, value)) else _AUDIT
+            area = (
+                None if self._add_audit_table(namespace, self._decrypt_or_raw(path, value)) else _AUDIT_AREA
+            )
         if area is None:
             return
         key = AreaKey(folder, area.path)
-        for member in members_of(area, self._open(path, value)):
+        for member in parse_members(area, self._decrypt_or_raw(path, value)):
             summary = self.areas.setdefault(
                 key, AreaSummary(namespace, (mount.path if mount else "") + area.path, area.title, mount)
             )
-            if name not in PRESET:
+            if name not in BUILT_IN_RECORDS:
                 summary.count += 1
             digest = hashlib.sha256(b"%b\0%b" % (name.encode(), member.content)).digest()
             if member.from_login:
-                self._from_logins.add(digest, msgspec.msgpack.encode(key))
+                self._login_members.add(digest, msgspec.msgpack.encode(key))
             else:
                 summary.digest += int.from_bytes(digest, "big")
 
-    def changed_in(self, newer: AreaReader) -> set[AreaKey]:
+    def changed_areas(self, newer: AreaReader) -> set[AreaKey]:
         """Return the areas that differ in a newer backup."""
         changed = {
             key for key in self.areas.keys() | newer.areas.keys() if self._digest(key) != newer._digest(key)
         }
-        return changed | set(self._lost_in(newer))
+        return changed | set(self._areas_with_lost_members(newer))
 
     def _digest(self, key: AreaKey) -> int:
         return self.areas[key].digest if key in self.areas else 0
 
-    def _lost_in(self, newer: AreaReader) -> Iterator[AreaKey]:
+    def _areas_with_lost_members(self, newer: AreaReader) -> Iterator[AreaKey]:
         """Yield the area of each login-created member that is missing from the newer backup."""
-        newer_digests = (digest for digest, _ in newer._from_logins)
+        newer_digests = (digest for digest, _ in newer._login_members)
         candidate = next(newer_digests, None)
-        for digest, key in self._from_logins:
+        for digest, key in self._login_members:
             while candidate is not None and candidate < digest:
                 candidate = next(newer_digests, None)
             if candidate != digest:
                 yield msgspec.msgpack.decode(key, type=AreaKey)
 
-    def _take_audit_table(self, namespace: str, text: bytes) -> bool:
+    def _add_audit_table(self, namespace: str, plaintext: bytes) -> bool:
         """Add the devices in an audit table. Return whether the table could be parsed."""
         try:
-            devices = msgspec.json.decode(text, type=_AuditTable).entries or []
+            devices = msgspec.json.decode(plaintext, type=_AuditTable).entries or []
         except (ValueError, RecursionError):
-            self.lacks_audit_devices = True
+            self.audit_table_unreadable = True
             return False
-        self.audit_devices |= {(namespace, _AUDIT.path + device.path): device for device in devices}
+        self.audit_devices |= {(namespace, _AUDIT_AREA.path + device.path): device for device in devices}
         return True
 
-    def _open(self, path: bytes, value: bytes) -> bytes:
+    def _decrypt_or_raw(self, path: bytes, value: bytes) -> bytes:
         """Return a record's plaintext, or else its stored bytes: equal bytes still mean equal content."""
         plaintext = self._keyrings.decrypt(path, value)
-        if plaintext is None and form_of(path, value) is Form.BARRIER:
+        if plaintext is None and classify_record(path, value) is RecordForm.BARRIER:
             self._gaps.add(path, value)
         return value if plaintext is None else decompress(plaintext)

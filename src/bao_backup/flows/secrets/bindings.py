@@ -11,27 +11,32 @@ from functools import partial
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import POLICIES, MountCollector, decompress
 from bao_backup.core.secrets.gaps import Gaps
-from bao_backup.core.secrets.identities import ENTITIES, GROUPS, LOCAL_ALIASES, StoredIdentities
+from bao_backup.core.secrets.identities import (
+    ENTITY_FOLDER,
+    GROUP_FOLDER,
+    LOCAL_ALIAS_FOLDER,
+    StoredIdentities,
+)
 from bao_backup.core.secrets.policies import read_policy
 from bao_backup.core.secrets.quotas import QUOTAS, Quota, read_quota
-from bao_backup.flows.barrier.entries import BEHIND_ALL, raise_if_damaged, read_until
+from bao_backup.flows.barrier.entries import END_OF_PATHS, raise_if_damaged, read_until
 from bao_backup.flows.secrets.get import read_folder
 from bao_backup.flows.verify.source import SnapshotSource
 
-_ACCESSOR = re.compile(rb"identity\.entity\.aliases\.([\w-]+)\.")
+_ACCESSOR_PATTERN = re.compile(rb"identity\.entity\.aliases\.([\w-]+)\.")
 #: The type of an engine -> its storage folders that may hold templates, and their paths in the API.
-_TEMPLATES = {
+_TEMPLATE_FOLDERS = {
     "identity": {"oidc_tokens/roles/": "oidc/role/", "oidc_provider/scope/": "oidc/scope/"},
     "pki": {"role/": "roles/"},
     "ssh": {"roles/": "roles/"},
 }
 
 #: Called with a record's name in its folder, and its plaintext, or None if it cannot be decrypted.
-_Reader = Callable[[str, bytes | None], None]
+_RecordHandler = Callable[[str, bytes | None], None]
 
 
 @dataclass
-class Ties:
+class StoredBindings:
     """Everything in a backup that refers to the accessors of its auth methods."""
 
     #: By the path of a namespace.
@@ -44,13 +49,13 @@ class Ties:
     locked_users: Counter[str] = field(default_factory=Counter)
 
 
-def read_ties(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) -> Ties:
+def read_bindings(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) -> StoredBindings:
     """Read the bindings of all open namespaces in one pass. Raises like `raise_if_damaged`."""
-    bindings = Ties()
+    bindings = StoredBindings()
     gaps = Gaps()
-    handlers = dict(_readers(bindings, mounts))
+    handlers = dict(_record_handlers(bindings, mounts))
     folders = sorted(handlers, reverse=True)
-    for path, value in read_until(source, BEHIND_ALL):
+    for path, value in read_until(source, END_OF_PATHS):
         # Records and folders are both sorted, and no folder is in another.
         while folders and path > folders[-1] and not path.startswith(folders[-1]):
             folders.pop()
@@ -73,52 +78,56 @@ def read_quotas(source: SnapshotSource, keyrings: Keyrings) -> list[Quota]:
     return [quota for quota in quotas if quota]
 
 
-def _readers(ties: Ties, mounts: MountCollector) -> Iterator[tuple[bytes, _Reader]]:
+def _record_handlers(
+    bindings: StoredBindings, mounts: MountCollector
+) -> Iterator[tuple[bytes, _RecordHandler]]:
     """Yield each relevant storage folder, with the handler that adds its records to `bindings`."""
     for namespace, folder in mounts.namespaces.items():
-        stored = ties.identities[namespace]
-        yield folder + b"sys/policy/", partial(_take_policy, ties, namespace)
-        yield folder + b"sys/login-mfa/enforcement/", partial(_take_identities, stored, "")
+        stored = bindings.identities[namespace]
+        yield folder + b"sys/policy/", partial(_add_policy, bindings, namespace)
+        yield folder + b"sys/login-mfa/enforcement/", partial(_add_identities, stored, "")
         yield (
             folder + b"sys/login-mfa/method/",
-            partial(_take_templates, ties, f"{namespace}identity/mfa/method/"),
+            partial(_add_templates, bindings, f"{namespace}identity/mfa/method/"),
         )
         yield (
             folder + b"core/login/lockedUsers/",
-            lambda name, _: ties.locked_users.update(name.split("/")[-2:-1]),
+            lambda name, _: bindings.locked_users.update(name.split("/")[-2:-1]),
         )
     for mount in mounts.mounts:
-        for subfolder, api_folder in _TEMPLATES.get(mount.type, {}).items():
+        for subfolder, api_folder in _TEMPLATE_FOLDERS.get(mount.type, {}).items():
             yield (
                 mount.folder + subfolder.encode(),
-                partial(_take_templates, ties, mount.full_path + api_folder),
+                partial(_add_templates, bindings, mount.full_path + api_folder),
             )
         if mount.type == "identity":
-            stored = ties.identities[mount.namespace]
-            for subfolder in (ENTITIES, LOCAL_ALIASES, GROUPS):
-                yield mount.folder + subfolder.encode(), partial(_take_identities, stored, subfolder)
+            stored = bindings.identities[mount.namespace]
+            for subfolder in (ENTITY_FOLDER, LOCAL_ALIAS_FOLDER, GROUP_FOLDER):
+                yield mount.folder + subfolder.encode(), partial(_add_identities, stored, subfolder)
 
 
-def _take_identities(stored: StoredIdentities, buckets: str, _name: str, text: bytes | None) -> None:
+def _add_identities(
+    stored: StoredIdentities, bucket_folder: str, _name: str, plaintext: bytes | None
+) -> None:
     """Add a bucket from `bucket_folder` to `stored`, or an MFA rule if `bucket_folder` is empty."""
     try:
-        if text is None:
+        if plaintext is None:
             stored.unreadable += 1
-        elif buckets:
-            stored.take_bucket(buckets, text)
+        elif bucket_folder:
+            stored.add_bucket(bucket_folder, plaintext)
         else:
-            stored.take_mfa_rule(text)
+            stored.add_mfa_rule(plaintext)
     except ValueError:  # neither Snappy nor protobuf
         stored.unreadable += 1
 
 
-def _take_policy(ties: Ties, namespace: str, name: str, text: bytes | None) -> None:
-    if policy := read_policy(text or b""):
-        ties.identities[namespace].policies[name] = policy["policy"]
-        _take_templates(ties, namespace + POLICIES, name, text)
+def _add_policy(bindings: StoredBindings, namespace: str, name: str, plaintext: bytes | None) -> None:
+    if policy := read_policy(plaintext or b""):
+        bindings.identities[namespace].policies[name] = policy["policy"]
+        _add_templates(bindings, namespace + POLICIES, name, plaintext)
 
 
-def _take_templates(ties: Ties, folder: str, name: str, text: bytes | None) -> None:
+def _add_templates(bindings: StoredBindings, folder: str, name: str, plaintext: bytes | None) -> None:
     """Record this record's API path under each accessor that its templates refer to."""
-    for accessor in {*_ACCESSOR.findall(decompress(text or b""))}:
-        ties.templates[accessor.decode()].append(folder + name)
+    for accessor in {*_ACCESSOR_PATTERN.findall(decompress(plaintext or b""))}:
+        bindings.templates[accessor.decode()].append(folder + name)

@@ -18,10 +18,19 @@ from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
-from bao_backup.core.secrets.fields import UPGRADE
-from bao_backup.core.secrets.item import EXPIRED, Item, in_folder
-from bao_backup.core.secrets.plan import CONFLICT, Action, Failures, Found, Incomplete, Presence, Step, decide
-from bao_backup.core.text import count_in_words
+from bao_backup.core.secrets.fields import UPGRADE_HINT
+from bao_backup.core.secrets.item import EXPIRED_WARNING, Item, skip_if_expired
+from bao_backup.core.secrets.plan import (
+    CONFLICT_REASON,
+    Action,
+    Comparison,
+    Failures,
+    Incomplete,
+    Presence,
+    Step,
+    decide_action,
+)
+from bao_backup.core.text import format_count
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.single_restore import write_unless_changed
@@ -31,18 +40,18 @@ from bao_backup.flows.storage.read import CONCURRENCY
 from bao_backup.ports.secrets import Destination, TemporarySetting
 
 #: The number of capabilities that are checked in one request.
-_RIGHTS_AT_ONCE = 500
+_CAPABILITY_BATCH_SIZE = 500
 #: The maximum number of missing capabilities that an error lists.
-_NAMED = 3
+_MAX_LISTED_CAPABILITIES = 3
 #: The maximum length of each list of unwritten items in the result. Each item is also logged.
-_KEPT = 1000
+_MAX_LISTED_ITEMS = 1000
 #: Seconds between two progress messages.
-_REPORT_EVERY = 5.0
-_AGAIN = "rerun the command to continue; nothing is written twice"
-_UNKNOWN = (
-    f"fields that this version does not support are not restored (see the notes in the plan); {UPGRADE}"
+_PROGRESS_INTERVAL = 5.0
+_RETRY_HINT = "rerun the command to continue; nothing is written twice"
+_UNKNOWN_FIELDS_WARNING = (
+    f"fields that this version does not support are not restored (see the notes in the plan); {UPGRADE_HINT}"
 )
-_OVERWRITE_ALONE = "to restore the backup's value, give its own path with --overwrite"
+_OVERWRITE_HINT = "to restore the backup's value, give its own path with --overwrite"
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -55,11 +64,11 @@ class _Row(msgspec.Struct, array_like=True):
     note: str
 
 
-_WRITE = msgspec.json.Decoder(tuple[Item, Found], float_hook=msgspec.Raw)
-_ROW = msgspec.json.Decoder(_Row)
+_WRITE_DECODER = msgspec.json.Decoder(tuple[Item, Comparison], float_hook=msgspec.Raw)
+_ROW_DECODER = msgspec.json.Decoder(_Row)
 
 
-class ManyRestore:
+class BulkRestore:
     """One restore of many items.
 
     Attributes:
@@ -86,20 +95,20 @@ class ManyRestore:
         self._rows = Sorter(aes)
         #: Stage and name -> the item and its comparison, for each planned write.
         self._writes = Sorter(aes)
-        self._reported = context.clock.monotonic()
-        self._refusals = 0
+        self._last_progress_time = context.clock.monotonic()
+        self._refused_count = 0
         self.counts: dict[Action, int] = dict.fromkeys(Action, 0)
         self.destructive = 0
         self.incomplete = ""
         self.kept = 0
         self._failures = Failures()
-        self._temporary = TemporarySettings((), context.cancellation, self._warn_at_once)
-        self._held = 0
+        self._temporary = TemporarySettings((), context.cancellation, self._warn_immediately)
+        self._held_back_count = 0
         #: The first item that should replace the server's, but cannot, with the reason.
-        self._not_replaced = ""
+        self._first_not_replaced = ""
         self.unsafe = ""
         #: The first item that is skipped because of an unsupported field, with the reason.
-        self._too_new = ""
+        self._first_unsupported = ""
         self.written = 0
         self.refused: list[Step] = []
         self.held_back: list[Step] = []
@@ -133,45 +142,49 @@ class ManyRestore:
             temporary: the mount settings to enable during the writes.
         """
         compared = 0
-        self._temporary = TemporarySettings(temporary, self._context.cancellation, self._warn_at_once)
+        self._temporary = TemporarySettings(temporary, self._context.cancellation, self._warn_immediately)
 
-        def add_to_plan(item: Item, comparison: Found | None) -> None:
+        def add_to_plan(item: Item, comparison: Comparison | None) -> None:
             nonlocal compared
             replaces = overwrite and only.lower() in ("", item.name.lower())
-            action = decide(item, comparison, overwrite=replaces, force=force)
+            action = decide_action(item, comparison, overwrite=replaces, force=force)
             name = item.name.encode()
-            notes = [item.absent] if comparison is None else self._take_notes(item, comparison, action)
+            notes = (
+                [item.absent_reason] if comparison is None else self._collect_notes(item, comparison, action)
+            )
             self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
             if item.unreadable or item.left_out:
                 self._failures.add(item, self._destination.path(item.name))
-                if item.absent.endswith(UPGRADE) and not self._too_new:
-                    self._too_new = f"{self._destination.path(item.name)}: {item.absent}"
+                if item.absent_reason.endswith(UPGRADE_HINT) and not self._first_unsupported:
+                    self._first_unsupported = f"{self._destination.path(item.name)}: {item.absent_reason}"
             elif action.writes:
                 self._writes.add(b"%04d%b" % (item.stage, name), msgspec.json.encode((item, comparison)))
-                self._temporary.expect(self._destination.path(item.name), item.stage)
-            elif action is Action.NOT_ALIVE and item.ends:
-                self._warn(EXPIRED)
+                self._temporary.expect_write(self._destination.path(item.name), item.stage)
+            elif action is Action.NOT_ALIVE and item.deletion_time:
+                self._add_warnings(EXPIRED_WARNING)
             elif comparison is not None and comparison.presence is Presence.KEPT:
                 self.kept += 1
-                if (replaces or comparison.displaced) and not self._not_replaced:
-                    self._not_replaced = f"{self._destination.path(item.name)}: {comparison.note}"
+                if (replaces or comparison.displaced) and not self._first_not_replaced:
+                    self._first_not_replaced = f"{self._destination.path(item.name)}: {comparison.note}"
             compared += 1
-            self._report(f"{compared:,} compared with the server")
+            self._report_progress(f"{compared:,} compared with the server")
 
         if whole_folder:
             now = self._context.clock.now()
-            items = (in_folder(item, now) for item in items)
-        compare = self._destination.look
+            items = (skip_if_expired(item, now) for item in items)
+        compare = self._destination.compare
         cancellation = self._context.cancellation
-        in_parallel(lambda item: None if item.absent else compare(item), items, add_to_plan, cancellation)
+        run_in_parallel(
+            lambda item: None if item.absent_reason else compare(item), items, add_to_plan, cancellation
+        )
         if whole_folder:
             for name in self._destination.names():
                 cancellation.raise_if_cancelled()
                 self._rows.add(name.encode(), b"")
-        self._warn(*self._temporary.plan())
-        self.counts |= Counter(row.action for _, row in self._each_row())
+        self._add_warnings(*self._temporary.plan())
+        self.counts |= Counter(row.action for _, row in self._iter_rows())
         if self.counts[Action.UNREADABLE] or self.counts[Action.LEFT_OUT]:
-            self._warn_of_dependents()
+            self._warn_about_blocked_writes()
 
     @property
     def steps(self) -> Iterable[Step]:
@@ -179,21 +192,23 @@ class ManyRestore:
         path = self._destination.path
         return Repeatable(
             lambda: (
-                Step(action=row.action, path=path(name), note=row.note) for name, row in self._each_row()
+                Step(action=row.action, path=path(name), note=row.note) for name, row in self._iter_rows()
             )
         )
 
-    def check_rights(self) -> None:
+    def check_capabilities(self) -> None:
         """Raise SecretNotWrittenError if the token is missing a capability for any planned write."""
         required = (
-            capability for write in self._each_write() for capability in self._destination.rights(*write)
+            capability
+            for write in self._iter_writes()
+            for capability in self._destination.required_capabilities(*write)
         )
         examples: list[str] = []
         missing_count = 0
-        while batch := [*dict.fromkeys(islice(required, _RIGHTS_AT_ONCE))]:
+        while batch := [*dict.fromkeys(islice(required, _CAPABILITY_BATCH_SIZE))]:
             self._context.cancellation.raise_if_cancelled()
-            missing = self._destination.lacking(batch)
-            examples += map(str, missing[: _NAMED - len(examples)])
+            missing = self._destination.missing_capabilities(batch)
+            examples += map(str, missing[: _MAX_LISTED_CAPABILITIES - len(examples)])
             missing_count += len(missing)
         if missing_count:
             more = f", and {missing_count - len(examples):,} more" if missing_count > len(examples) else ""
@@ -209,49 +224,57 @@ class ManyRestore:
         """
         try:
             with self._temporary.writing():
-                for stage, planned in groupby(self._each_write(), lambda write: write[0].stage):
+                for stage, planned in groupby(self._iter_writes(), lambda write: write[0].stage):
                     self._temporary.begin_stage(stage)
-                    writes = (write for write in planned if not self._hold_back(*write))
-                    in_parallel(self._write, writes, self._count, self._context.cancellation)
+                    writes = (write for write in planned if not self._hold_back_if_blocked(*write))
+                    run_in_parallel(self._write_item, writes, self._record_write, self._context.cancellation)
         except BaoBackupError as error:
-            hint = f"{self._done}; {_AGAIN}"
+            hint = f"{self._progress_summary}; {_RETRY_HINT}"
             raise type(error)(error.doing, error.why, hint=hint) from None
         doing = f"restore {self.path}"
-        if self._refusals:
+        if self._refused_count:
             first = self.refused[0]
-            others = self._refusals - 1
+            others = self._refused_count - 1
             why = f"{first.path}: {first.note}" + (f"; {others:,} more were not written" if others else "")
-            if self._held:
-                why += f"; {count_in_words(self._held, 'dependent item')} held back"
-            raise SecretNotWrittenError(doing, why, hint=f"{self._done}; --dry-run shows what is left")
+            if self._held_back_count:
+                why += f"; {format_count(self._held_back_count, 'dependent item')} held back"
+            raise SecretNotWrittenError(
+                doing, why, hint=f"{self._progress_summary}; --dry-run shows what is left"
+            )
         if self.unsafe:
-            raise SecretNotWrittenError(doing, self.unsafe, hint=self._done)
-        if self._too_new:
-            raise SecretNotWrittenError(doing, self._too_new, hint=self._done)
+            raise SecretNotWrittenError(doing, self.unsafe, hint=self._progress_summary)
+        if self._first_unsupported:
+            raise SecretNotWrittenError(doing, self._first_unsupported, hint=self._progress_summary)
         if unreadable := self.counts[Action.UNREADABLE]:
-            why = f"the backup has no readable value for {count_in_words(unreadable, 'item')}"
-            raise SecretNotWrittenError(doing, why, hint=f"{self._done}; try another backup for the rest")
-        if self._not_replaced:
-            raise SecretNotWrittenError(doing, self._not_replaced, hint=self._done)
+            why = f"the backup has no readable value for {format_count(unreadable, 'item')}"
+            raise SecretNotWrittenError(
+                doing, why, hint=f"{self._progress_summary}; try another backup for the rest"
+            )
+        if self._first_not_replaced:
+            raise SecretNotWrittenError(doing, self._first_not_replaced, hint=self._progress_summary)
         if left_out := self.counts[Action.LEFT_OUT]:
-            why = f"the plan leaves out {count_in_words(left_out, 'item')} (see its notes)"
-            raise SecretNotWrittenError(doing, why, hint=f"{self._done}; bao-backup browse shows the rest")
+            why = f"the plan leaves out {format_count(left_out, 'item')} (see its notes)"
+            raise SecretNotWrittenError(
+                doing, why, hint=f"{self._progress_summary}; bao-backup browse shows the rest"
+            )
         if self.incomplete:
-            raise SecretNotWrittenError(doing, self.incomplete, hint=f"{self._done}; try the previous backup")
+            raise SecretNotWrittenError(
+                doing, self.incomplete, hint=f"{self._progress_summary}; try the previous backup"
+            )
 
-    def _take_notes(self, item: Item, found: Found, action: Action) -> list[str]:
+    def _collect_notes(self, item: Item, comparison: Comparison, action: Action) -> list[str]:
         """Return the notes for an item's row, and update the plan's warnings and counters."""
-        notes = [found.note, item.unknown]
+        notes = [comparison.note, item.unknown]
         if item.unknown:
-            self._warn(_UNKNOWN)
+            self._add_warnings(_UNKNOWN_FIELDS_WARNING)
         if action.writes:
-            notes += [found.loss, found.warning, item.note]
-            if found.loss:
+            notes += [comparison.loss, comparison.warning, item.note]
+            if comparison.loss:
                 self.destructive += 1
-            self._warn(item.plan_warning, found.plan_warning)
-        elif action is Action.NOT_COMPARED and found.replaceable:
-            notes.append(_OVERWRITE_ALONE)
-            if len(self.replaceable) < _KEPT:
+            self._add_warnings(item.plan_warning, comparison.plan_warning)
+        elif action is Action.NOT_COMPARED and comparison.replaceable:
+            notes.append(_OVERWRITE_HINT)
+            if len(self.replaceable) < _MAX_LISTED_ITEMS:
                 self.replaceable.append(self._destination.path(item.name))
         elif action is Action.LEFT_OUT:
             notes.append(item.withheld)
@@ -259,39 +282,39 @@ class ManyRestore:
         return notes
 
     @property
-    def _done(self) -> str:
+    def _progress_summary(self) -> str:
         return f"{self.written:,} of {self.to_write:,} were written"
 
-    def _warn(self, *warnings: str) -> None:
+    def _add_warnings(self, *warnings: str) -> None:
         self.warnings += [text for text in dict.fromkeys(warnings) if text and text not in self.warnings]
 
-    def _warn_of_dependents(self) -> None:
+    def _warn_about_blocked_writes(self) -> None:
         """Warn about each unrestorable item that is certain to hold back planned writes."""
-        causes = Counter(self._failures.holding_back(item) for item, _ in self._each_write())
+        causes = Counter(self._failures.find_blocker(item) for item, _ in self._iter_writes())
         del causes[""]
-        for cause, count in causes.most_common(_KEPT):
-            self._warn(
-                f"{cause} is not restored, which holds back {count_in_words(count, 'write')} of this plan"
+        for cause, count in causes.most_common(_MAX_LISTED_ITEMS):
+            self._add_warnings(
+                f"{cause} is not restored, which holds back {format_count(count, 'write')} of this plan"
             )
 
-    def _warn_at_once(self, text: str) -> None:
-        self._warn(text)
+    def _warn_immediately(self, text: str) -> None:
+        self._add_warnings(text)
         self._context.reporter.report(f"warning: {printable(text)}")
 
-    def _hold_back(self, item: Item, found: Found) -> bool:
+    def _hold_back_if_blocked(self, item: Item, comparison: Comparison) -> bool:
         """If a dependency of the item was not restored, record the item as held back and return True."""
-        if not (cause := self._failures.holding_back(item)):
+        if not (cause := self._failures.find_blocker(item)):
             return False
         path = self._destination.path(item.name)
         note = f"it depends on {cause}, which is not restored"
         self._failures.add(item, path, cause)
-        self._held += 1
-        if self._held <= _KEPT:
+        self._held_back_count += 1
+        if self._held_back_count <= _MAX_LISTED_ITEMS:
             self._context.reporter.report(printable(f"warning: {path} is held back: {note}"))
-            self.held_back.append(_unwritten(found, path, note))
+            self.held_back.append(_unwritten_step(comparison, path, note))
         return True
 
-    def _write(self, write: tuple[Item, Found]) -> str:
+    def _write_item(self, write: tuple[Item, Comparison]) -> str:
         """Write one item. Return why it was not restored, or "". Errors that affect all items are raised."""
         try:
             return write_unless_changed(self._destination, *write)
@@ -299,50 +322,50 @@ class ManyRestore:
             # A policy may deny just one parameter or path. With a sealed server or an expired token, this
             # read fails too.
             try:
-                self._destination.look(write[0])
+                self._destination.compare(write[0])
             except SecretNotWrittenError:
                 raise error from None
             return error.why
 
-    def _count(self, write: tuple[Item, Found], refusal: str) -> None:
+    def _record_write(self, write: tuple[Item, Comparison], failure: str) -> None:
         """Record the outcome of one write. `failure` is empty if it succeeded."""
-        is_partial = isinstance(refusal, Incomplete)
-        if refusal:
+        is_partial = isinstance(failure, Incomplete)
+        if failure:
             item, comparison = write
             path = self._destination.path(item.name)
             if not is_partial:
                 self._failures.add(item, path)
             outcome = "is only partly restored" if is_partial else "is not restored"
-            self._context.reporter.report(f"warning: {printable(path)} {outcome}: {refusal}")
-            self._refusals += 1
-            if self._refusals <= _KEPT:
-                self.refused.append(_unwritten(comparison, path, str(refusal)))
+            self._context.reporter.report(f"warning: {printable(path)} {outcome}: {failure}")
+            self._refused_count += 1
+            if self._refused_count <= _MAX_LISTED_ITEMS:
+                self.refused.append(_unwritten_step(comparison, path, str(failure)))
         else:
             self.written += 1
-        if not refusal or is_partial or refusal.startswith(CONFLICT):
-            self._temporary.count_done(self._destination.path(write[0].name))
-        self._report(self._done)
+        if not failure or is_partial or failure.startswith(CONFLICT_REASON):
+            self._temporary.complete_write(self._destination.path(write[0].name))
+        self._report_progress(self._progress_summary)
 
-    def _each_row(self) -> Iterator[tuple[str, _Row]]:
+    def _iter_rows(self) -> Iterator[tuple[str, _Row]]:
         for name, pairs in groupby(self._rows, key=lambda pair: pair[0]):
             _, row = next(pairs)  # the backup's rows were added first
-            yield name.decode(), _ROW.decode(row) if row else _Row(Action.ONLY_ON_SERVER, "")
+            yield name.decode(), _ROW_DECODER.decode(row) if row else _Row(Action.ONLY_ON_SERVER, "")
 
-    def _each_write(self) -> Iterator[tuple[Item, Found]]:
-        return (_WRITE.decode(value) for _, value in self._writes)
+    def _iter_writes(self) -> Iterator[tuple[Item, Comparison]]:
+        return (_WRITE_DECODER.decode(value) for _, value in self._writes)
 
-    def _report(self, message: str) -> None:
-        if (now := self._context.clock.monotonic()) - self._reported >= _REPORT_EVERY:
-            self._reported = now
+    def _report_progress(self, message: str) -> None:
+        if (now := self._context.clock.monotonic()) - self._last_progress_time >= _PROGRESS_INTERVAL:
+            self._last_progress_time = now
             self._context.reporter.report(message)
 
 
-def _unwritten(found: Found, path: str, why: str) -> Step:
-    action = Action.CREATE if found.presence is Presence.MISSING else Action.OVERWRITE
+def _unwritten_step(comparison: Comparison, path: str, why: str) -> Step:
+    action = Action.CREATE if comparison.presence is Presence.MISSING else Action.OVERWRITE
     return Step(action=action, path=path, note=why)
 
 
-def pause_of(context: RunContext) -> Callable[[float, str], None]:
+def create_backoff(context: RunContext) -> Callable[[float, str], None]:
     """Return a cancellable sleep function for rate limits, which reports each distinct reason once."""
     reported: set[str] = set()
 
@@ -355,8 +378,8 @@ def pause_of(context: RunContext) -> Callable[[float, str], None]:
     return back_off
 
 
-def in_parallel(
-    work: Callable[[T], R], tasks: Iterable[T], take: Callable[[T, R], None], cancellation: Cancellation
+def run_in_parallel(
+    work: Callable[[T], R], tasks: Iterable[T], on_result: Callable[[T, R], None], cancellation: Cancellation
 ) -> None:
     """Run `work` on each task in a thread pool. The calling thread passes results to `on_result` in order.
 
@@ -378,7 +401,7 @@ def in_parallel(
         while len(pending) > max_pending:
             task, future = pending.popleft()
             if (result := future.result()) is not None:
-                take(task, result[0])
+                on_result(task, result[0])
 
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         try:

@@ -8,15 +8,15 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from bao_backup.core.secrets.api_paths import has_names
-from bao_backup.core.secrets.item import differing
+from bao_backup.core.secrets.api_paths import has_named_items
+from bao_backup.core.secrets.item import differing_keys
 from bao_backup.core.secrets.roles import is_auth
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 from bao_backup.flows.secrets.diff import Change, ComparedBackup
 from bao_backup.flows.secrets.get import is_below
 
 #: The token type of an untuned token store. Vault stores it only when it next writes its auth methods.
-_DEFAULT_SERVICE = 3
+_DEFAULT_SERVICE_TOKEN_TYPE = 3
 
 
 class Subject(StrEnum):
@@ -87,16 +87,18 @@ def compare_structure(old: ComparedBackup, new: ComparedBackup, below: str = "")
 def has_path(backup: ComparedBackup, path: str) -> bool:
     """Return whether a path names something in a backup, even if there is no item below it."""
     # These are compared only as a whole, so any path inside them may exist.
-    opaque = [Location(area.namespace, area.path) for area in backup.rest.areas.values() if not area.mount]
+    opaque = [
+        Location(area.namespace, area.path) for area in backup.non_items.areas.values() if not area.mount
+    ]
     opaque += (
         Location(mount.namespace, mount.path)
         for mount in backup.mounts.values()
-        if not has_names(mount) and mount.type != "system"
+        if not has_named_items(mount) and mount.type != "system"
     )
     locations = [
-        *(node.location for node in _nodes(backup).values()),
-        *(Location(area.namespace, area.path) for area in backup.rest.areas.values()),
-        *(Location(mount.namespace, mount.path) for mount in backup.compared.values()),
+        *(node.location for node in _collect_nodes(backup).values()),
+        *(Location(area.namespace, area.path) for area in backup.non_items.areas.values()),
+        *(Location(mount.namespace, mount.path) for mount in backup.compared_mounts.values()),
     ]
     if any(location.contains(path) for location in opaque):
         return True
@@ -105,14 +107,14 @@ def has_path(backup: ComparedBackup, path: str) -> bool:
 
 def _compare_nodes(old: ComparedBackup, new: ComparedBackup) -> Iterator[StructuralChange]:
     """Yield the namespaces, mounts and audit devices that were added, removed, moved or changed."""
-    before = _nodes(old)
-    after = _nodes(new)
+    before = _collect_nodes(old)
+    after = _collect_nodes(new)
     for key, node in (before | after).items():
         subject = node.subject
         location = node.location
         if key in before and key in after:
             moved_from = before[key].location if before[key].location != location else None
-            if changed := differing(before[key].settings, node.settings):
+            if changed := differing_keys(before[key].settings, node.settings):
                 note = f"{node.title}: different {', '.join(changed)}"
                 yield StructuralChange(Change.CHANGED, subject, location, note, moved_from)
             elif moved_from and not node.built_in:
@@ -120,17 +122,17 @@ def _compare_nodes(old: ComparedBackup, new: ComparedBackup) -> Iterator[Structu
             continue
         change = Change.ADDED if key in after else Change.REMOVED
         present_in, missing_from = (new, old) if key in after else (old, new)
-        hidden = subject is Subject.AUDIT_DEVICE and missing_from.rest.lacks_audit_devices
-        if node.built_in or hidden or missing_from.may_hide_in(location.namespace):
+        hidden = subject is Subject.AUDIT_DEVICE and missing_from.non_items.audit_table_unreadable
+        if node.built_in or hidden or missing_from.may_hide_mounts_in(location.namespace):
             continue
-        count = sum(area.count for (folder, _), area in present_in.rest.areas.items() if folder == key)
+        count = sum(area.count for (folder, _), area in present_in.non_items.areas.items() if folder == key)
         note = node.title
         if count and key in present_in.mounts:
-            note += f"; not compared: {count_in_words(count, 'record')}"
+            note += f"; not compared: {format_count(count, 'record')}"
         yield StructuralChange(change, subject, location, note)
 
 
-def _nodes(backup: ComparedBackup) -> dict[bytes, _Node]:
+def _collect_nodes(backup: ComparedBackup) -> dict[bytes, _Node]:
     """Return a backup's namespaces, mounts and audit devices, by a key that survives a move.
 
     The key is the storage folder. Audit devices cannot move, and use their path.
@@ -140,7 +142,7 @@ def _nodes(backup: ComparedBackup) -> dict[bytes, _Node]:
     for path, folder in collector.namespaces.items():
         if path:
             parent, slash, name = path[:-1].rpartition("/")
-            settings = _chosen({"custom_metadata": collector.metadata[path]})
+            settings = _non_empty({"custom_metadata": collector.metadata[path]})
             nodes[folder] = _Node(
                 Subject.NAMESPACE, Location(parent + slash, f"{name}/"), "namespace", settings
             )
@@ -148,36 +150,36 @@ def _nodes(backup: ComparedBackup) -> dict[bytes, _Node]:
         mount = backup.mounts[folder]
         subject = Subject.AUTH_METHOD if is_auth(mount) else Subject.ENGINE
         location = Location(mount.namespace, mount.path)
-        settings = _chosen(entry | entry["config"])
+        settings = _non_empty(entry | entry["config"])
         settings.pop("config", None)
-        if mount.type == "token" and settings.get("token_type") == _DEFAULT_SERVICE:
+        if mount.type == "token" and settings.get("token_type") == _DEFAULT_SERVICE_TOKEN_TYPE:
             del settings["token_type"]
         built_in = mount.is_built_in or mount.type == "token"
         nodes[folder] = _Node(subject, location, f"{mount.type} {subject}", settings, built_in)
-    for (namespace, path), device in backup.rest.audit_devices.items():
+    for (namespace, path), device in backup.non_items.audit_devices.items():
         title = f"{device.type} audit device"
-        settings = _chosen(msgspec.structs.asdict(device))
+        settings = _non_empty(msgspec.structs.asdict(device))
         nodes[(namespace + path).encode()] = _Node(
             Subject.AUDIT_DEVICE, Location(namespace, path), title, settings
         )
     return nodes
 
 
-def _chosen(settings: Mapping[str, Any]) -> dict[str, Any]:
+def _non_empty(settings: Mapping[str, Any]) -> dict[str, Any]:
     """Drop the empty settings, because an upgraded server adds such fields."""
     return {name: value for name, value in settings.items() if value}
 
 
 def _compare_areas(old: ComparedBackup, new: ComparedBackup) -> Iterator[StructuralChange]:
     """Yield a change for each area whose content differs."""
-    for key in old.rest.changed_in(new.rest):
-        before = old.rest.areas.get(key)
-        after = new.rest.areas.get(key)
+    for key in old.non_items.changed_areas(new.non_items):
+        before = old.non_items.areas.get(key)
+        after = new.non_items.areas.get(key)
         area = after or before
         assert area is not None  # noqa: S101 - it differs, so one backup has it
         if not (before and after):
             missing_from = old if after else new
-            if missing_from.may_hide_in(area.namespace):
+            if missing_from.may_hide_mounts_in(area.namespace):
                 continue
         old_count = before.count if before else 0
         new_count = after.count if after else 0

@@ -15,7 +15,7 @@ from bao_backup.core.barrier.mounts import POLICIES, Mount, MountCollector, deco
 from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT, namespace_prefix
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
-from bao_backup.core.secrets.api_paths import has_names
+from bao_backup.core.secrets.api_paths import has_named_items
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.secrets.kv import (
     METADATA,
@@ -23,7 +23,7 @@ from bao_backup.core.secrets.kv import (
     Secret,
     SecretMetadata,
     VersionState,
-    read_data,
+    parse_json_object,
     read_metadata,
     read_version,
     version_path,
@@ -31,11 +31,11 @@ from bao_backup.core.secrets.kv import (
 from bao_backup.core.secrets.policies import read_policy
 from bao_backup.core.secrets.suggestions import describe_similar, similar_mounts, similar_name
 from bao_backup.core.snapshot.entries import Entry
-from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, raise_if_damaged, read_until
+from bao_backup.flows.barrier.entries import END_OF_NAMESPACES, raise_if_damaged, read_until
 from bao_backup.flows.verify.source import SnapshotSource
 
 #: The first storage path after the mounts of the root namespace.
-_BEHIND_ROOT = b"logical/"
+_AFTER_ROOT_MOUNTS = b"logical/"
 
 
 def read_mounts(
@@ -45,7 +45,7 @@ def read_mounts(
 
     The latter reads most of the backup. Closed namespaces and unreadable mounts are added to `gaps`.
     """
-    records = read_until(source, BEHIND_NAMESPACES if everywhere else _BEHIND_ROOT)
+    records = read_until(source, END_OF_NAMESPACES if everywhere else _AFTER_ROOT_MOUNTS)
     return collect_mounts(records, keyrings, gaps or Gaps())
 
 
@@ -61,7 +61,7 @@ def collect_mounts(records: Iterable[Entry], keyrings: Keyrings, gaps: Gaps) -> 
                 undecrypted.append((path, value))
             else:
                 open_prefixes.add(namespace_prefix(path))
-                gaps.unknown += collector.take(path, plaintext)
+                gaps.unknown += collector.add(path, plaintext)
     namespace_by_prefix = {prefix: name for name, prefix in collector.namespaces.items()}
     for path, value in undecrypted:
         prefix = namespace_prefix(path)
@@ -138,15 +138,15 @@ def read_secret(
         return Secret(data, state, metadata)
     if metadata is None or (state is not None and not state.destroyed):
         raise_for_gaps(source, gaps, doing)
-    error = _missing(doing, mount, name, metadata, version)
+    error = _not_found_error(doing, mount, name, metadata, version)
     if metadata is None and not _is_api_path(mount, name):
-        suggestion = find_similar(source, keyrings, mount, name)
+        suggestion = similar_paths_hint(source, keyrings, mount, name)
         if suggestion:
             raise SecretNotInBackupError(doing, error.why, hint=suggestion)
     raise error
 
 
-def find_similar(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str) -> str:
+def similar_paths_hint(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str) -> str:
     """Return a hint with the secrets and folders that resemble a missing `name`, or "".
 
     It also searches the engines with this path in other namespaces, so it reads most of the backup.
@@ -179,7 +179,7 @@ def _is_api_path(mount: Mount, name: str) -> bool:
     return mount.version == 2 and name.startswith(("data/", "metadata/"))
 
 
-def _missing(
+def _not_found_error(
     doing: str, mount: Mount, name: str, metadata: SecretMetadata | None, version: int
 ) -> SecretNotInBackupError:
     if metadata is None:
@@ -192,7 +192,7 @@ def _missing(
             )
         kind = "policy" if mount.is_policies else "secret"
         return SecretNotInBackupError(doing, f"there is no such {kind}", hint=hint)
-    state = metadata.find(version)
+    state = metadata.find_version(version)
     if state is None:
         available = ", ".join(str(listed.version) for listed in metadata.versions)
         why = f"there is no version {version or metadata.current}; available: {available}"
@@ -226,7 +226,7 @@ def _find_value(
         elif metadata is None and path.startswith(mount.folder + METADATA):
             candidate = read_secret_metadata(keyrings, path, value, gaps)
             metadata = candidate if candidate is not None and candidate.name == name else None
-            state = metadata.find(version) if metadata else None
+            state = metadata.find_version(version) if metadata else None
         elif path == mount.folder + SALT and state is not None:
             salt = gaps.decrypt(keyrings, path, value) or b""
             value_path = mount.folder + version_path(salt, name, state.version)
@@ -249,7 +249,7 @@ def read_value(keyrings: Keyrings, record: Entry, gaps: Gaps, *, versioned: bool
     plaintext = gaps.decrypt(keyrings, *record)
     if plaintext is None:
         return None
-    data = read_version(plaintext) if versioned else read_data(decompress(plaintext))
+    data = read_version(plaintext) if versioned else parse_json_object(decompress(plaintext))
     if data is None:
         gaps.unknown += 1
     return data
@@ -310,7 +310,7 @@ def read_folder(source: SnapshotSource, folder: bytes) -> Iterator[Entry]:
             yield entry
 
 
-def locate(
+def locate_mount(
     source: SnapshotSource, keyrings: Keyrings, namespace: str, path: str, warn: Callable[[str], None]
 ) -> tuple[Mount, str]:
     """Return the mount that contains a path in a backup, and the name within that mount.
@@ -337,12 +337,12 @@ def locate(
         raise
 
 
-def check_named(mount: Mount, *, values: bool = True) -> None:
+def require_named_items(mount: Mount, *, values: bool = True) -> None:
     """Raise ConfigurationError unless the mount is a KV engine or the policies.
 
     If `values` is false, every mount with named items is accepted.
     """
-    if not (mount.is_kv or mount.is_policies or (has_names(mount) and not values)):
+    if not (mount.is_kv or mount.is_policies or (has_named_items(mount) and not values)):
         why = f"the engine at {mount.path} is of type {mount.type}, and only KV engines have named secrets"
         hint = f"policies are under {POLICIES}; " if mount.type == "system" else ""
         raise ConfigurationError(

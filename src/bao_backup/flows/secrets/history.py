@@ -12,7 +12,7 @@ from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import POLICIES, MountCollector
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import BREAK_GLASS_KIND, short_name
+from bao_backup.core.catalog.names import BREAK_GLASS_KIND, display_id
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import (
@@ -23,23 +23,23 @@ from bao_backup.core.errors.keys import (
 )
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.secrets.api_paths import has_names
+from bao_backup.core.secrets.api_paths import has_named_items
 from bao_backup.core.secrets.changes import BackupTimes, SecretChange, UnopenedBackup
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import count_in_words
-from bao_backup.flows.attestations.signatures import signer_of
+from bao_backup.core.text import format_count
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.get import find_mount, is_below
-from bao_backup.flows.secrets.path_tracker import Follower
+from bao_backup.flows.secrets.path_tracker import PathTracker
 from bao_backup.flows.secrets.timeline import Timeline
 from bao_backup.flows.storage.read import Readable, read_receipt
-from bao_backup.flows.targets.failover import Copies, read_any
-from bao_backup.flows.verify.source import Recorder, SnapshotSource, open_source
+from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
+from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, open_source
 
 T = TypeVar("T")
 
-_OTHER_KEYS = "for backups from before a rekey, also pass the old keys: the key options can be repeated"
+_OLD_KEYS_HINT = "for backups from before a rekey, also pass the old keys: the key options can be repeated"
 
 
 @dataclass(frozen=True)
@@ -68,7 +68,7 @@ class _Backup:
     stored: StoredBackup
     times: BackupTimes
     #: Its Raft index, if its receipt is known. It orders backups of the same second.
-    index: int = 0
+    raft_index: int = 0
     opened: _Opened | None = None
     error: BaoBackupError | None = None
 
@@ -78,7 +78,7 @@ class HistoryFlow:
     """Builds the history of a path from the backups in a cluster's stores."""
 
     store: Readable
-    recorder: Recorder
+    recorder: DamageRecorder
     #: If not empty, only backups signed by one of these keys are opened.
     trusted: Sequence[PublicKey]
     unseal: Callable[[SnapshotSource], Unsealed]
@@ -86,7 +86,7 @@ class HistoryFlow:
     #: Called for each backup that is not opened, even if the search ends with an error.
     warn: Callable[[str], None]
     #: With several targets: backup key -> its copies, which are read instead of `store`.
-    copies: Mapping[str, Copies] = field(default_factory=dict)
+    copies: Mapping[str, FailoverCopies] = field(default_factory=dict)
 
     def find(self, backups: Sequence[StoredBackup], path: str, *, values: bool = False) -> History:
         """Return the history of `path`, which includes its namespace.
@@ -95,16 +95,16 @@ class HistoryFlow:
         backup has the path, and the newest backup's error if none can be opened.
         """
         oldest_first = self._open_all(backups)
-        tracker = Follower(path)
+        tracker = PathTracker(path)
         newest = next((backup for backup in reversed(oldest_first) if backup.opened), None)
         if newest is not None:
             # Start from the newest mounts, so that a moved engine needs no second round.
-            with _keeping_error(newest):
-                self._read(newest, tracker.look_at)
-            self._warn_of(newest)
+            with _record_error(newest):
+                self._read(newest, tracker.track_root_mounts)
+            self._warn_if_failed(newest)
         while True:
-            tracker.start_again()
-            history = self._walk(oldest_first, tracker, path, values=values)
+            tracker.restart()
+            history = self._build_history(oldest_first, tracker, path, values=values)
             if history is not None:
                 return history
             self.context.reporter.report("an engine was moved to this path: starting over to follow it")
@@ -114,32 +114,32 @@ class HistoryFlow:
 
         The newest is opened first, so that the user is prompted immediately, and for the current keys.
         """
-        entries = [_Backup(stored, BackupTimes.of(stored, None)) for stored in backups]
+        entries = [_Backup(stored, BackupTimes.from_backup(stored, None)) for stored in backups]
         checks: set[KeyCheck] = set()
-        self.context.reporter.report(f"opening {count_in_words(len(entries), 'backup')}")
+        self.context.reporter.report(f"opening {format_count(len(entries), 'backup')}")
         for backup in sorted(entries, key=lambda backup: backup.stored.kind == BREAK_GLASS_KIND):
             self.context.cancellation.raise_if_cancelled()
-            with _keeping_error(backup):
+            with _record_error(backup):
                 checks.update(self._open(backup))
         errors = [backup.error for backup in entries if backup.error is not None]
         if len(errors) == len(entries) and len({error.why for error in errors}) == 1:
             raise errors[0]  # such as wrong keys: report that only once
         entries.reverse()
-        entries.sort(key=lambda backup: (backup.times.latest, backup.index))
+        entries.sort(key=lambda backup: (backup.times.latest, backup.raft_index))
         for backup in entries:
             error = backup.error
             if len(errors) < len(entries) and isinstance(error, KeysRefusedError | KeysUnusableError):
                 why = f"the backup needs different keys ({error.why})"
-                backup.error = type(error)(error.doing, why, hint=_OTHER_KEYS)
-            self._warn_of(backup)
-        for warning in _unused_keys(checks):
+                backup.error = type(error)(error.doing, why, hint=_OLD_KEYS_HINT)
+            self._warn_if_failed(backup)
+        for warning in _wrong_key_warnings(checks):
             self.warn(warning)
         return entries
 
     def _open(self, backup: _Backup) -> tuple[KeyCheck, ...]:
         """Open one backup, trying each of its copies. Return the results of checking the keys."""
         copies = self.copies.get(backup.stored.key)
-        return read_any([copies] if copies else [], lambda: self._unseal(backup))
+        return read_with_failover([copies] if copies else [], lambda: self._unseal(backup))
 
     def _read(self, backup: _Backup, read: Callable[[SnapshotSource, Keyrings], T]) -> T:
         """Read an open backup. If it fails, open and read its next copy."""
@@ -152,22 +152,22 @@ class HistoryFlow:
             assert backup.opened is not None  # noqa: S101 - callers pass only open backups
             return read(*backup.opened)
 
-        return read_any([copies] if copies else [], attempt)
+        return read_with_failover([copies] if copies else [], attempt)
 
     def _unseal(self, backup: _Backup) -> tuple[KeyCheck, ...]:
         """Unseal the current copy of a backup, and set `backup.opened`. Return the key checks."""
         if copies := self.copies.get(backup.stored.key):
             source = copies.open(
-                lambda copy: self._source_of(backup, copy.backup, copy.target.store, copy.target.recorder)
+                lambda copy: self._open_source(backup, copy.backup, copy.target.store, copy.target.recorder)
             )
         else:
-            source = self._source_of(backup, backup.stored, self.store, self.recorder)
+            source = self._open_source(backup, backup.stored, self.store, self.recorder)
         unsealed = self.unseal(source)
         backup.opened = _Opened(source, unsealed.keyrings)
         return unsealed.key_checks
 
-    def _source_of(
-        self, backup: _Backup, copy: StoredBackup, store: Readable, recorder: Recorder
+    def _open_source(
+        self, backup: _Backup, copy: StoredBackup, store: Readable, recorder: DamageRecorder
     ) -> SnapshotSource:
         """Open one copy of a backup, and set the backup's times and Raft index from its receipt.
 
@@ -177,17 +177,19 @@ class HistoryFlow:
         # Read the receipt first: it dates the backup even if the snapshot is lost.
         listed = Stored(key=key, size=copy.size, modified=copy.modified)
         source = open_source(store, listed, self.context, recorder)
-        backup.times = BackupTimes.of(backup.stored, source.receipt)
-        backup.index = source.receipt.snapshot.index if source.receipt else 0
+        backup.times = BackupTimes.from_backup(backup.stored, source.receipt)
+        backup.raft_index = source.receipt.snapshot.index if source.receipt else 0
         source = replace(source, stored=store.head(key))
         if copy.damaged:
             hint = "verify it again with bao-backup verify; secrets get may still read individual secrets"
             raise VerificationError(f"read {source.name}", "the backup is recorded as damaged", hint=hint)
         if self.trusted:
-            signer_of(store, source.receipt or read_receipt(store, key), self.trusted)
+            verify_receipt_signature(store, source.receipt or read_receipt(store, key), self.trusted)
         return source
 
-    def _walk(self, backups: list[_Backup], tracker: Follower, path: str, *, values: bool) -> History | None:
+    def _build_history(
+        self, backups: list[_Backup], tracker: PathTracker, path: str, *, values: bool
+    ) -> History | None:
         """Read the open backups, oldest first, and return the history.
 
         Return None if the tracker discovers an engine that it skipped earlier. The caller must start over.
@@ -200,14 +202,14 @@ class HistoryFlow:
         for number, backup in enumerate(backups, 1):
             contents = None
             if backup.opened is not None:
-                name = short_name(backup.stored.key)
+                name = display_id(backup.stored.key)
                 self.context.reporter.report(f"reading backup {number} of {len(backups)}: {name}")
                 if timeline is None:
                     timeline = Timeline(backup.opened.keyrings.aes, self.context.cancellation, values=values)
-                with _keeping_error(backup):
+                with _record_error(backup):
                     contents = self._read(backup, tracker.read)
-                self._warn_of(backup)
-            if tracker.late:
+                self._warn_if_failed(backup)
+            if tracker.needs_restart:
                 return None
             if contents is None or timeline is None:
                 skipped += 1
@@ -215,7 +217,7 @@ class HistoryFlow:
             timeline.add(backup.stored.key, backup.times, contents, skipped)
             skipped = 0
             newest_mounts = contents.mounts
-            warnings.update(_left_out(newest_mounts, contents.closed, path))
+            warnings.update(_skipped_warnings(newest_mounts, contents.closed, path))
 
         errors = [backup.error for backup in backups if backup.error is not None]
         opened_keys = tuple(backup.stored.key for backup in backups if backup.error is None)
@@ -226,18 +228,20 @@ class HistoryFlow:
         if not changes:
             for warning in sorted(warnings):
                 self.warn(warning)
-            raise _not_found(path, newest_mounts, len(opened_keys), len(errors))
+            raise _not_found_error(path, newest_mounts, len(opened_keys), len(errors))
 
-        not_opened = tuple(_unopened(backup, backup.error) for backup in backups if backup.error is not None)
+        not_opened = tuple(
+            _as_unopened(backup, backup.error) for backup in backups if backup.error is not None
+        )
         return History(opened_keys, not_opened, changes, tuple(sorted(warnings)))
 
-    def _warn_of(self, backup: _Backup) -> None:
+    def _warn_if_failed(self, backup: _Backup) -> None:
         if backup.error is not None:
             self.warn(f"{backup.stored.key} was not opened: {backup.error.reason}: {backup.error.why}")
 
 
 @contextmanager
-def _keeping_error(backup: _Backup) -> Iterator[None]:
+def _record_error(backup: _Backup) -> Iterator[None]:
     """Store an error on `backup` instead of raising it, which makes the backup a gap in the history."""
     try:
         yield
@@ -249,13 +253,13 @@ def _keeping_error(backup: _Backup) -> Iterator[None]:
         backup.opened = None
 
 
-def _unopened(backup: _Backup, error: BaoBackupError) -> UnopenedBackup:
+def _as_unopened(backup: _Backup, error: BaoBackupError) -> UnopenedBackup:
     key = backup.stored.key
     time = backup.times.latest
     return UnopenedBackup(key=key, time=time, reason=error.reason, why=error.why, hint=error.hint)
 
 
-def _unused_keys(checks: set[KeyCheck]) -> Iterator[str]:
+def _wrong_key_warnings(checks: set[KeyCheck]) -> Iterator[str]:
     """Yield warnings about the keys that are wrong for every opened backup.
 
     After a rekey, it is normal for a key to be wrong for some backups.
@@ -267,12 +271,12 @@ def _unused_keys(checks: set[KeyCheck]) -> Iterator[str]:
             yield f"{describe_keys(sorted(wrong), 'wrong')} for every opened backup{scope}"
 
 
-def _left_out(mounts: MountCollector, closed: Iterable[str], path: str) -> Iterator[str]:
+def _skipped_warnings(mounts: MountCollector, closed: Iterable[str], path: str) -> Iterator[str]:
     """Yield a warning for each sealed namespace, and each mount below `path` that has no history."""
     for name in closed:
         yield f"the sealed namespace {name} is skipped; to open it, pass --namespace-keys {name[:-1]}=FILE"
     for mount in (*mounts.mounts, *mounts.auth_mounts):
-        if has_names(mount) or not is_below(mount.full_path, path):
+        if has_named_items(mount) or not is_below(mount.full_path, path):
             continue
         if mount.type == "identity":
             yield (
@@ -283,18 +287,20 @@ def _left_out(mounts: MountCollector, closed: Iterable[str], path: str) -> Itera
             yield f"{mount.full_path} is skipped: history is not available for the type {mount.type}"
 
 
-def _not_found(path: str, mounts: MountCollector, opened: int, others: int) -> BaoBackupError:
+def _not_found_error(
+    path: str, mounts: MountCollector, opened_count: int, unopened_count: int
+) -> BaoBackupError:
     """Return the error for a path without a history. `mounts` are those of the newest opened backup."""
     doing = f"find the history of {path}"
-    why = f"the path is not in the {count_in_words(opened, 'opened backup')}"
-    if others:
-        why += f", but may be in the {count_in_words(others, 'backup')} that could not be opened"
+    why = f"the path is not in the {format_count(opened_count, 'opened backup')}"
+    if unopened_count:
+        why += f", but may be in the {format_count(unopened_count, 'backup')} that could not be opened"
     hint = "check the path and the namespace with bao-backup secrets list, and check --since and --until"
     try:
         mount, name = find_mount(mounts, "", path)
     except SecretNotInBackupError as error:
         return SecretNotInBackupError(doing, f"{why}; in the newest, {error.why}", hint=hint)
-    if not has_names(mount):
+    if not has_named_items(mount):
         why = f"the engine at {mount.full_path} is of type {mount.type}, which has no history"
         return ConfigurationError(doing, why, hint=f"policies are under {POLICIES}")
     if mount.version == 2 and name.startswith(("data/", "metadata/")):

@@ -16,25 +16,30 @@ from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import Mount, MountCollector
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.secrets.gaps import Gaps
-from bao_backup.core.secrets.item import Item, named_alone
+from bao_backup.core.secrets.item import Item, note_if_expired
 from bao_backup.core.secrets.kv import Secret
 from bao_backup.core.secrets.quotas import QUOTAS, read_quota
-from bao_backup.core.secrets.stored_items import engine_settings, living_item, policy_item, secret_item
-from bao_backup.core.snapshot.reader import GZIP, INPUT_SIZE
+from bao_backup.core.secrets.stored_items import (
+    format_engine_settings,
+    policy_item,
+    secret_item,
+    version_item,
+)
+from bao_backup.core.snapshot.reader import GZIP_WBITS, SMALL_STEP_BYTES
 from bao_backup.core.snapshot.tar import read_octal
-from bao_backup.flows.barrier.entries import BEHIND_ALL, raise_if_damaged, read_until
+from bao_backup.flows.barrier.entries import END_OF_PATHS, raise_if_damaged, read_until
 from bao_backup.flows.secrets.areas import AreaReader
 from bao_backup.flows.secrets.diff import engine_folder_of
-from bao_backup.flows.secrets.get import find_similar, raise_for_gaps, read_records, read_secret
+from bao_backup.flows.secrets.get import raise_for_gaps, read_records, read_secret, similar_paths_hint
 from bao_backup.flows.secrets.listing import list_secrets
-from bao_backup.flows.verify.reader import read_chunks, verify_listed
+from bao_backup.flows.verify.reader import read_chunks, verify_after_listing
 from bao_backup.flows.verify.source import SnapshotSource
 
 #: The position of the modification time in a tar header.
-_MTIME = slice(136, 148)
+_TAR_MTIME = slice(136, 148)
 
 #: The areas that are fully or partly restored -> the part that is not.
-_LEFT_OF = {"sys/policies/password/": "", "sys/quotas/": "the quotas of the whole server"}
+_UNRESTORED_PARTS = {"sys/policies/password/": "", "sys/quotas/": "the quotas of the whole server"}
 
 
 def read_item(
@@ -44,8 +49,8 @@ def read_item(
     secret = read_secret(source, keyrings, mount, name, version)
     if mount.is_policies:
         return secret, policy_item(new_name, secret.data, source.context.clock.now())
-    item = living_item(new_name, secret.data, secret.metadata, secret.state)
-    return secret, named_alone(item, source.context.clock.now())
+    item = version_item(new_name, secret.data, secret.metadata, secret.state)
+    return secret, note_if_expired(item, source.context.clock.now())
 
 
 def read_items(
@@ -69,7 +74,7 @@ def read_items(
     doing = f"read {mount.full_path}{folder}"
     listed = list_secrets(source, keyrings, mount, name, gaps, values=True)
     raise_if_damaged(source, gaps)
-    verify_listed(source)
+    verify_after_listing(source)
     for warning in gaps.warnings:
         warn(f"warning: {source.name}: {warning}")
     first_names = [secret.name for secret in islice(listed, 2)]
@@ -79,14 +84,14 @@ def read_items(
             return iter(())
         if first_names:
             raise SecretNotInBackupError(doing, "the path is not a folder", hint="remove --recursive")
-        hint = find_similar(source, keyrings, mount, name)
+        hint = similar_paths_hint(source, keyrings, mount, name)
         hint = hint or "to find the backups that have it, run bao-backup secrets history"
         raise SecretNotInBackupError(doing, "the backup has nothing at this path", hint=hint)
     if first_names[0] == name and not folder.endswith("/"):
         warn(f"warning: {mount.full_path}{name} itself is not in the folder; restore it without --recursive")
     if mount.version == 2 and not (name or enable):
-        _warn_of_configuration(source, keyrings, mount, warn)
-    taken = taken_at(source)
+        _warn_about_engine_settings(source, keyrings, mount, warn)
+    taken = read_snapshot_time(source)
     now = source.context.clock.now()
     return (
         policy_item(secret.name.removeprefix(prefix), secret.fields, now)
@@ -97,32 +102,32 @@ def read_items(
     )
 
 
-def _warn_of_configuration(
+def _warn_about_engine_settings(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, warn: Callable[[str], None]
 ) -> None:
     """Warn that the engine's own settings are not restored. They also affect other secrets."""
     for record in read_records(source, {mount.folder + b"config"}):
-        if settings := engine_settings(keyrings.decrypt(*record) or b""):
+        if settings := format_engine_settings(keyrings.decrypt(*record) or b""):
             warn(
                 f"warning: the engine's own settings are not restored without --enable; "
                 f"{mount.full_path}config had {settings}"
             )
 
 
-def taken_at(source: SnapshotSource) -> datetime:
+def read_snapshot_time(source: SnapshotSource) -> datetime:
     """Return when the snapshot was taken, or a moment later.
 
     The time in its first tar header is preferred, because it comes from the clock that dated the secrets.
     """
     header = b""
-    decompressor = zlib.decompressobj(GZIP)
-    with closing(read_chunks(source, piece=INPUT_SIZE)) as chunks:
+    decompressor = zlib.decompressobj(GZIP_WBITS)
+    with closing(read_chunks(source, max_chunk_bytes=SMALL_STEP_BYTES)) as chunks:
         for chunk in chunks:
-            header += decompressor.decompress(chunk, _MTIME.stop)
-            if len(header) >= _MTIME.stop:
+            header += decompressor.decompress(chunk, _TAR_MTIME.stop)
+            if len(header) >= _TAR_MTIME.stop:
                 break
     now = source.context.clock.now()
-    seconds = read_octal(header[_MTIME])
+    seconds = read_octal(header[_TAR_MTIME])
     if seconds:  # tar rounds to whole seconds
         return datetime.fromtimestamp(seconds + 1, UTC)
     if source.receipt and source.receipt.finished:
@@ -134,7 +139,7 @@ def unrestored_warnings(
     source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector, top: str
 ) -> Iterator[str]:
     """Yield a warning for each namespace at or below `top` that has contents which are not restored."""
-    for namespace, titles in sorted(_titles(source, keyrings, mounts).items()):
+    for namespace, titles in sorted(_unrestored_titles(source, keyrings, mounts).items()):
         if namespace.startswith(top):
             yield (
                 f"warning: not restored in {namespace or 'the root namespace'}: "
@@ -143,16 +148,18 @@ def unrestored_warnings(
             )
 
 
-def _titles(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) -> dict[str, set[str]]:
+def _unrestored_titles(
+    source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector
+) -> dict[str, set[str]]:
     """Return the titles of the areas that are not restored, by namespace, as `secrets diff` shows them."""
     reader = AreaReader(keyrings, mounts, Gaps())
     built_in = {mount.engine_folder: mount for mount in mounts.mounts if mount.is_built_in}
-    for path, value in read_until(source, BEHIND_ALL):
+    for path, value in read_until(source, END_OF_PATHS):
         if not _is_restorable_quota(keyrings, path, value):
-            reader.take(built_in.get(engine_folder_of(path)), path, value)
+            reader.add_record(built_in.get(engine_folder_of(path)), path, value)
     titles = defaultdict[str, set[str]](set)
     for area in reader.areas.values():
-        if area.count and (title := _LEFT_OF.get(area.path, area.title)):
+        if area.count and (title := _UNRESTORED_PARTS.get(area.path, area.title)):
             titles[area.namespace].add(title)
     for namespace, _ in reader.audit_devices:
         titles[namespace].add("the audit devices")

@@ -13,16 +13,16 @@ import msgspec
 
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.secrets.api_paths import api_name, named_prefix, named_records
+from bao_backup.core.secrets.api_paths import find_item_prefix, item_prefixes, record_api_path
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.secrets.kv import (
     METADATA,
     NAME_KEYS,
     SALT,
     SecretMetadata,
-    Stock,
+    ValueStatus,
     metadata_path,
-    read_data,
+    parse_json_object,
     read_metadata,
     read_name_key,
     version_path,
@@ -37,19 +37,19 @@ class ListedSecret(NamedTuple):
     """One entry in the listing of an engine."""
 
     name: str
-    stock: Stock
+    status: ValueStatus
     #: None for an engine without versions.
     metadata: SecretMetadata | None = None
     #: The current value, if it was requested and can be read. For keys and roles: only a digest.
     fields: dict[str, Any] | None = None
 
     def __repr__(self) -> str:
-        return f"ListedSecret({self.name!r}, {self.stock!r})"
+        return f"ListedSecret({self.name!r}, {self.status!r})"
 
 
-_METADATA = msgspec.json.Decoder(SecretMetadata)
+_METADATA_DECODER = msgspec.json.Decoder(SecretMetadata)
 #: A secret in a sorter: its name, its status, and the JSON of its metadata and fields (empty if absent).
-_STORED = msgspec.msgpack.Decoder(tuple[str, Stock, bytes, bytes])
+_ENTRY_DECODER = msgspec.msgpack.Decoder(tuple[str, ValueStatus, bytes, bytes])
 
 
 class EngineReader:
@@ -60,79 +60,79 @@ class EngineReader:
     """
 
     def __init__(
-        self, keyrings: Keyrings, mount: Mount, below: str, gaps: Gaps, found: Sorter, *, values: bool
+        self, keyrings: Keyrings, mount: Mount, below: str, gaps: Gaps, output: Sorter, *, values: bool
     ) -> None:
         self._keyrings = keyrings
         self._mount = mount
         self._below = below
         self._gaps = gaps
-        self._found = found
-        self._values = values
-        self._named = named_records(mount)
+        self._output = output
+        self._keep_values = values
+        self._item_prefixes = item_prefixes(mount)
         self._folder = below.rstrip("/").encode()
         #: The storage prefix of the metadata to read, and the name key with which it may be narrowed.
-        self._names = mount.folder + METADATA
+        self._metadata_prefix = mount.folder + METADATA
         self._name_key: bytes | None = None
-        self._unsalted = Spill(keyrings.aes)
+        self._awaiting_salt = Spill(keyrings.aes)
         #: The metadata sorted by the storage path of its current value, and the next such entry.
-        self._waiting: Iterator[Pair] = iter(())
+        self._awaiting_value: Iterator[Pair] = iter(())
         self._next: Pair | None = None
 
-    def needs(self, first: bytes, last: bytes) -> bool:
+    def needs_range(self, first: bytes, last: bytes) -> bool:
         """Return whether any record between these storage paths is needed. If not, they may be skipped."""
         if self._next is not None and self._next[0] <= last:
             return True
         prefixes = [self._mount.engine_folder + self._folder]
-        if self._named:
-            prefixes = [self._mount.engine_folder + prefix.encode() for prefix in self._named]
+        if self._item_prefixes:
+            prefixes = [self._mount.engine_folder + prefix.encode() for prefix in self._item_prefixes]
         elif self._mount.version == 2:
-            prefixes += [self._mount.folder + NAME_KEYS, self._names, self._mount.folder + SALT]
+            prefixes += [self._mount.folder + NAME_KEYS, self._metadata_prefix, self._mount.folder + SALT]
         return any(first <= prefix <= last or first.startswith(prefix) for prefix in prefixes)
 
-    def take(self, path: bytes, value: bytes) -> None:
+    def feed(self, path: bytes, value: bytes) -> None:
         """Process the next record of the engine."""
-        if self._named:
-            self._take_named(path, value)
+        if self._item_prefixes:
+            self._read_opaque_item(path, value)
         elif (name := self._mount.unversioned_name(path)) is not None:
-            self._take_unversioned(name, path, value)
-        elif path.startswith(self._names):
-            self._take_metadata(path, value)
+            self._read_unversioned(name, path, value)
+        elif path.startswith(self._metadata_prefix):
+            self._read_metadata(path, value)
         elif path == self._mount.folder + NAME_KEYS:
             if not {b"", b".", b".."} & set(self._folder.split(b"/")):  # servers store such names elsewhere
                 self._name_key = read_name_key(self._keyrings.decrypt(path, value) or b"")
         elif path == self._mount.folder + SALT:
-            self._take_salt(self._gaps.decrypt(self._keyrings, path, value) or b"")
+            self._sort_by_value_path(self._gaps.decrypt(self._keyrings, path, value) or b"")
         else:
             while self._next is not None and self._next[0] <= path:
                 if self._next[0] == path:
                     data = read_value(self._keyrings, (path, value), self._gaps, versioned=True)
-                    self._add_versioned(self._next[1], Stock.of(data), data)
+                    self._add_versioned(self._next[1], ValueStatus.from_value(data), data)
                 else:
-                    self._add_versioned(self._next[1], Stock.MISSING)
-                self._next = next(self._waiting, None)
+                    self._add_versioned(self._next[1], ValueStatus.MISSING)
+                self._next = next(self._awaiting_value, None)
 
     def finish(self) -> None:
         """Add the secrets for which no value record was seen."""
-        for metadata in self._unsalted:
-            self._add_versioned(metadata, Stock.MISSING)
+        for metadata in self._awaiting_salt:
+            self._add_versioned(metadata, ValueStatus.MISSING)
         while self._next is not None:
-            self._add_versioned(self._next[1], Stock.MISSING)
-            self._next = next(self._waiting, None)
+            self._add_versioned(self._next[1], ValueStatus.MISSING)
+            self._next = next(self._awaiting_value, None)
 
-    def _take_named(self, path: bytes, value: bytes) -> None:
+    def _read_opaque_item(self, path: bytes, value: bytes) -> None:
         """Add a key, CA, connection or role, with a digest in place of its value."""
-        if (prefix := named_prefix(self._mount, path)) is None:
+        if (prefix := find_item_prefix(self._mount, path)) is None:
             return
         # Vault Enterprise seal-wraps keys. Their names are still readable, so that is not a gap.
         gaps = Gaps()
         text = gaps.decrypt(self._keyrings, path, value)
-        name = api_name(self._mount, prefix, path, text or b"")
+        name = record_api_path(self._mount, prefix, path, text or b"")
         if is_below(name, self._below):
             self._gaps.damaged = self._gaps.damaged or gaps.damaged
             digest = None if text is None else {"digest": hashlib.sha256(text).hexdigest()}
-            self._add(name, Stock.of(digest), b"", digest)
+            self._add(name, ValueStatus.from_value(digest), b"", digest)
 
-    def _take_unversioned(self, name: str, path: bytes, value: bytes) -> None:
+    def _read_unversioned(self, name: str, path: bytes, value: bytes) -> None:
         if not is_below(name, self._below):
             return
         if not self._mount.is_policies:
@@ -141,9 +141,9 @@ class EngineReader:
             return
         else:
             data = read_policy_value(self._keyrings, (path, value), self._gaps)
-        self._add(name, Stock.of(data), b"", data)
+        self._add(name, ValueStatus.from_value(data), b"", data)
 
-    def _take_metadata(self, path: bytes, value: bytes) -> None:
+    def _read_metadata(self, path: bytes, value: bytes) -> None:
         """Queue a secret's metadata if it is below the path. Narrow the metadata prefix if possible."""
         text = self._gaps.decrypt(self._keyrings, path, value)
         if text is None:
@@ -153,42 +153,44 @@ class EngineReader:
             self._gaps.unknown += 1
             return
         if is_below(metadata.name, self._below):
-            self._unsalted.add(msgspec.json.encode(metadata))
+            self._awaiting_salt.add(msgspec.json.encode(metadata))
         if self._name_key is not None:
             # Skip other metadata only if this record confirms that the server encrypts names as we do.
             storage_path = partial(metadata_path, self._keyrings.aes, self._name_key, self._mount.folder)
             if storage_path(metadata.name) == path:
-                self._names = storage_path(self._folder.decode())
+                self._metadata_prefix = storage_path(self._folder.decode())
             self._name_key = None
 
-    def _take_salt(self, salt: bytes) -> None:
+    def _sort_by_value_path(self, salt: bytes) -> None:
         """Sort the queued metadata by the storage paths of the current values, which depend on the salt."""
         by_value = Sorter(self._keyrings.aes)
-        for text in self._unsalted:
-            metadata = _METADATA.decode(text)
+        for text in self._awaiting_salt:
+            metadata = _METADATA_DECODER.decode(text)
             by_value.add(self._mount.folder + version_path(salt, metadata.name, metadata.current), text)
-        self._unsalted = Spill(self._keyrings.aes)
-        self._waiting = iter(by_value)
-        self._next = next(self._waiting, None)
+        self._awaiting_salt = Spill(self._keyrings.aes)
+        self._awaiting_value = iter(by_value)
+        self._next = next(self._awaiting_value, None)
 
-    def _add_versioned(self, metadata: bytes, stock: Stock, data: dict[str, Any] | None = None) -> None:
-        self._add(_METADATA.decode(metadata).name, stock, metadata, data)
+    def _add_versioned(
+        self, metadata: bytes, status: ValueStatus, data: dict[str, Any] | None = None
+    ) -> None:
+        self._add(_METADATA_DECODER.decode(metadata).name, status, metadata, data)
 
-    def _add(self, name: str, stock: Stock, metadata: bytes, data: dict[str, Any] | None) -> None:
-        fields = msgspec.json.encode(data) if self._values and data is not None else b""
-        stored = msgspec.msgpack.encode((name, stock, metadata, fields))
-        self._found.add(self._mount.engine_folder + name.encode(), stored)
+    def _add(self, name: str, status: ValueStatus, metadata: bytes, data: dict[str, Any] | None) -> None:
+        fields = msgspec.json.encode(data) if self._keep_values and data is not None else b""
+        stored = msgspec.msgpack.encode((name, status, metadata, fields))
+        self._output.add(self._mount.engine_folder + name.encode(), stored)
 
 
-def sorted_secrets(found: Sorter) -> Iterator[tuple[bytes, ListedSecret]]:
+def sorted_secrets(sorter: Sorter) -> Iterator[tuple[bytes, ListedSecret]]:
     """Yield (key, secret) from the output of `EngineReader`s. The key is engine folder plus name."""
-    for key, entries in groupby(found, itemgetter(0)):
+    for key, entries in groupby(sorter, itemgetter(0)):
         # During an upgrade to version 2, a name may have both forms. The versioned one counts.
         name, status, metadata, fields = max(
-            (_STORED.decode(entry) for _, entry in entries), key=itemgetter(2)
+            (_ENTRY_DECODER.decode(entry) for _, entry in entries), key=itemgetter(2)
         )
-        decoded = _METADATA.decode(metadata) if metadata else None
-        yield key, ListedSecret(name, status, decoded, read_data(fields) if fields else None)
+        decoded = _METADATA_DECODER.decode(metadata) if metadata else None
+        yield key, ListedSecret(name, status, decoded, parse_json_object(fields) if fields else None)
 
 
 def list_secrets(
@@ -199,7 +201,7 @@ def list_secrets(
     below = below.lower() if mount.is_policies else below  # as servers do
     reader = EngineReader(keyrings, mount, below, gaps, sorter, values=values)
     for path, value in read_folder(source, mount.engine_folder):
-        reader.take(path, value)
+        reader.feed(path, value)
     reader.finish()
     return Repeatable(lambda: (secret for _, secret in sorted_secrets(sorter)))
 
@@ -212,6 +214,6 @@ def list_entries(
     for path, value in read_folder(source, mount.folder):
         name = path[len(mount.folder) :].decode("utf-8", "backslashreplace")
         if name.startswith(below):
-            status = Stock.of(gaps.decrypt(keyrings, path, value))
+            status = ValueStatus.from_value(gaps.decrypt(keyrings, path, value))
             entries.add(msgspec.msgpack.encode((name, status, b"", b"")))
-    return Repeatable(lambda: (ListedSecret(*_STORED.decode(entry)[:2]) for entry in entries))
+    return Repeatable(lambda: (ListedSecret(*_ENTRY_DECODER.decode(entry)[:2]) for entry in entries))

@@ -15,19 +15,19 @@ from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import Mount, MountCollector
 from bao_backup.core.barrier.sealed import namespace_prefix
 from bao_backup.core.errors.keys import KeysUnusableError, SealUnsupportedError
-from bao_backup.core.secrets.api_paths import has_names
+from bao_backup.core.secrets.api_paths import has_named_items
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.snapshot.entries import Entry
-from bao_backup.flows.barrier.entries import raise_if_damaged, skim
+from bao_backup.flows.barrier.entries import raise_if_damaged, read_matching_batches
 from bao_backup.flows.secrets.get import collect_mounts, is_below, read_mounts
 from bao_backup.flows.secrets.listing import EngineReader
 from bao_backup.flows.secrets.spill import Sorter
 from bao_backup.flows.verify.source import SnapshotSource
 
-_LARGE_AREAS = (b"logical/", b"sys/", b"auth/")
+_DATA_FOLDERS = (b"logical/", b"sys/", b"auth/")
 
 
-class Followed(NamedTuple):
+class PathContents(NamedTuple):
     """What one backup holds below the path."""
 
     #: The engines that were read, by their folders.
@@ -39,7 +39,7 @@ class Followed(NamedTuple):
     closed: frozenset[str]
 
 
-class Follower:
+class PathTracker:
     """Tracks the engines that contain the path in any backup.
 
     Attributes:
@@ -50,66 +50,68 @@ class Follower:
         """Track `path`, which includes its namespace and has no leading slash."""
         self._path = path
         #: Folder of a tracked engine -> the path to read, relative to the engine.
-        self._below: dict[bytes, str] = {}
-        self._passed: set[bytes] = set()
+        self._subpaths: dict[bytes, str] = {}
+        self._skipped_engines: set[bytes] = set()
         #: The engines of the previous backup. A backup stores its namespaces too late for a single pass.
-        self._expected: dict[bytes, Mount] | None = None
-        self.late = False
+        self._expected_engines: dict[bytes, Mount] | None = None
+        self.needs_restart = False
 
-    def look_at(self, source: SnapshotSource, keyrings: Keyrings) -> None:
+    def track_root_mounts(self, source: SnapshotSource, keyrings: Keyrings) -> None:
         """Track the root namespace's engines that contain the path. Reads only the start of the backup."""
-        self._expected = self._engines(read_mounts(source, keyrings, everywhere=False))
+        self._expected_engines = self._track_engines(read_mounts(source, keyrings, everywhere=False))
 
-    def read(self, source: SnapshotSource, keyrings: Keyrings) -> Followed:
+    def read(self, source: SnapshotSource, keyrings: Keyrings) -> PathContents:
         """Read and verify a backup, and return what it holds below the path.
 
         A second pass is needed if its engines are not the expected ones. Raises like `read_chunks`, and if
         anything below the path cannot be read.
         """
-        if self._expected is None:
-            self.look_at(source, keyrings)
-        expected = self._expected or {}
-        previous_subpaths = dict(self._below)
+        if self._expected_engines is None:
+            self.track_root_mounts(source, keyrings)
+        expected = self._expected_engines or {}
+        previous_subpaths = dict(self._subpaths)
         mount_gaps = Gaps()
-        mount_records, secrets, gaps = self._pass(source, keyrings, expected)
+        mount_records, secrets, gaps = self._scan(source, keyrings, expected)
         mounts = collect_mounts(mount_records, keyrings, mount_gaps)
         raise_if_damaged(source, mount_gaps)
-        engines = self._engines(mounts)
+        engines = self._track_engines(mounts)
         self._check_mounts(source, mount_gaps, engines)
-        has_new_engines = any(_differs(expected.get(folder), mount) for folder, mount in engines.items())
-        if previous_subpaths != self._below or has_new_engines:
+        has_new_engines = any(
+            _is_unexpected(expected.get(folder), mount) for folder, mount in engines.items()
+        )
+        if previous_subpaths != self._subpaths or has_new_engines:
             del secrets  # frees its memory and its files first
-            _, secrets, gaps = self._pass(source, keyrings, engines)
-        self._expected = engines
+            _, secrets, gaps = self._scan(source, keyrings, engines)
+        self._expected_engines = engines
         all_folders = {mount.engine_folder for mount in (*mounts.mounts, *mounts.auth_mounts)}
-        self._passed |= all_folders - engines.keys()
+        self._skipped_engines |= all_folders - engines.keys()
         raise_if_damaged(source, gaps)
         _raise_if_unreadable(source, gaps)
         closed = frozenset(name for name in mount_gaps.closed if is_below(name, self._path))
-        return Followed(engines, secrets, mounts, closed)
+        return PathContents(engines, secrets, mounts, closed)
 
-    def start_again(self) -> None:
+    def restart(self) -> None:
         """Prepare for another round through the backups."""
-        self.late = False
-        self._expected = None
-        self._passed.clear()
+        self.needs_restart = False
+        self._expected_engines = None
+        self._skipped_engines.clear()
 
-    def _engines(self, mounts: MountCollector) -> dict[bytes, Mount]:
+    def _track_engines(self, mounts: MountCollector) -> dict[bytes, Mount]:
         """Start tracking the `mounts` that contain the path, and return all tracked ones by folder."""
         engines = {}
-        for mount in filter(has_names, (*mounts.mounts, *mounts.auth_mounts, *mounts.policy_mounts)):
+        for mount in filter(has_named_items, (*mounts.mounts, *mounts.auth_mounts, *mounts.policy_mounts)):
             folder = mount.engine_folder
-            subpath = self._below_of(mount)
-            tracked_subpath = self._below.get(folder)
+            subpath = self._subpath_in(mount)
+            tracked_subpath = self._subpaths.get(folder)
             if subpath is not None and (tracked_subpath is None or not is_below(subpath, tracked_subpath)):
-                if folder in self._passed or tracked_subpath is not None:
-                    self.late = True
-                self._below[folder] = subpath if tracked_subpath is None else ""
-            if folder in self._below:
+                if folder in self._skipped_engines or tracked_subpath is not None:
+                    self.needs_restart = True
+                self._subpaths[folder] = subpath if tracked_subpath is None else ""
+            if folder in self._subpaths:
                 engines[folder] = mount
         return engines
 
-    def _below_of(self, mount: Mount) -> str | None:
+    def _subpath_in(self, mount: Mount) -> str | None:
         """Return the path relative to `mount`: "" if it covers the whole mount, None if it is outside."""
         if is_below(mount.full_path, self._path):
             return ""
@@ -120,7 +122,7 @@ class Follower:
 
     def _check_mounts(self, source: SnapshotSource, gaps: Gaps, engines: Mapping[bytes, Mount]) -> None:
         """Raise an error if an engine with the path may be hidden. Its secrets would seem to vanish."""
-        paths = [f"{self._path}/", *(mount.full_path for mount in (self._expected or {}).values())]
+        paths = [f"{self._path}/", *(mount.full_path for mount in (self._expected_engines or {}).values())]
         for name in sorted(gaps.closed):
             if any(path.startswith(name) for path in paths):
                 why = f"the namespace {name} is sealed, and its keys were not provided"
@@ -129,7 +131,7 @@ class Follower:
         if not any(self._path.startswith(mount.full_path[:-1]) for mount in engines.values()):
             _raise_if_unreadable(source, gaps)
 
-    def _pass(
+    def _scan(
         self, source: SnapshotSource, keyrings: Keyrings, engines: Mapping[bytes, Mount]
     ) -> tuple[list[Entry], Sorter, Gaps]:
         """Read all mount records and the secrets of `engines` in one pass. Most batches are skipped."""
@@ -137,7 +139,7 @@ class Follower:
         secrets = Sorter(keyrings.aes)
         gaps = Gaps()
         readers = deque(
-            (folder, EngineReader(keyrings, mount, self._below[folder], gaps, secrets, values=True))
+            (folder, EngineReader(keyrings, mount, self._subpaths[folder], gaps, secrets, values=True))
             for folder, mount in sorted(engines.items())
         )
 
@@ -148,31 +150,31 @@ class Follower:
             """Finish the readers of the engines before `first`, and return whether to read this range."""
             while readers and readers[0][0] < first and not first.startswith(readers[0][0]):
                 readers.popleft()[1].finish()
-            return not _same_area(first, last) or any(
-                reader.needs(first, last) for _, reader in readers_up_to(last)
+            return not _in_same_data_folder(first, last) or any(
+                reader.needs_range(first, last) for _, reader in readers_up_to(last)
             )
 
-        for batch in skim(source, is_range_needed):
-            if not _same_area(batch[0][0], batch[-1][0]):
+        for batch in read_matching_batches(source, is_range_needed):
+            if not _in_same_data_folder(batch[0][0], batch[-1][0]):
                 mount_records += (entry for entry in batch if MountCollector.wants(entry[0]))
             for folder, reader in readers_up_to(batch[-1][0]):
                 for path, value in batch:
                     if path.startswith(folder):
-                        reader.take(path, value)
+                        reader.feed(path, value)
         for _, reader in readers:
             reader.finish()
         return mount_records, secrets, gaps
 
 
-def _same_area(first: bytes, last: bytes) -> bool:
+def _in_same_data_folder(first: bytes, last: bytes) -> bool:
     """Return whether both storage paths are in one data folder of a namespace, which has no mount records."""
     prefix = namespace_prefix(first)
     return any(
-        first.startswith(prefix + folder) and last.startswith(prefix + folder) for folder in _LARGE_AREAS
+        first.startswith(prefix + folder) and last.startswith(prefix + folder) for folder in _DATA_FOLDERS
     )
 
 
-def _differs(expected: Mount | None, mount: Mount) -> bool:
+def _is_unexpected(expected: Mount | None, mount: Mount) -> bool:
     return expected is None or expected.folder != mount.folder
 
 

@@ -8,11 +8,11 @@ from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWritten
 from bao_backup.core.errors.restore import SecretWriteUnknownError
 from bao_backup.core.secrets.item import Item
 from bao_backup.core.secrets.kv import Secret
-from bao_backup.core.secrets.plan import CONFLICT, Action, Found, Presence, Step
+from bao_backup.core.secrets.plan import CONFLICT_REASON, Action, Comparison, Presence, Step
 from bao_backup.ports.secrets import Destination
 
 
-class OneRestore:
+class SingleRestore:
     """The restore of one item. The constructor only reads the server, and may raise SecretNotWrittenError.
 
     Attributes:
@@ -33,23 +33,23 @@ class OneRestore:
         self._item = item
         self.secret = secret
         self.path = destination.path(item.name)
-        if item.absent:
+        if item.absent_reason:
             raise SecretNotInBackupError(
-                f"restore {self.path}", item.absent, hint="secrets get can still read it"
+                f"restore {self.path}", item.absent_reason, hint="secrets get can still read it"
             )
-        comparison = destination.look(item)
+        comparison = destination.compare(item)
         metadata_warning = ""
         # A token that may write only the value still restores it.
         changes = comparison.state.get("changes")
-        if changes and (why := self._why_no_metadata(comparison)):
+        if changes and (why := self._metadata_denial_reason(comparison)):
             metadata_warning = f"the metadata {', '.join(changes)} is not restored: {why}"
             self._item = replace(item, settings=comparison.state["settings"])
-            comparison = destination.look(self._item)
-        self._seen = comparison
+            comparison = destination.compare(self._item)
+        self._comparison = comparison
         self.version: int = comparison.state.get("version", 0)
         self.existed = bool(self.version) or comparison.presence is not Presence.MISSING
         self.deletion: str = comparison.state.get("deletion", "")
-        self.stays: bool = comparison.state.get("stays", False)
+        self.version_survives: bool = comparison.state.get("stays", False)
         notes = (comparison.loss, item.note, item.unknown, comparison.warning, metadata_warning)
         self.warnings = [note for note in (*notes, item.plan_warning, comparison.plan_warning) if note]
         self.earlier_warnings: list[str] = []
@@ -57,7 +57,7 @@ class OneRestore:
         self.counts: dict[Action, int] = dict.fromkeys(Action, 0) | {action: 1}
         self.steps = (Step(action=action, path=self.path, note="; ".join(self.warnings)),)
 
-    def check_rights(self) -> None:
+    def check_capabilities(self) -> None:
         """Do nothing: for a single item, the server checks the capabilities when it is written."""
 
     def write(self) -> None:
@@ -65,49 +65,53 @@ class OneRestore:
 
         Raises SecretNotWrittenError, or SecretWriteUnknownError if the outcome is unknown.
         """
-        failure = write_unless_changed(self._destination, self._item, self._seen)
+        failure = write_unless_changed(self._destination, self._item, self._comparison)
         if failure:
             hint = "check the current secret, and restore again if you still want to"
             raise SecretNotWrittenError(f"write {self.path}", failure, hint=hint)
 
-    def _why_no_metadata(self, found: Found) -> str:
+    def _metadata_denial_reason(self, comparison: Comparison) -> str:
         """Return why the token cannot write the item with its metadata, or "" if it can."""
         try:
-            missing = self._destination.lacking([*self._destination.rights(self._item, found)])
+            missing = self._destination.missing_capabilities(
+                [*self._destination.required_capabilities(self._item, comparison)]
+            )
         except SecretNotWrittenError as error:
             return error.why
         return f"the token lacks {', '.join(map(str, missing))}" if missing else ""
 
 
-def write_unless_changed(destination: Destination, item: Item, seen: Found) -> str:
+def write_unless_changed(destination: Destination, item: Item, planned: Comparison) -> str:
     """Write an item unless it has changed on the server since the `planned` comparison, and read it back.
 
     Return why it was not restored, or "". The item is compared again because check-and-set does not detect
     new metadata or a deletion, and not every engine supports it. Raises SecretWriteUnknownError only if
     neither the response nor reading back shows the outcome.
     """
-    if not seen.guarded and destination.look(item) != seen:
-        return CONFLICT
+    if not planned.guarded and destination.compare(item) != planned:
+        return CONFLICT_REASON
     try:
-        rejection = destination.write(item, seen)
+        rejection = destination.write(item, planned)
     except SecretWriteUnknownError as error:
-        return _find_out(destination, item, seen, error)
+        return _resolve_unknown_write(destination, item, planned, error)
     try:
-        return rejection or destination.read_back(item, seen)
+        return rejection or destination.read_back(item, planned)
     except SecretNotWrittenError as error:
         return f"the server accepted it, but it cannot be read back: {error.why}"
 
 
-def _find_out(destination: Destination, item: Item, seen: Found, error: SecretWriteUnknownError) -> str:
+def _resolve_unknown_write(
+    destination: Destination, item: Item, planned: Comparison, error: SecretWriteUnknownError
+) -> str:
     """Read an item back after a write without a clear response. Returns why it is not restored, or ""."""
     try:
-        current = destination.look(item)
+        current = destination.compare(item)
     except SecretNotWrittenError:
         raise error from None
-    if current.presence is seen.presence is Presence.NOT_COMPARED:
+    if current.presence is planned.presence is Presence.NOT_COMPARED:
         raise error
     if current.presence in (Presence.SAME, Presence.NOT_COMPARED):
         return ""
-    if current.presence is Presence.MISSING or current == seen:
+    if current.presence is Presence.MISSING or current == planned:
         return f"the write failed ({error.why}), and reading it back confirms that; check the server's log"
     raise error

@@ -21,65 +21,65 @@ from bao_backup.core.barrier.aes_gcm import KEY_SIZE, NONCE_SIZE, AesGcm
 from bao_backup.core.errors.base import InternalError
 
 #: The bytes that one list or sorter keeps in memory.
-HELD = 8 << 20
+MAX_BUFFER_BYTES = 8 << 20
 #: Python's memory overhead for one pair.
-_OVERHEAD = 140
+_PAIR_OVERHEAD_BYTES = 140
 #: The size of an encrypted block. A merge holds one block of each file in memory.
-_BLOCK = 32 << 10
+_BLOCK_BYTES = 32 << 10
 #: The number of files that are merged into one.
 _FAN_IN = 32
 
 Pair = tuple[bytes, bytes]
 T = TypeVar("T")
 _KEY = itemgetter(0)
-_PAIRS = msgspec.msgpack.Decoder(list[Pair])
+_PAIRS_DECODER = msgspec.msgpack.Decoder(list[Pair])
 
 
 class Sorter:
     """A stable external merge sort of key-value pairs. It can be iterated any number of times."""
 
-    def __init__(self, aes: AesGcm, held: int = HELD) -> None:
+    def __init__(self, aes: AesGcm, max_buffer_bytes: int = MAX_BUFFER_BYTES) -> None:
         self._aes = aes
-        self._limit = held
-        self._held: list[Pair] = []
-        self._size = 0
+        self._max_buffer_bytes = max_buffer_bytes
+        self._buffer: list[Pair] = []
+        self._buffer_bytes = 0
         self._count = 0
         #: Sorted files, oldest first, each with its merge level.
-        self._runs: list[tuple[int, _File]] = []
+        self._runs: list[tuple[int, _EncryptedFile]] = []
 
     def add(self, key: bytes, value: bytes) -> None:
         """Add a pair. Must not be called during an iteration."""
-        self._held.append((key, value))
+        self._buffer.append((key, value))
         self._count += 1
-        self._size += len(key) + len(value) + _OVERHEAD
-        if self._size > self._limit:
-            self._write()
+        self._buffer_bytes += len(key) + len(value) + _PAIR_OVERHEAD_BYTES
+        if self._buffer_bytes > self._max_buffer_bytes:
+            self._flush()
 
     def __len__(self) -> int:
         return self._count
 
     def __iter__(self) -> Iterator[Pair]:
-        if self._runs and self._held:
-            self._write()  # frees the memory for the consumer
-        self._held.sort(key=_KEY)
-        return heapq.merge(*(file for _, file in self._runs), self._held, key=_KEY)
+        if self._runs and self._buffer:
+            self._flush()  # frees the memory for the consumer
+        self._buffer.sort(key=_KEY)
+        return heapq.merge(*(file for _, file in self._runs), self._buffer, key=_KEY)
 
-    def _write(self) -> None:
+    def _flush(self) -> None:
         """Write the buffer to a sorted file, and merge whenever `_FAN_IN` files have the same level."""
-        self._held.sort(key=_KEY)
-        self._runs.append((0, _File(self._aes, self._held)))
-        self._held = []
-        self._size = 0
+        self._buffer.sort(key=_KEY)
+        self._runs.append((0, _EncryptedFile(self._aes, self._buffer)))
+        self._buffer = []
+        self._buffer_bytes = 0
         while len(self._runs) >= _FAN_IN and self._runs[-_FAN_IN][0] == self._runs[-1][0]:
             merged = heapq.merge(*(file for _, file in self._runs[-_FAN_IN:]), key=_KEY)
-            self._runs[-_FAN_IN:] = [(self._runs[-1][0] + 1, _File(self._aes, merged))]
+            self._runs[-_FAN_IN:] = [(self._runs[-1][0] + 1, _EncryptedFile(self._aes, merged))]
 
 
 class Spill:
     """An append-only list that spills to disk. It can be iterated any number of times."""
 
-    def __init__(self, aes: AesGcm, held: int = HELD) -> None:
-        self._pairs = Sorter(aes, held)
+    def __init__(self, aes: AesGcm, max_buffer_bytes: int = MAX_BUFFER_BYTES) -> None:
+        self._pairs = Sorter(aes, max_buffer_bytes)
 
     def add(self, value: bytes) -> None:
         """Add a value. Must not be called during an iteration."""
@@ -105,17 +105,17 @@ class Repeatable(Generic[T]):
         return any(True for _ in self)
 
 
-class _File:
+class _EncryptedFile:
     """Pairs in an encrypted temporary file. Each file has its own key, so a block's number is its nonce."""
 
     def __init__(self, aes: AesGcm, pairs: Iterable[Pair]) -> None:
         self._cipher = aes.cipher(os.urandom(KEY_SIZE))
-        self._refusal = aes.refusal
+        self._decrypt_error = aes.tag_error
         self._sizes: list[int] = []
-        with _disk():
+        with _translate_disk_errors():
             self._file = tempfile.TemporaryFile()  # noqa: SIM115 - closed when this object is freed
             weakref.finalize(self, self._file.raw.close)  # without flushing: the disk may be full
-            for number, block in enumerate(_blocks(pairs)):
+            for number, block in enumerate(_split_into_blocks(pairs)):
                 ciphertext = self._cipher.encrypt(_nonce(number), msgspec.msgpack.encode(block), None)
                 self._sizes.append(self._file.write(ciphertext))
             self._file.flush()
@@ -123,25 +123,25 @@ class _File:
     def __iter__(self) -> Iterator[Pair]:
         position = 0
         for number, size in enumerate(self._sizes):
-            yield from self._read(number, position, size)
+            yield from self._read_block(number, position, size)
             position += size
 
-    def _read(self, number: int, position: int, size: int) -> list[Pair]:
-        with _disk():
+    def _read_block(self, number: int, position: int, size: int) -> list[Pair]:
+        with _translate_disk_errors():
             ciphertext = os.pread(self._file.fileno(), size, position)
         try:
-            return _PAIRS.decode(self._cipher.decrypt(_nonce(number), ciphertext, None))
-        except self._refusal:
-            raise _failed("the file was changed") from None
+            return _PAIRS_DECODER.decode(self._cipher.decrypt(_nonce(number), ciphertext, None))
+        except self._decrypt_error:
+            raise _spill_error("the file was changed") from None
 
 
-def _blocks(pairs: Iterable[Pair]) -> Iterator[list[Pair]]:
+def _split_into_blocks(pairs: Iterable[Pair]) -> Iterator[list[Pair]]:
     block = []
     size = 0
     for pair in pairs:
         block.append(pair)
-        size += len(pair[0]) + len(pair[1]) + _OVERHEAD
-        if size >= _BLOCK:
+        size += len(pair[0]) + len(pair[1]) + _PAIR_OVERHEAD_BYTES
+        if size >= _BLOCK_BYTES:
             yield block
             block = []
             size = 0
@@ -154,13 +154,13 @@ def _nonce(number: int) -> bytes:
 
 
 @contextmanager
-def _disk() -> Iterator[None]:
+def _translate_disk_errors() -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise _failed((error.strerror or "failed").lower()) from error
+        raise _spill_error((error.strerror or "failed").lower()) from error
 
 
-def _failed(why: str) -> InternalError:
+def _spill_error(why: str) -> InternalError:
     hint = "set TMPDIR to a writable folder with enough space, or pass a more specific path"
     return InternalError("sort the secrets in an encrypted temporary file", why, hint=hint)

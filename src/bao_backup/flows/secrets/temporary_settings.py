@@ -19,7 +19,7 @@ class _Progress:
     unwritten: int = 0
     last_stage: int = 0
     applied: bool = False
-    ended: bool = False
+    finished: bool = False
 
 
 class TemporarySettings:
@@ -28,22 +28,22 @@ class TemporarySettings:
     def __init__(
         self, settings: Sequence[TemporarySetting], cancellation: Cancellation, warn: Callable[[str], None]
     ) -> None:
-        self._all = [_Progress(setting) for setting in settings]
+        self._progress = [_Progress(setting) for setting in settings]
         self._cancellation = cancellation
         self._report = warn
         self._stage = 0
         #: A warning for each setting that could not be reverted.
-        self._stuck: list[str] = []
+        self._revert_failures: list[str] = []
 
-    def expect(self, path: str, stage: int) -> None:
+    def expect_write(self, path: str, stage: int) -> None:
         """Count a write of the plan."""
-        for progress in self._covering(path):
+        for progress in self._progress_for_path(path):
             progress.unwritten += 1
             progress.last_stage = max(stage, progress.last_stage)
 
     def plan(self) -> list[str]:
         """Return the warnings for the plan, once all its writes are counted. Writes nothing."""
-        return [text for progress in self._all for text in progress.setting.plan(progress.unwritten)]
+        return [text for progress in self._progress for text in progress.setting.plan(progress.unwritten)]
 
     @contextmanager
     def writing(self) -> Iterator[None]:
@@ -52,57 +52,57 @@ class TemporarySettings:
         Raises SecretNotWrittenError if one could not be reverted and nothing else has failed.
         """
         try:
-            for progress in self._all:
+            for progress in self._progress:
                 progress.setting.prepare()
             yield
         finally:
-            for progress in self._all:
-                self._end(progress)
-        if self._stuck:
-            raise SecretNotWrittenError("reset a temporary setting", self._stuck[0])
+            for progress in self._progress:
+                self._finish(progress)
+        if self._revert_failures:
+            raise SecretNotWrittenError("reset a temporary setting", self._revert_failures[0])
 
     def begin_stage(self, stage: int) -> None:
         """Revert the settings that are no longer needed, and enable those that this stage needs."""
         self._cancellation.raise_if_cancelled()
         self._stage = stage
-        for progress in self._all:
+        for progress in self._progress:
             if progress.applied and stage > progress.last_stage:
-                self._end(progress)
+                self._finish(progress)
         self._apply_due()
 
-    def count_done(self, path: str) -> None:
+    def complete_write(self, path: str) -> None:
         """Count a write that needs no retry. If it enabled a mount, apply that mount's settings now."""
-        for progress in self._covering(path):
+        for progress in self._progress_for_path(path):
             progress.unwritten -= 1
         self._apply_due()
 
     def _apply_due(self) -> None:
         """Enable each setting that has pending writes, covers the current stage, and whose mount exists."""
-        for progress in self._all:
+        for progress in self._progress:
             setting = progress.setting
             due = progress.unwritten and setting.first_stage <= self._stage <= progress.last_stage
             if due and not progress.applied and setting.is_mounted:
                 progress.applied = True
                 self._warn(setting.apply())
 
-    def _covering(self, path: str) -> Iterator[_Progress]:
-        return (progress for progress in self._all if path.startswith(progress.setting.covers))
+    def _progress_for_path(self, path: str) -> Iterator[_Progress]:
+        return (progress for progress in self._progress if path.startswith(progress.setting.path_prefix))
 
-    def _end(self, progress: _Progress) -> None:
+    def _finish(self, progress: _Progress) -> None:
         """Revert a setting once, unless it must keep clients out of an incomplete restore."""
-        if progress.ended:
+        if progress.finished:
             return
-        progress.ended = True
+        progress.finished = True
         setting = progress.setting
-        if setting.protects and progress.unwritten:
-            self._warn(setting.describe_left("the restore is incomplete"))
+        if setting.blocks_clients and progress.unwritten:
+            self._warn(setting.leftover_warning("the restore is incomplete"))
             return
         try:
             why = setting.revert()
         except BaoBackupError as error:  # it must not hide the error that has ended the writes
             why = error.why
-        if why and (warning := setting.describe_left(why)):
-            self._stuck.append(warning)
+        if why and (warning := setting.leftover_warning(why)):
+            self._revert_failures.append(warning)
             self._warn(warning)
 
     def _warn(self, text: str) -> None:

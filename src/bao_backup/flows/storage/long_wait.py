@@ -6,14 +6,14 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from bao_backup.blocking import Call
+from bao_backup.blocking import BackgroundCall
 from bao_backup.ports import Reporter
 
 MAX_SILENT_SECONDS = 2.0
 
 
 @contextmanager
-def announcing_wait(reporter: Reporter, describe: Callable[[], str]) -> Iterator[None]:
+def report_long_wait(reporter: Reporter, describe: Callable[[], str]) -> Iterator[None]:
     """Report "waiting for" plus the result of `describe` if the `with` block takes long.
 
     Another thread reports it, since the block may be stuck.
@@ -24,9 +24,9 @@ def announcing_wait(reporter: Reporter, describe: Callable[[], str]) -> Iterator
         if not ended.wait(MAX_SILENT_SECONDS):
             reporter.report(f"waiting for {describe()}")
 
-    announcer = Call(announce)
+    announcer = BackgroundCall(announce)
     try:
         yield
     finally:
         ended.set()
-        announcer.has_ended()
+        announcer.wait()

@@ -12,11 +12,11 @@ from typing import Protocol, TypeVar
 
 from bao_backup.core.catalog.names import is_encrypted, receipt_key
 from bao_backup.core.catalog.receipt import (
-    MAXIMUM_RECEIPT_SIZE,
+    MAX_RECEIPT_BYTES,
     Fingerprint,
     Receipt,
     decode_receipt,
-    stored_as,
+    stored_fingerprint,
 )
 from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
@@ -24,12 +24,12 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.age import AGE_MAGIC, Tally, decrypt
+from bao_backup.flows.transfer.age import AGE_MAGIC, StreamMeter, decrypt
 
 #: Held while JSON from a store is decoded, since several threads may read concurrently. msgspec prepares a
 #: type when it is first decoded, and crashes the process if another thread needs it meanwhile (seen with
 #: 0.22.0).
-DECODING = Lock()
+DECODE_LOCK = Lock()
 
 T = TypeVar("T")
 #: The maximum number of requests in flight.
@@ -59,12 +59,12 @@ class Readable(Protocol):
 
 def read_receipt(store: Readable, key: str) -> Receipt:
     """Read the receipt of the backup `key`. Raises ObjectNotFoundError if there is none."""
-    body = read_small(store, receipt_key(key), MAXIMUM_RECEIPT_SIZE)
-    with DECODING:
+    body = read_small(store, receipt_key(key), MAX_RECEIPT_BYTES)
+    with DECODE_LOCK:
         return decode_receipt(body, key)
 
 
-def read_small(store: Readable, key: str, longest: int) -> bytes:
+def read_small(store: Readable, key: str, max_bytes: int) -> bytes:
     """Read an object into memory, stopping as soon as it exceeds `max_bytes`.
 
     The result is then longer than `max_bytes`, so that the caller can detect an oversized object.
@@ -72,7 +72,7 @@ def read_small(store: Readable, key: str, longest: int) -> bytes:
     body = bytearray()
     for chunk in store.get(key):
         body += chunk
-        if len(body) > longest:
+        if len(body) > max_bytes:
             break
     return bytes(body)
 
@@ -105,17 +105,17 @@ def snapshot_chunks(store: Readable, stored: Stored, identities: Sequence[object
     return decrypt(chunks, identities, stored.key) if must_decrypt else chunks
 
 
-def fed_chunks(chunks: Iterable[bytes], reader: ArchiveReader, piece: int = 0) -> Iterator[bytes]:
+def feed_chunks(chunks: Iterable[bytes], reader: ArchiveReader, max_piece_bytes: int = 0) -> Iterator[bytes]:
     """Feed the chunks to `reader` and yield them, split into `max_piece_bytes` pieces unless that is 0."""
     for chunk in chunks:
-        step = piece or len(chunk) or 1
+        step = max_piece_bytes or len(chunk) or 1
         for start in range(0, len(chunk), step):
             part = chunk[start : start + step]
             reader.feed(part)
             yield part
 
 
-def read_whole(store: Readable, stored: Stored, context: RunContext) -> Contents:
+def read_contents_once(store: Readable, stored: Stored, context: RunContext) -> Contents:
     """Read and validate a stored snapshot in one attempt, and return its contents. Raises ArchiveError.
 
     This is for a run that replaces or deletes an invalid object. For a verdict on a backup, use
@@ -123,22 +123,22 @@ def read_whole(store: Readable, stored: Stored, context: RunContext) -> Contents
     """
     reader = ArchiveReader()
     try:
-        deque(fed_chunks(stored_chunks(store, stored, context), reader), maxlen=0)
+        deque(feed_chunks(stored_chunks(store, stored, context), reader), maxlen=0)
         return reader.finish()
     except ArchiveError as error:
         raise type(error)(f"verify {store.location}/{stored.key}", error.why, hint="retry the run") from error
 
 
-def read_back(store: Readable, stored: Stored, context: RunContext) -> Fingerprint:
+def read_fingerprint(store: Readable, stored: Stored, context: RunContext) -> Fingerprint:
     """Read an object back, and return its fingerprint. A plain one is validated; none is decrypted."""
     if not is_encrypted(stored.key):
-        return stored_as(read_whole(store, stored, context))
-    tally = Tally()
+        return stored_fingerprint(read_contents_once(store, stored, context))
+    tally = StreamMeter()
     deque(tally.count(stored_chunks(store, stored, context)), maxlen=0)
     return tally.fingerprint
 
 
-def compare(receipt: Receipt, contents: Contents | Fingerprint) -> None:
+def check_against_receipt(receipt: Receipt, contents: Contents | Fingerprint) -> None:
     """Raise StoredDiffersError if the object differs from the receipt."""
     doing = f"verify {receipt.key} against its receipt"
     if contents.size != receipt.size:
@@ -147,12 +147,12 @@ def compare(receipt: Receipt, contents: Contents | Fingerprint) -> None:
         raise StoredDiffersError(doing, "the SHA-256 does not match the receipt")
 
 
-def concurrently(act: Callable[[str], T], keys: Sequence[str]) -> dict[str, T]:
+def map_concurrently(function: Callable[[str], T], keys: Sequence[str]) -> dict[str, T]:
     """Call `function` for each key in a thread pool, and return the results by key."""
     if len(keys) < 2:
-        return {key: act(key) for key in keys}
+        return {key: function(key) for key in keys}
     # Imported lazily: most runs delete only one backup.
     from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415
 
     with ThreadPoolExecutor(CONCURRENCY) as pool:
-        return dict(zip(keys, pool.map(act, keys), strict=True))
+        return dict(zip(keys, pool.map(function, keys), strict=True))

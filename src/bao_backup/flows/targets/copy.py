@@ -7,20 +7,20 @@ from contextlib import suppress
 
 from bao_backup.core.attestations.predicates import SignedReceipt
 from bao_backup.core.attestations.statement import (
-    MAXIMUM_ATTESTATION_SIZE,
+    MAX_ATTESTATION_BYTES,
     AttestationKind,
     PublicKey,
 )
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import (
-    beside,
+    companion_key_for,
     is_encrypted,
-    named_statements,
     parse_attestation_key,
+    parse_attestation_keys,
     plain_key,
     receipt_key,
 )
-from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt, decode_receipt, encode_receipt
+from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, Receipt, decode_receipt, encode_receipt
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
@@ -29,87 +29,102 @@ from bao_backup.core.errors.storage import (
     StorageError,
 )
 from bao_backup.core.errors.verification import DecryptedDiffersError, StoredDiffersError, VerificationError
-from bao_backup.core.retention.holds import MARKS
+from bao_backup.core.retention.holds import MARK_KINDS
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.attestations.signatures import signer_of
-from bao_backup.flows.attestations.statements import read_statement, record_fallback, record_reading
-from bao_backup.flows.retention.copy_continuity import Arrivals
-from bao_backup.flows.retention.holds import breaks_of
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.attestations.statements import read_attestation, record_fallback, record_verification
+from bao_backup.flows.retention.copy_continuity import CopyContinuity
+from bao_backup.flows.retention.holds import read_breaks
 from bao_backup.flows.retention.release import was_released
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.read import DECODING, compare, read_back, read_receipt, read_small
-from bao_backup.flows.transfer.pipeline import Limit, Proven
+from bao_backup.flows.storage.read import (
+    DECODE_LOCK,
+    check_against_receipt,
+    read_fingerprint,
+    read_receipt,
+    read_small,
+)
+from bao_backup.flows.transfer.pipeline import Throttle, VerifiedStream
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.flows.verify.damage import (
-    WRONG_BYTES,
+    CORRUPTION_ERRORS,
     clear_damage,
-    damage_inside,
+    content_damage_error,
+    find_content_damage,
+    read_damage_mark,
     record_damage,
-    recorded_damage,
     shares_damage,
-    still_bad,
 )
 from bao_backup.flows.verify.reader import read_chunks, read_ciphertext
-from bao_backup.flows.verify.source import Recorder, SnapshotSource
+from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource
 from bao_backup.flows.verify.verify import (
     VerifiedBackup,
     VerifyVerdict,
     failed_verdict,
-    verdicts_of,
+    iter_verdicts,
 )
 from bao_backup.ports import Store
 
 #: Attestations about the stored bytes and their origin. They do not apply to a copy.
-_OF_ONE_STORE: set[str] = {
+_STORE_LOCAL_KINDS: set[str] = {
     AttestationKind.VERIFIED,
     AttestationKind.DAMAGED,
     AttestationKind.FALLBACK,
     AttestationKind.RELAYED,
 }
 #: The kinds that are not added to an existing copy: a user may accept a mark in only one of the stores.
-_NOT_AGAIN = _OF_ONE_STORE | MARKS
+_UNSYNCED_KINDS = _STORE_LOCAL_KINDS | MARK_KINDS
 
 
-def _by_backup(copies: Iterable[StoredBackup]) -> dict[str, StoredBackup]:
+def _good_copies_by_plain_key(copies: Iterable[StoredBackup]) -> dict[str, StoredBackup]:
     """Index the good copies by their keys without the encryption suffix."""
     return {plain_key(copy.key): copy for copy in copies if copy.proven}
 
 
-def missing_statements(
+def missing_attestations(
     backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
 ) -> dict[str, tuple[str, ...]]:
     """Map each backup's key to the keys of its pins and attestations that its good copy is missing."""
-    good_copies = _by_backup(copies)
+    good_copies = _good_copies_by_plain_key(copies)
     missing = {}
     for backup in backups:
         copy = good_copies.get(plain_key(backup.key))
         if not backup.good or copy is None:
             continue
-        expected = (*_without(sorted(backup.attestations), _NOT_AGAIN), *sorted(backup.unknown))
+        expected = (*_exclude_kinds(sorted(backup.attestations), _UNSYNCED_KINDS), *sorted(backup.unknown))
         present = copy.attestations + copy.unknown
-        missing[backup.key] = tuple(key for key in expected if beside(copy.key, key) not in present)
+        missing[backup.key] = tuple(
+            key for key in expected if companion_key_for(copy.key, key) not in present
+        )
     return {backup_key: keys for backup_key, keys in missing.items() if keys}
 
 
-def _without(names: Iterable[str], kinds: Container[str]) -> Iterator[str]:
+def _exclude_kinds(keys: Iterable[str], kinds: Container[str]) -> Iterator[str]:
     """Yield the attestation keys whose kind is not in `kinds`."""
-    for key in names:
+    for key in keys:
         parsed = parse_attestation_key(key)
-        if parsed is not None and parsed.what not in kinds:
+        if parsed is not None and parsed.kind not in kinds:
             yield key
 
 
-def is_same_place(
-    source: Store, copies: Store, backups: Sequence[StoredBackup], there: Sequence[StoredBackup]
+def is_same_store(
+    source: Store,
+    destination: Store,
+    backups: Sequence[StoredBackup],
+    destination_backups: Sequence[StoredBackup],
 ) -> bool:
     """Whether the source and the destination are the same store, judging by location and listing.
 
     The location is not enough: different services may have buckets of the same name. Copies are stored later
     than their originals, so the listings are equal only if they show the same objects.
     """
-    return source.location == copies.location and bool(backups) and tuple(backups) == tuple(there)
+    return (
+        source.location == destination.location
+        and bool(backups)
+        and tuple(backups) == tuple(destination_backups)
+    )
 
 
 class CopyFlow:
@@ -130,21 +145,21 @@ class CopyFlow:
     def __init__(  # noqa: PLR0913 - the last ones are optional
         self,
         source: Store,
-        copies: Store,
+        destination: Store,
         context: RunContext,
         trusted: Sequence[PublicKey] = (),
-        limit: Limit | None = None,
-        recorder: Recorder | None = None,
+        limit: Throttle | None = None,
+        recorder: DamageRecorder | None = None,
         recipients: tuple[str, ...] = (),
-        arrivals: Arrivals | None = None,
+        continuity: CopyContinuity | None = None,
         *,
-        decrypted: Container[str] = (),
+        decrypt_keys: Container[str] = (),
     ) -> None:
-        self._decrypted = decrypted
-        self._arrivals = arrivals
-        self._writer = SnapshotWriter(copies, recipients, context, limit)
+        self._keys_to_decrypt = decrypt_keys
+        self._continuity = continuity
+        self._writer = SnapshotWriter(destination, recipients, context, limit)
         self._source = source
-        self._copies = copies
+        self._destination = destination
         self._context = context
         self._trusted = trusted
         self._recorder = recorder
@@ -152,11 +167,11 @@ class CopyFlow:
     def sweep(self, prefix: str) -> None:
         """Remove unfinished uploads of killed runs from the destination. A failure is only reported."""
         try:
-            self._copies.sweep(prefix)
+            self._destination.sweep(prefix)
         except (StorageError, InternalError) as error:
             self._context.reporter.report(f"cannot remove unfinished uploads of killed runs: {error.why}")
 
-    def changed(
+    def find_size_mismatches(
         self, backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
     ) -> Iterator[VerifiedBackup]:
         """Yield a failed verdict for each backup whose listed size differs from its good copy's."""
@@ -164,12 +179,12 @@ class CopyFlow:
         for backup in backups:
             key = backup.key
             size = copy_sizes.get(key, backup.size)
-            if backup.good and size != backup.size and not self._encrypted_apart(backup, size):
+            if backup.good and size != backup.size and not self._is_separately_encrypted(backup, size):
                 why = f"the backup has {backup.size} bytes and its copy has {size}: one of them was modified"
                 hint = "run bao-backup verify in both targets, then copy the good one over the damaged one"
                 yield failed_verdict(key, StoredDiffersError(f"match {key} with its copy", why, hint=hint))
 
-    def _encrypted_apart(self, backup: StoredBackup, size: int) -> bool:
+    def _is_separately_encrypted(self, backup: StoredBackup, copy_size: int) -> bool:
         """Whether a backup and its copy are different encryptions of the same snapshot.
 
         No two encryptions are identical, so the sizes may differ. Each must match its own receipt.
@@ -177,40 +192,42 @@ class CopyFlow:
         if is_encrypted(backup.key):
             with suppress(ObjectNotFoundError, VerificationError):
                 original = read_receipt(self._source, backup.key)
-                copy = read_receipt(self._copies, backup.key)
-                return original.size == backup.size and copy.size == size and original.plain == copy.plain
+                copy = read_receipt(self._destination, backup.key)
+                return (
+                    original.size == backup.size and copy.size == copy_size and original.plain == copy.plain
+                )
         return False
 
     def copy_all(self, backups: Sequence[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Copy the backups, and yield a verdict for each, except those that retention deleted meanwhile."""
-        for verified in verdicts_of(self._in_order(backups), self.copy):
+        for verified in iter_verdicts(self._copy_order(backups), self.copy):
             if verified.reason != ObjectNotFoundError.reason or self._has_receipt(verified.key):
                 yield verified
 
-    def _in_order(self, backups: Sequence[StoredBackup]) -> Sequence[StoredBackup]:
+    def _copy_order(self, backups: Sequence[StoredBackup]) -> Sequence[StoredBackup]:
         """Order the backups newest first, since time may run out, but oldest first across a loss or fork.
 
         The mark then lands on the first backup after the break, and every later one finds its predecessor. A
         fallback's marks are not copied, so its backups always go oldest first.
         """
-        if len(backups) < 2 or self._arrivals is None:
+        if len(backups) < 2 or self._continuity is None:
             return backups
         has_break = any(backup.marked or backup.taken_by_fallback for backup in backups)
         if not has_break:
             with suppress(StorageError, VerificationError):  # copying it fails again, and reports the error
                 newest = read_receipt(self._source, backups[0].key)
-                has_break = bool(self._arrivals.missing_marks(newest))
+                has_break = bool(self._continuity.missing_marks(newest))
         return backups[::-1] if has_break else backups
 
-    def copy_statements(
-        self, late: Mapping[str, Iterable[str]], copies: Iterable[StoredBackup] = ()
+    def copy_attestations(
+        self, missing: Mapping[str, Iterable[str]], copies: Iterable[StoredBackup] = ()
     ) -> Iterator[VerifiedBackup]:
         """Copy what `missing_attestations` found, except pins that a user released on the `copies`.
 
         Yields a verdict only for a backup with a failure.
         """
-        good_copies = _by_backup(copies)
-        for key, names in late.items():
+        good_copies = _good_copies_by_plain_key(copies)
+        for key, names in missing.items():
             self._context.cancellation.raise_if_cancelled()
             copy = good_copies.get(plain_key(key))
             copy_key = copy.key if copy else key
@@ -218,12 +235,12 @@ class CopyFlow:
             try:
                 for name in names:
                     with suppress(ObjectNotFoundError):  # deleted since the LIST
-                        if not was_released(self._source, self._copies, name, existing_keys):
-                            self._copy_statement(name, copy_key)
+                        if not was_released(self._source, self._destination, name, existing_keys):
+                            self._copy_attestation(name, copy_key)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
 
-    def copy_damage(
+    def propagate_damage(
         self, backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
     ) -> Iterator[VerifiedBackup]:
         """Mark good copies with the damage that `prove` or a drill found in their originals.
@@ -231,7 +248,7 @@ class CopyFlow:
         Yields their verdicts. Corrupt bytes affect only one store. Any other damage is in the snapshot, and
         so in every copy of it.
         """
-        good_copies = _by_backup(copies)
+        good_copies = _good_copies_by_plain_key(copies)
         for backup in backups:
             key = backup.key
             if not backup.damaged or plain_key(key) not in good_copies:
@@ -239,19 +256,23 @@ class CopyFlow:
             self._context.cancellation.raise_if_cancelled()
             try:
                 original = self._open(self._source, key)
-                copy = self._open(self._copies, good_copies[plain_key(key)].key)
-                damaged = damage_inside(original)
+                copy = self._open(self._destination, good_copies[plain_key(key)].key)
+                damaged = find_content_damage(original)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
                 continue
             if damaged and shares_damage(damaged, original.receipt, copy.receipt):
-                yield failed_verdict(key, record_damage(copy, still_bad(copy, damaged), damaged.reason))
+                yield failed_verdict(
+                    key, record_damage(copy, content_damage_error(copy, damaged), damaged.reason)
+                )
 
     def _open(self, store: Store, key: str) -> SnapshotSource:
         return SnapshotSource(store, store.head(key), self._context, read_receipt(store, key))
 
-    def _copy_statement(self, name: str, copy: str) -> None:
-        self._write(beside(copy, name), read_small(self._source, name, MAXIMUM_ATTESTATION_SIZE))
+    def _copy_attestation(self, name: str, copy_key: str) -> None:
+        self._write_small(
+            companion_key_for(copy_key, name), read_small(self._source, name, MAX_ATTESTATION_BYTES)
+        )
 
     def _has_receipt(self, key: str) -> bool:
         """Whether the backup's receipt is still in the source. Retention deletes the receipt first."""
@@ -268,142 +289,147 @@ class CopyFlow:
         copy. Also raises UntrustedBackupError and StorageError.
         """
         key = backup.key
-        body = read_small(self._source, receipt_key(key), MAXIMUM_RECEIPT_SIZE)
-        with DECODING:
+        body = read_small(self._source, receipt_key(key), MAX_RECEIPT_BYTES)
+        with DECODE_LOCK:
             receipt = decode_receipt(body, key)
         if self._trusted:
-            signer_of(self._source, receipt, self._trusted)
+            verify_receipt_signature(self._source, receipt, self._trusted)
         if self._writer.recipients and not receipt.encryption:
-            self._encrypt(backup, receipt)
-        elif key in self._decrypted and not self._is_signed_encrypted(backup):
-            self._decrypt(backup, receipt)
+            self._copy_encrypting(backup, receipt)
+        elif key in self._keys_to_decrypt and not self._is_signed_encrypted(backup):
+            self._copy_decrypting(backup, receipt)
         else:
             self._record_relay(backup, key, receipt)
-            existing = self._head_of_copy(key)
-            if existing is None or not self._confirm(receipt, existing):
-                self._send(receipt)
+            existing = self._head_in_destination(key)
+            if existing is None or not self._verify_copy(receipt, existing):
+                self._upload(receipt)
                 # The object that it replaced may be recorded as damaged.
                 if existing is not None:
-                    self._confirm_sent(receipt)
-            self._accompany(backup, receipt)
-            self._write(receipt_key(key), body)
+                    self._verify_upload(receipt)
+            self._write_companions(backup, receipt)
+            self._write_small(receipt_key(key), body)
         return VerifiedBackup(key=key, verdict=VerifyVerdict.COPIED, size=receipt.size, sha256=receipt.sha256)
 
-    def _accompany(self, backup: StoredBackup, receipt: Receipt) -> None:
+    def _write_companions(self, backup: StoredBackup, receipt: Receipt) -> None:
         """Write the attestations and marks that a copy needs before its `receipt` makes it count."""
         # Write `relayed` again: during the upload, a prune may have deleted it as an orphan.
         self._record_relay(backup, receipt.key, receipt)
-        for name in (*_without(backup.attestations, _OF_ONE_STORE), *backup.unknown):
-            self._copy_statement(name, receipt.key)
-        if self._arrivals is not None:
-            self._arrivals.admit(backup, receipt, breaks_of(self._source, backup))
+        for name in (*_exclude_kinds(backup.attestations, _STORE_LOCAL_KINDS), *backup.unknown):
+            self._copy_attestation(name, receipt.key)
+        if self._continuity is not None:
+            self._continuity.admit(backup, receipt, read_breaks(self._source, backup))
 
     def _record_relay(self, backup: StoredBackup, key: str, receipt: Receipt) -> None:
         """Attest that an unsigned backup came from a fallback. Only then may a later copy replace it."""
         if backup.relayed:
             record_fallback(
-                self._copies, AttestationKind.RELAYED, key, receipt, receipt.finished or backup.taken
+                self._destination, AttestationKind.RELAYED, key, receipt, receipt.finished or backup.taken
             )
 
-    def _send(self, receipt: Receipt) -> tuple[Stored, Contents]:
+    def _upload(self, receipt: Receipt) -> tuple[Stored, Contents]:
         self._context.reporter.report(
-            f"copying {self._source.location}/{receipt.key} to {self._copies.location}"
+            f"copying {self._source.location}/{receipt.key} to {self._destination.location}"
         )
         write = self._writer.write_ciphertext if receipt.encryption else self._writer.write
-        return write(receipt.key, lambda: self._read(receipt))
+        return write(receipt.key, lambda: self._read_original(receipt))
 
-    def _confirm_sent(self, receipt: Receipt, *ruled_out: type[VerificationError]) -> None:
-        if not self._confirm(receipt, self._copies.head(receipt.key), *ruled_out):
+    def _verify_upload(self, receipt: Receipt, *ruled_out: type[VerificationError]) -> None:
+        if not self._verify_copy(receipt, self._destination.head(receipt.key), *ruled_out):
             raise ObjectChangedError(f"copy {receipt.key}", "the new copy differs from the uploaded data")
 
-    def _encrypt(self, backup: StoredBackup, original: Receipt) -> None:
+    def _copy_encrypting(self, backup: StoredBackup, original: Receipt) -> None:
         """Store an encrypted copy of a plain backup.
 
         No two encryptions are identical, so an existing object is replaced, together with its receipt.
         """
         key = self._writer.key_for(original.key)
-        existing = self._head_of_copy(key)
-        existing_receipt = self._head_of_copy(receipt_key(key))
+        existing = self._head_in_destination(key)
+        existing_receipt = self._head_in_destination(receipt_key(key))
         if existing_receipt is not None:
-            if read_receipt(self._copies, key).before_encryption() != original:
+            if read_receipt(self._destination, key).before_encryption() != original:
                 raise ObjectExistsError(
                     f"copy {original.key}", "the target has a different receipt for this backup"
                 )
             if existing:
-                copy = self._open(self._copies, key)
-                damaged = damage_inside(copy)
+                copy = self._open(self._destination, key)
+                damaged = find_content_damage(copy)
                 if damaged and damaged.reason != DecryptedDiffersError.reason:
-                    raise still_bad(copy, damaged)
+                    raise content_damage_error(copy, damaged)
         self._record_relay(backup, key, original)
-        uploaded, contents = self._send(original)
+        uploaded, contents = self._upload(original)
         receipt = original.of_object(contents)
-        self._accompany(backup, receipt)
-        head = self._copies.head(key)
-        if head.etag != uploaded.etag and read_back(self._copies, head, self._context) != receipt.stored:
+        self._write_companions(backup, receipt)
+        head = self._destination.head(key)
+        if (
+            head.etag != uploaded.etag
+            and read_fingerprint(self._destination, head, self._context) != receipt.stored
+        ):
             raise ObjectChangedError(f"copy {original.key}", "another run has replaced the new copy")
-        existing_receipt = self._head_of_copy(receipt_key(key))  # a concurrent run may have written one
+        existing_receipt = self._head_in_destination(
+            receipt_key(key)
+        )  # a concurrent run may have written one
         if existing_receipt:
-            self._copies.replace(existing_receipt, encode_receipt(receipt))
+            self._destination.replace(existing_receipt, encode_receipt(receipt))
         else:
-            self._write(receipt_key(key), encode_receipt(receipt))
+            self._write_small(receipt_key(key), encode_receipt(receipt))
         if existing or existing_receipt:
-            self._confirm_sent(receipt, DecryptedDiffersError)
+            self._verify_upload(receipt, DecryptedDiffersError)
 
     def _is_signed_encrypted(self, backup: StoredBackup) -> bool:
         """Whether the backup's signature covers the encrypted object, and so would not fit a plain copy."""
-        names = named_statements(backup.attestations, {AttestationKind.TAKEN})
-        return any(read_statement(self._source, name, SignedReceipt).of_encrypted for name in names)
+        names = parse_attestation_keys(backup.attestations, {AttestationKind.TAKEN})
+        return any(read_attestation(self._source, name, SignedReceipt).subject_is_encrypted for name in names)
 
-    def _decrypt(self, backup: StoredBackup, encrypted: Receipt) -> None:
+    def _copy_decrypting(self, backup: StoredBackup, encrypted: Receipt) -> None:
         """Store a plaintext copy of an encrypted backup. The destination may still have its receipt."""
         plain = encrypted.before_encryption()
-        existing = self._head_of_copy(plain.key)
-        existing_receipt = self._head_of_copy(receipt_key(plain.key))
-        if existing_receipt is not None and read_receipt(self._copies, plain.key) != plain:
+        existing = self._head_in_destination(plain.key)
+        existing_receipt = self._head_in_destination(receipt_key(plain.key))
+        if existing_receipt is not None and read_receipt(self._destination, plain.key) != plain:
             raise ObjectExistsError(
                 f"copy {encrypted.key}", "the target has a different receipt for this backup"
             )
         self._record_relay(backup, plain.key, plain)
-        if existing is None or not self._confirm(plain, existing):
+        if existing is None or not self._verify_copy(plain, existing):
             origin = f"{self._source.location}/{encrypted.key}"
-            self._context.reporter.report(f"decrypting {origin} into {self._copies.location}")
-            self._writer.write(plain.key, lambda: self._read_snapshot(self._source_of(encrypted)))
+            self._context.reporter.report(f"decrypting {origin} into {self._destination.location}")
+            self._writer.write(plain.key, lambda: self._read_snapshot(self._open_original(encrypted)))
             if existing or existing_receipt:  # it may be recorded as damaged
-                self._confirm_sent(plain)
-        self._accompany(backup, plain)
+                self._verify_upload(plain)
+        self._write_companions(backup, plain)
         if existing_receipt is None:
-            self._write(receipt_key(plain.key), encode_receipt(plain))
+            self._write_small(receipt_key(plain.key), encode_receipt(plain))
 
-    def _head_of_copy(self, key: str) -> Stored | None:
+    def _head_in_destination(self, key: str) -> Stored | None:
         try:
-            return self._copies.head(key)
+            return self._destination.head(key)
         except ObjectNotFoundError:
             return None
 
-    def _confirm(self, receipt: Receipt, stored: Stored, *ruled_out: type[VerificationError]) -> bool:
+    def _verify_copy(self, receipt: Receipt, stored: Stored, *ruled_out: type[VerificationError]) -> bool:
         """Read the copy back, and return whether it matches the receipt.
 
         An existing copy may, if a run was killed before it wrote the receipt. A match clears `damaged` marks
         for corrupt bytes and for `ruled_out`. Raises VerificationError if other damage is recorded.
         """
         try:
-            compare(receipt, read_back(self._copies, stored, self._context))
+            check_against_receipt(receipt, read_fingerprint(self._destination, stored, self._context))
         except (ObjectNotFoundError, VerificationError):
             return False
-        copy = SnapshotSource(self._copies, stored, self._context, receipt)
-        if damaged := clear_damage(copy, *WRONG_BYTES, *ruled_out):
-            raise still_bad(copy, damaged)
-        if recorded_damage(copy):  # the credentials for copies may not delete the mark
+        copy = SnapshotSource(self._destination, stored, self._context, receipt)
+        if damaged := clear_damage(copy, *CORRUPTION_ERRORS, *ruled_out):
+            raise content_damage_error(copy, damaged)
+        if read_damage_mark(copy):  # the credentials for copies may not delete the mark
             now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead
-            record_reading(self._copies, stored, receipt.sha256, now)
+            record_verification(self._destination, stored, receipt.sha256, now)
         return True
 
-    def _read(self, receipt: Receipt) -> Proven:
+    def _read_original(self, receipt: Receipt) -> VerifiedStream:
         """Yield the backup's chunks, then its contents.
 
         The upload completes only if they match the receipt.
         """
-        source = self._source_of(receipt)
+        source = self._open_original(receipt)
         if receipt.encryption:
             yield from read_ciphertext(source)
             size, sha256 = receipt.plain
@@ -417,19 +443,19 @@ class CopyFlow:
         else:
             yield from self._read_snapshot(source)
 
-    def _source_of(self, receipt: Receipt) -> SnapshotSource:
+    def _open_original(self, receipt: Receipt) -> SnapshotSource:
         stored = self._source.head(receipt.key)
         return SnapshotSource(self._source, stored, self._context, receipt, self._recorder)
 
-    def _read_snapshot(self, source: SnapshotSource) -> Proven:
-        reader = ArchiveReader(counted=False)
+    def _read_snapshot(self, source: SnapshotSource) -> VerifiedStream:
+        reader = ArchiveReader(with_inventory=False)
         yield from read_chunks(source, reader)
         yield reader.finish()
 
-    def _write(self, name: str, body: bytes) -> None:
+    def _write_small(self, key: str, body: bytes) -> None:
         """Write a small object to the destination. An identical existing object is not an error."""
         try:
-            self._copies.create(name, body)
+            self._destination.create(key, body)
         except ObjectExistsError:
-            if read_small(self._copies, name, len(body)) != body:
+            if read_small(self._destination, key, len(body)) != body:
                 raise

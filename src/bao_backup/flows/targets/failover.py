@@ -15,18 +15,18 @@ from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import ObjectChangedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError, VerificationError
-from bao_backup.flows.catalog.latest_checks import Fork, Replacement
+from bao_backup.flows.catalog.latest_checks import ClusterReplacement, Fork
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.targets.listings import ListedTarget
-from bao_backup.flows.verify.reader import verify_listed
+from bao_backup.flows.verify.reader import verify_after_listing
 from bao_backup.flows.verify.source import SnapshotSource, find_object, open_source
 
 T = TypeVar("T")
 
-_REPAIRABLE = (ArchiveError, StoredDiffersError, ObjectNotFoundError)
+_REPAIRABLE_ERRORS = (ArchiveError, StoredDiffersError, ObjectNotFoundError)
 
 
-class Found(NamedTuple):
+class BackupCopy(NamedTuple):
     """A backup in one target."""
 
     target: ListedTarget
@@ -34,16 +34,16 @@ class Found(NamedTuple):
     #: For a failover copy: the receipt that was compared with the original's.
     receipt: Receipt | None = None
     #: For a failover copy: whether a trusted target or a trusted key confirms its digest.
-    vouched: bool = True
+    digest_confirmed: bool = True
 
-    def source(self, context: RunContext) -> SnapshotSource:
+    def open(self, context: RunContext) -> SnapshotSource:
         """Open this copy with its receipt, ready to be read."""
         store = self.target.store
         recorder = self.target.recorder
         return open_source(store, find_object(store, self.backup.key, recorder), context, recorder)
 
 
-class Fault(NamedTuple):
+class CopyFault(NamedTuple):
     """Why a copy cannot be used."""
 
     why: str
@@ -51,7 +51,7 @@ class Fault(NamedTuple):
     repairable: bool = False
 
 
-class Copies:
+class FailoverCopies:
     """The copies of one backup, of which one is read at a time.
 
     Args:
@@ -62,29 +62,33 @@ class Copies:
 
     def __init__(
         self,
-        original: Found,
-        stand_ins: Iterable[Found] = (),
-        announce: Callable[[Found, Fault, Found], None] = lambda _failed, _fault, _next: None,
+        original: BackupCopy,
+        alternatives: Iterable[BackupCopy] = (),
+        on_failover: Callable[[BackupCopy, CopyFault, BackupCopy], None] = lambda _failed, _fault, _next: (
+            None
+        ),
     ) -> None:
         self.original = self.current = original
         #: For "latest": an unaccepted fork, if the backup may be on either side of it.
         self.fork: Fork | None = None
         #: For "latest": set if a former cluster's backup has more data.
-        self.replacement: Replacement | None = None
-        self._stand_ins: Iterator[Found] = iter(stand_ins)
-        self._announce = announce
+        self.replacement: ClusterReplacement | None = None
+        self._alternatives: Iterator[BackupCopy] = iter(alternatives)
+        self._on_failover = on_failover
         #: The errors of the current copy, from its readers.
         self._failures: list[BaoBackupError] = []
         #: The target name and the error of each copy that was abandoned.
-        self._given_up: list[tuple[str, BaoBackupError]] = []
-        self._verified: Found | None = None
+        self._abandoned: list[tuple[str, BaoBackupError]] = []
+        self._verified: BackupCopy | None = None
 
     @property
     def failed(self) -> bool:
         """Whether a read of the current copy failed."""
         return bool(self._failures)
 
-    def open(self, open_copy: Callable[[Found], SnapshotSource], *, partly: bool = False) -> SnapshotSource:
+    def open(
+        self, open_copy: Callable[[BackupCopy], SnapshotSource], *, partial_read: bool = False
+    ) -> SnapshotSource:
         """Open the current copy. Call it from the `work` of `read_with_failover`.
 
         Pass `partial_read` if the caller may stop before the end, where the digest is compared. A failover
@@ -100,26 +104,26 @@ class Copies:
             self._failures.append(error)
             raise
         source = replace(source, failures=self._failures)
-        if partly and copy is not self.original and self._verified is not copy:
-            verify_listed(source)
+        if partial_read and copy is not self.original and self._verified is not copy:
+            verify_after_listing(source)
             self._verified = copy
         return source
 
-    def move_on(self, fault: Fault) -> bool:
+    def try_failover(self, fault: CopyFault) -> bool:
         """Switch to the next copy, and report that. Returns False if there is none."""
-        next_copy = next(self._stand_ins, None)
+        next_copy = next(self._alternatives, None)
         if next_copy is None:
             return False
-        self.replace_by(next_copy, fault)
+        self.switch_to(next_copy, fault)
         return True
 
-    def replace_by(self, following: Found, fault: Fault) -> None:
+    def switch_to(self, copy: BackupCopy, fault: CopyFault) -> None:
         """Switch to this copy, and report that."""
-        self._announce(self.current, fault, following)
-        self.current = following
+        self._on_failover(self.current, fault, copy)
+        self.current = copy
         self._failures = []
 
-    def give_up_current(self) -> None:
+    def fail_over_or_raise(self) -> None:
         """Switch to the next copy after a failed read.
 
         If there is none, raise the first copy's error, with the later errors in its hint.
@@ -129,9 +133,9 @@ class Copies:
         # A missing private key is not the copy's fault, and its error must not wait for other targets.
         if isinstance(error, IdentityError) and self.current is self.original:
             raise error
-        abandoned = [*self._given_up, (self.current.target.name, error)]
-        if self.move_on(Fault(error.why, isinstance(error, _REPAIRABLE))):
-            self._given_up = abandoned
+        abandoned = [*self._abandoned, (self.current.target.name, error)]
+        if self.try_failover(CopyFault(error.why, isinstance(error, _REPAIRABLE_ERRORS))):
+            self._abandoned = abandoned
             return
         (_, first), *later = abandoned
         if not later:
@@ -141,7 +145,7 @@ class Copies:
         raise type(first)(first.doing, first.why, hint=hint, details=first.details) from error
 
 
-def read_any(backups: Sequence[Copies], work: Callable[[], T]) -> T:
+def read_with_failover(backups: Sequence[FailoverCopies], work: Callable[[], T]) -> T:
     """Call `work`, and return its result. If a copy that it opened fails, retry with the next copy.
 
     `work` opens the copies with `FailoverCopies.open`, and may add to `backups`. It must be safe to repeat.
@@ -156,4 +160,4 @@ def read_any(backups: Sequence[Copies], work: Callable[[], T]) -> T:
             if not failed:
                 raise
         for copies in failed:
-            copies.give_up_current()
+            copies.fail_over_or_raise()

@@ -15,16 +15,16 @@ from typing import NamedTuple
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.name_matching import backup_path, find_backups, is_id_prefix
-from bao_backup.core.catalog.names import KINDS_BY_NAME, is_encrypted, plain_key, short_name
+from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix, parse_backup_path
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, display_id, is_encrypted, plain_key
 from bao_backup.core.catalog.receipt import Fingerprint, Receipt
 from bao_backup.core.catalog.selection import (
     CLOCK_TOLERANCE,
     Selection,
-    candidates,
     describe_fault,
     describe_moved,
-    describe_newer,
+    describe_skipped_newer,
+    latest_candidates,
 )
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
@@ -35,31 +35,31 @@ from bao_backup.core.errors.verification import (
     VerificationError,
 )
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.attestations.signatures import signer_of
-from bao_backup.flows.catalog.find import LATEST, find_other, only_match
-from bao_backup.flows.catalog.hints import Advice
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.catalog.find import LATEST, find_foreign_object, require_single_match
+from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.catalog.latest_checks import (
+    ClusterReplacement,
     Fork,
-    Replacement,
-    describe_fuller,
+    describe_missing_data,
     find_fork,
     find_replacement,
 )
-from bao_backup.flows.storage.long_wait import announcing_wait
-from bao_backup.flows.storage.read import read_back, read_receipt
-from bao_backup.flows.targets.failover import Copies, Fault, Found
-from bao_backup.flows.targets.listings import ListedTarget, Targets
-from bao_backup.flows.verify.damage import damage_inside
+from bao_backup.flows.storage.long_wait import report_long_wait
+from bao_backup.flows.storage.read import read_fingerprint, read_receipt
+from bao_backup.flows.targets.failover import BackupCopy, CopyFault, FailoverCopies
+from bao_backup.flows.targets.listings import ListedTarget, TargetListings
+from bao_backup.flows.verify.damage import find_content_damage
 from bao_backup.flows.verify.source import SnapshotSource
 
 
 class _Choice(NamedTuple):
     """A candidate for "latest", and the copy of it to read first."""
 
-    original: Found
-    copy: Found
+    original: BackupCopy
+    copy: BackupCopy
     #: Why the original cannot be read, if `copy` is a failover copy.
-    fault: Fault | None = None
+    fault: CopyFault | None = None
 
 
 class Lookup:
@@ -71,13 +71,15 @@ class Lookup:
         hints: builds the hints for errors and warnings.
     """
 
-    def __init__(self, targets: Targets, trusted: Sequence[PublicKey], advice: Advice) -> None:
+    def __init__(self, targets: TargetListings, trusted: Sequence[PublicKey], hints: LookupHints) -> None:
         self.targets = targets
         self._trusted = trusted
-        self._advice = advice
+        self._hints = hints
         self._context = targets.context
 
-    def find(self, key: str, before: datetime | None = None, *, stand_in: bool = True) -> Copies | None:
+    def find(
+        self, key: str, before: datetime | None = None, *, failover: bool = True
+    ) -> FailoverCopies | None:
         """Find the backup that `key` names. For "latest", `before` limits the time.
 
         Without `failover`, a broken copy is never replaced. Checks need that, since their verdict is about
@@ -89,29 +91,29 @@ class Lookup:
         several backups match.
         """
         if key == LATEST:
-            copies = self.newest(before, stand_in=stand_in)
+            copies = self.find_latest(before, failover=failover)
         else:
-            copies = self.named(key, stand_in=stand_in)
+            copies = self.find_by_name(key, failover=failover)
         if copies is None:
             self._raise_if_url_of_secondary(key)
-            self._raise_unless_primary_answers(key, before)
+            self._raise_if_unavailable_or_elsewhere(key, before)
         return copies
 
-    def newest(self, before: datetime | None = None, *, stand_in: bool = True) -> Copies | None:
+    def find_latest(self, before: datetime | None = None, *, failover: bool = True) -> FailoverCopies | None:
         """Find the newest good backup in the authoritative targets, no later than `before` if it is given.
 
         A backup that was moved from another folder is chosen only if there is no other.
         """
-        all_backups = _each_backup(self.targets.wait_for(self.targets.deciding))
+        all_backups = _unique_backups(self.targets.wait_for(self.targets.authoritative))
         until = self._context.clock.now() + CLOCK_TOLERANCE
         if before is not None:
             until = min(before, until)
         newest_moved = None
         for original in all_backups:
             backup = original.backup
-            if backup.kind in KINDS_BY_NAME or backup.misdated or backup.taken > until:
+            if backup.kind in EXPLICIT_ONLY_KINDS or backup.misdated or backup.taken > until:
                 continue
-            choice = self._copy_that_counts(original, stand_in=stand_in)
+            choice = self._choose_usable_copy(original, failover=failover)
             if choice is None:
                 continue
             receipt = choice.copy.receipt
@@ -128,16 +130,20 @@ class Lookup:
         if newest_moved:
             moved_choice, moved_receipt = newest_moved
             self.targets.warn(describe_moved(moved_receipt, chosen=choice is moved_choice))
-        self._warn_of_better(choice.original, all_backups, before)
-        alternatives = self._stand_ins(choice.original, by_name=False, but=choice.copy) if stand_in else ()
-        copies = Copies(choice.original if choice.fault else choice.copy, alternatives, self._announce)
+        self._warn_about_better_backups(choice.original, all_backups, before)
+        alternatives = (
+            self._failover_copies(choice.original, by_name=False, exclude=choice.copy) if failover else ()
+        )
+        copies = FailoverCopies(
+            choice.original if choice.fault else choice.copy, alternatives, self._warn_about_failover
+        )
         copies.fork = self._find_fork(choice.original.backup)
         copies.replacement = self._find_replacement(choice)
         if choice.fault:
-            copies.replace_by(choice.copy, choice.fault)
+            copies.switch_to(choice.copy, choice.fault)
         return copies
 
-    def named(self, text: str, *, stand_in: bool = True) -> Copies | None:
+    def find_by_name(self, text: str, *, failover: bool = True) -> FailoverCopies | None:
         """Find the backup with this name, or return None. A URL names the copy in one target.
 
         Once an authoritative target has the backup, no other target is awaited.
@@ -147,85 +153,94 @@ class Lookup:
             # Whether a prefix is unique must not depend on which target responds first.
             available = targets.wait_for(targets.names)
             primary = next((target for target in available if target.name == targets.names[0]), None)
-            if primary and find_other(primary.store, targets.prefix, text):
+            if primary and find_foreign_object(primary.store, targets.prefix, text):
                 return None
             if matches := find_backups((backup for target in available for backup in target.backups), text):
-                text = only_match(matches, f"find the backup {text} in {targets.prefix}").key
-        for names in (targets.deciding, targets.others):
-            for target in targets.as_they_answer(targets.fitting(text, names)):
+                text = require_single_match(matches, f"find the backup {text} in {targets.prefix}").key
+        for names in (targets.authoritative, targets.copy_only):
+            for target in targets.as_completed(targets.matching_names(text, names)):
                 if matches := find_backups(target.backups, text):
                     doing = f"find the backup {text} in {target.store.location}/{targets.prefix}"
-                    original = Found(target, only_match(matches, doing))
-                    copies = self._by_name(original) if stand_in else Copies(original)
+                    original = BackupCopy(target, require_single_match(matches, doing))
+                    copies = self._with_failover(original) if failover else FailoverCopies(original)
                     if copies.current.backup.damaged:
                         targets.warn(f"{original.backup.key} is recorded as damaged")
                     return copies
-                if target.name == targets.names[0] and find_other(target.store, targets.prefix, text):
+                if target.name == targets.names[0] and find_foreign_object(
+                    target.store, targets.prefix, text
+                ):
                     return None
         return None
 
-    def each_once(self, selection: Selection) -> list[Copies]:
+    def find_all(self, selection: Selection) -> list[FailoverCopies]:
         """Return every backup of all targets once, newest first. Only those in `selection` get failover.
 
         Raises the primary target's error if no target responds.
         """
         available = self.targets.wait_for(self.targets.names)
         if not available:
-            raise self.targets.silent[self.targets.names[0]]
-        all_backups = _each_backup(available)
-        return [self._by_name(copy) if selection.wants(copy.backup) else Copies(copy) for copy in all_backups]
+            raise self.targets.errors[self.targets.names[0]]
+        all_backups = _unique_backups(available)
+        return [
+            self._with_failover(copy) if selection.matches(copy.backup) else FailoverCopies(copy)
+            for copy in all_backups
+        ]
 
-    def describe_holder(self, key: str, but: str, before: datetime | None = None) -> str:
+    def describe_other_location(self, key: str, exclude: str, before: datetime | None = None) -> str:
         """Return a hint on which target besides `exclude` has the backup `key`, and how to read it there.
 
         `key` may be "latest". Empty if no target has it. Waits only for the grace period, since it merely
         adds to an error.
         """
-        others = [name for name in self.targets.names if name != but]
-        copies = self._holders(self.targets.within_grace(others), key, before)
-        return self._describe_holders(copies) or self._describe_pending(others)
+        others = [name for name in self.targets.names if name != exclude]
+        copies = self._match_per_target(self.targets.wait_briefly(others), key, before)
+        return self._describe_locations(copies) or self._describe_pending(others)
 
-    def describe_target_of(self, url: str) -> str:
+    def hint_for_url(self, url: str) -> str:
         """Return a hint on how to select the target that a backup's URL names. Empty if it names none."""
-        names = self.targets.fitting(url, self.targets.names)
-        return self._advice.read_from(names[0]) if names else ""
+        names = self.targets.matching_names(url, self.targets.names)
+        return self._hints.read_from(names[0]) if names else ""
 
-    def describe_repair(self, key: str, broken: str) -> str:
+    def describe_repair(self, key: str, broken_target: str) -> str:
         """Return a hint on repairing `key` in `broken_target`. Empty if no other target has a good copy."""
-        available = self.targets.within_grace(self.targets.names)
-        original = next((copy for copy in _copies_of(key, available) if copy.target.name == broken), None)
-        receipt = self._trusted_receipt(original) if original else None
-        for copy in _copies_of(key, available):
-            if copy.target.name == broken:
+        available = self.targets.wait_briefly(self.targets.names)
+        original = next(
+            (copy for copy in _find_copies(key, available) if copy.target.name == broken_target), None
+        )
+        receipt = self._trusted_receipt_or_none(original) if original else None
+        for copy in _find_copies(key, available):
+            if copy.target.name == broken_target:
                 continue
-            copy_receipt = self._receipt_of_good(copy)
+            copy_receipt = self._receipt_if_good(copy)
             if copy_receipt and (receipt is None or copy_receipt.plain == receipt.plain):
-                return f"the target {copy.target.name} has a copy: {self._repair(key, broken, copy)}"
+                return (
+                    f"the target {copy.target.name} has a copy: {self._repair_hint(key, broken_target, copy)}"
+                )
         return ""
 
     # --- the newest backup ---------------------------------------------------------------------
 
-    def _copy_that_counts(self, original: Found, *, stand_in: bool) -> _Choice | None:
+    def _choose_usable_copy(self, original: BackupCopy, *, failover: bool) -> _Choice | None:
         """Choose the original if its receipt is valid, or else a failover copy. None skips the backup."""
         backup = original.backup
         storage_error = None
-        fault = Fault(describe_fault(backup), repairable=True)
-        alternatives = self._stand_ins(original, by_name=False) if stand_in else iter(())
+        fault = CopyFault(describe_fault(backup), repairable=True)
+        alternatives = self._failover_copies(original, by_name=False) if failover else iter(())
         if backup.good:
             try:
-                receipt = self._signed_receipt(original)
+                receipt = self._read_trusted_receipt(original)
             except ReceiptVersionError:
                 raise
             except (VerificationError, ObjectNotFoundError) as error:
-                fault = Fault(error.why)
+                fault = CopyFault(error.why)
             except StorageError as error:
-                fault = Fault(error.why)
+                fault = CopyFault(error.why)
                 storage_error = error
             else:
                 # A wrong size is damage. Reading the original records that, and then fails over.
-                if receipt.size == backup.size or not stand_in or next(alternatives, None):
+                if receipt.size == backup.size or not failover or next(alternatives, None):
                     return _Choice(original, original._replace(receipt=receipt))
-                fault = Fault(f"it has {backup.size} bytes, and its receipt says {receipt.size}")
+                fault = CopyFault(f"it has {backup.size} bytes, and its receipt says {receipt.size}")
         if copy := next(alternatives, None):
             return _Choice(original, copy, fault)
         if isinstance(storage_error, ObjectArchivedError) and not self._trusted:
@@ -236,13 +251,15 @@ class Lookup:
             self.targets.warn(f"{backup.key} is newer and was passed over: {fault.why}")
         return None
 
-    def _warn_of_better(self, chosen: Found, every: Sequence[Found], before: datetime | None) -> None:
+    def _warn_about_better_backups(
+        self, chosen: BackupCopy, all_backups: Sequence[BackupCopy], before: datetime | None
+    ) -> None:
         """Warn about backups that are newer than the chosen one, or have more data."""
         target = chosen.target
         backup = chosen.backup
         for warning in (
-            *describe_newer(backup, [copy.backup for copy in every], before),
-            describe_fuller(target.store, backup, target.backups),
+            *describe_skipped_newer(backup, [copy.backup for copy in all_backups], before),
+            describe_missing_data(target.store, backup, target.backups),
             self._describe_newer_elsewhere(backup, before),
         ):
             if warning:
@@ -251,25 +268,25 @@ class Lookup:
     def _find_fork(self, chosen: StoredBackup) -> Fork | None:
         """Warn about a fork in any target, and return it if it is in an authoritative one."""
         targets = self.targets
-        for target in targets.wait_for(targets.deciding):
+        for target in targets.wait_for(targets.authoritative):
             if fork := find_fork(target.store, chosen, target.backups):
                 targets.warn(fork.warning)
                 return fork
-        for target in targets.within_grace(targets.others):
+        for target in targets.wait_briefly(targets.copy_only):
             forked = (backup for backup in target.backups if backup.forked and backup.taken <= chosen.taken)
             if marked := next(forked, None):
                 mark = f"in the target {target.name}, {marked.key} has forked"
                 targets.warn(f"{chosen.key} may be of either side of a fork: {mark}")
         return None
 
-    def _find_replacement(self, choice: _Choice) -> Replacement | None:
+    def _find_replacement(self, choice: _Choice) -> ClusterReplacement | None:
         """Detect a replaced cluster in any target, since the disaster may have emptied the primary, too.
 
         A copy-only target can stop an unattended restore this way, but never selects its backup.
         """
         targets = self.targets
         chosen = choice.original
-        available = [*targets.wait_for(targets.deciding), *targets.within_grace(targets.others)]
+        available = [*targets.wait_for(targets.authoritative), *targets.wait_briefly(targets.copy_only)]
         primary = [target for target in available if target.name == targets.names[0]]
         for target in available:
             replacement = find_replacement(
@@ -280,7 +297,7 @@ class Lookup:
             # If the primary target has both backups, its verdict wins: an `accept` there reaches the other
             # targets only with the next copy.
             primary_has_both = all(
-                any(_copies_of(key, primary)) for key in (replacement.marked, replacement.fuller)
+                any(_find_copies(key, primary)) for key in (replacement.marked_key, replacement.pre_loss_key)
             )
             if primary_has_both and target.name != targets.names[0]:
                 continue
@@ -295,8 +312,8 @@ class Lookup:
 
     def _describe_newer_elsewhere(self, chosen: StoredBackup, before: datetime | None) -> str:
         """Return a warning if a copy-only target has a newer backup than `chosen`, and "" otherwise."""
-        others = self.targets.others
-        latest_copies = self._holders(self.targets.within_grace(others), LATEST, before)
+        others = self.targets.copy_only
+        latest_copies = self._match_per_target(self.targets.wait_briefly(others), LATEST, before)
         newer = [copy for copy in latest_copies if copy.backup.taken > chosen.taken]
         if pending := self._describe_pending(others):
             # Not a warning: a healthy store may exceed the grace period, and warnings notify users.
@@ -306,35 +323,43 @@ class Lookup:
         name = newer[0].target.name
         key = newer[0].backup.key
         # A check uses no failover, so it skips a broken backup even if its copy is good.
-        for original in _copies_of(key, self.targets.wait_for(self.targets.deciding)):
+        for original in _find_copies(key, self.targets.wait_for(self.targets.authoritative)):
             is_broken = original.backup.damaged or original.backup.lost
             if is_broken and (repair := self.describe_repair(original.backup.key, original.target.name)):
                 return f"{original.backup.key} is damaged or lost, and {repair}"
         return (
             f"the target {name} has a newer backup, {key}, but only the primary and the fallback targets "
-            f"decide what is latest; {self._advice.read_from(name)}"
+            f"decide what is latest; {self._hints.read_from(name)}"
         )
 
     # --- failover ------------------------------------------------------------------------------
 
-    def _by_name(self, found: Found) -> Copies:
+    def _with_failover(self, original: BackupCopy) -> FailoverCopies:
         """Add failover to a backup requested by name, and switch now if its listing shows it as broken."""
-        backup = found.backup
+        backup = original.backup
         targets = self.targets
-        copies = Copies(found, self._stand_ins(found, by_name=True), self._announce)
-        fault = Fault(describe_fault(backup), repairable=True)
+        copies = FailoverCopies(
+            original, self._failover_copies(original, by_name=True), self._warn_about_failover
+        )
+        fault = CopyFault(describe_fault(backup), repairable=True)
         if backup.damaged or backup.lost:
-            copies.move_on(fault)
+            copies.try_failover(fault)
         elif not backup.proven:
             # It can be read without a receipt, so a copy that has one is not worth a long wait.
-            listed_copies = _copies_of(backup.key, targets.within_grace(targets.names))
+            listed_copies = _find_copies(backup.key, targets.wait_briefly(targets.names))
             has_good_copy = any(copy.backup.good for copy in listed_copies)
-            if has_good_copy and (copy := next(self._stand_ins(found, by_name=False), None)):
-                copies = Copies(found, self._stand_ins(found, by_name=True, but=copy), self._announce)
-                copies.replace_by(copy, fault)
+            if has_good_copy and (copy := next(self._failover_copies(original, by_name=False), None)):
+                copies = FailoverCopies(
+                    original,
+                    self._failover_copies(original, by_name=True, exclude=copy),
+                    self._warn_about_failover,
+                )
+                copies.switch_to(copy, fault)
         return copies
 
-    def _stand_ins(self, broken: Found, *, by_name: bool, but: Found | None = None) -> Iterator[Found]:
+    def _failover_copies(
+        self, broken: BackupCopy, *, by_name: bool, exclude: BackupCopy | None = None
+    ) -> Iterator[BackupCopy]:
         """Yield the other good copies that have the same digest as `broken`.
 
         Yields none after damage that the keys or a server found, since every copy has it. If no authoritative
@@ -343,10 +368,10 @@ class Lookup:
         """
         key = broken.backup.key
         targets = self.targets
-        reference = self._trusted_receipt(broken) or self._receipt_in_deciding(key)
-        is_confirmed = bool(self._trusted) or (reference is not None and broken.target.decides)
+        reference = self._trusted_receipt_or_none(broken) or self._find_authoritative_receipt(key)
+        is_confirmed = bool(self._trusted) or (reference is not None and broken.target.authoritative)
         bad_ciphertext = None
-        if reference is not None and (damage_reason := self._damage_inside(broken, reference)):
+        if reference is not None and (damage_reason := self._content_damage_reason(broken, reference)):
             if damage_reason != DecryptedDiffersError.reason:
                 return
             bad_ciphertext = reference.stored
@@ -356,83 +381,87 @@ class Lookup:
             and (broken.backup.lost or broken.backup.damaged)
         ):
             return
-        skipped = {(copy.target.name, copy.backup.key) for copy in (broken, but) if copy}
-        for copy in _copies_of(key, targets.as_they_answer(targets.names)):
+        skipped = {(copy.target.name, copy.backup.key) for copy in (broken, exclude) if copy}
+        for copy in _find_copies(key, targets.as_completed(targets.names)):
             if (copy.target.name, copy.backup.key) in skipped:
                 continue
-            receipt = self._receipt_of_good(copy)
+            receipt = self._receipt_if_good(copy)
             if receipt is None or receipt.stored == bad_ciphertext:
                 continue
             if reference is None and not (by_name or is_confirmed):
-                if self._fingerprint(broken) not in (receipt.plain, receipt.stored):
+                if self._read_fingerprint(broken) not in (receipt.plain, receipt.stored):
                     continue
                 is_confirmed = True
             reference = reference or receipt
             if receipt.plain == reference.plain:
-                yield Found(copy.target, copy.backup, receipt, is_confirmed or copy.target.decides)
+                yield BackupCopy(copy.target, copy.backup, receipt, is_confirmed or copy.target.authoritative)
             else:
                 targets.warn(f"the target {copy.target.name} has a different snapshot as {key}")
 
-    def _announce(self, failed: Found, fault: Fault, copy: Found) -> None:
+    def _warn_about_failover(self, failed: BackupCopy, fault: CopyFault, copy: BackupCopy) -> None:
         failed_target = failed.target.name
         next_target = copy.target.name
-        digest = "which has the same digest" if copy.vouched else "whose digest no trusted target confirms"
+        digest = (
+            "which has the same digest"
+            if copy.digest_confirmed
+            else "whose digest no trusted target confirms"
+        )
         repair = ""
         if fault.repairable and next_target != failed_target:
-            repair = f"; {self._repair(failed.backup.key, failed_target, copy)}"
+            repair = f"; {self._repair_hint(failed.backup.key, failed_target, copy)}"
         self.targets.warn(
             f"{failed.backup.key} cannot be read from the target {failed_target} ({fault.why}); "
             f"reading the copy in the target {next_target}, {digest}{repair}"
         )
 
-    def _repair(self, key: str, broken: str, copy: Found) -> str:
+    def _repair_hint(self, key: str, broken_target: str, copy: BackupCopy) -> str:
         decrypts = is_encrypted(copy.backup.key) and not is_encrypted(key)
-        return self._advice.repair(copy.backup, copy.target.name, broken, decrypts=decrypts)
+        return self._hints.repair(copy.backup, copy.target.name, broken_target, decrypts=decrypts)
 
-    def _signed_receipt(self, found: Found) -> Receipt:
+    def _read_trusted_receipt(self, copy: BackupCopy) -> Receipt:
         """Read the copy's receipt, and verify its signature if there are trusted keys.
 
         Raises like `verify_receipt_signature`.
         """
-        store = found.target.store
-        key = found.backup.key
-        with announcing_wait(
-            self._context.reporter, lambda: f"the target {found.target.name} to send the receipt of {key}"
+        store = copy.target.store
+        key = copy.backup.key
+        with report_long_wait(
+            self._context.reporter, lambda: f"the target {copy.target.name} to send the receipt of {key}"
         ):
             receipt = read_receipt(store, key)
             if self._trusted:
-                signer_of(store, receipt, self._trusted)
+                verify_receipt_signature(store, receipt, self._trusted)
         return receipt
 
-    def _trusted_receipt(self, found: Found) -> Receipt | None:
+    def _trusted_receipt_or_none(self, copy: BackupCopy) -> Receipt | None:
         with suppress(VerificationError, StorageError):
-            return found.receipt or self._signed_receipt(found)
+            return copy.receipt or self._read_trusted_receipt(copy)
         return None
 
-    def _receipt_of_good(self, copy: Found) -> Receipt | None:
-        receipt = self._trusted_receipt(copy) if copy.backup.good else None
+    def _receipt_if_good(self, copy: BackupCopy) -> Receipt | None:
+        receipt = self._trusted_receipt_or_none(copy) if copy.backup.good else None
         return receipt if receipt and receipt.size == copy.backup.size else None
 
-    def _receipt_in_deciding(self, key: str) -> Receipt | None:
-        copies = _copies_of(key, self.targets.as_they_answer(self.targets.deciding))
-        return next(filter(None, map(self._trusted_receipt, copies)), None)
+    def _find_authoritative_receipt(self, key: str) -> Receipt | None:
+        copies = _find_copies(key, self.targets.as_completed(self.targets.authoritative))
+        return next(filter(None, map(self._trusted_receipt_or_none, copies)), None)
 
-    def _damage_inside(self, broken: Found, receipt: Receipt) -> str:
+    def _content_damage_reason(self, broken: BackupCopy, receipt: Receipt) -> str:
         """Return the reason code of damage that the keys or a server found. Empty if there is none."""
         backup = broken.backup
         if not backup.damaged:
             return ""
         stored = Stored(key=backup.key, size=backup.size, modified=backup.modified)
-        damage = damage_inside(SnapshotSource(broken.target.store, stored, self._context, receipt))
+        damage = find_content_damage(SnapshotSource(broken.target.store, stored, self._context, receipt))
         return damage.reason if damage else ""
 
-    def _fingerprint(self, found: Found) -> Fingerprint | None:
+    def _read_fingerprint(self, copy: BackupCopy) -> Fingerprint | None:
         """Read a copy in full, and return its fingerprint. None if it is unreadable or not a snapshot."""
-        store = found.target.store
-        key = found.backup.key
+        store = copy.target.store
+        key = copy.backup.key
         self._context.reporter.report(f"reading {store.location}/{key}, to compare it with its copy")
         with suppress(ArchiveError, StorageError):
-            return read_back(store, store.head(key), self._context)
+            return read_fingerprint(store, store.head(key), self._context)
         return None
 
     # --- errors --------------------------------------------------------------------------------
@@ -440,87 +469,91 @@ class Lookup:
     def _raise_if_url_of_secondary(self, key: str) -> None:
         """After a failed search, raise if `key` is a secondary target's URL: it is down, or has no match."""
         targets = self.targets
-        names = targets.fitting(key, targets.names)
+        names = targets.matching_names(key, targets.names)
         if not names or targets.names[0] in names:
             return
         name = names[0]
-        location_hint = self.describe_holder(key, but=name)
-        if error := targets.silent.get(name):
+        location_hint = self.describe_other_location(key, exclude=name)
+        if error := targets.errors.get(name):
             hint = "; ".join(filter(None, (error.hint, location_hint)))
             raise type(error)(error.doing, error.why, hint=hint) from error
-        doing = f"find the backup {short_name(backup_path(key))}"
+        doing = f"find the backup {display_id(parse_backup_path(key))}"
         why = f"the target {name}, which its URL names, does not have it"
         raise ObjectNotFoundError(doing, why, hint=location_hint or "bao-backup list shows the backups")
 
-    def _raise_unless_primary_answers(self, key: str, before: datetime | None) -> None:
+    def _raise_if_unavailable_or_elsewhere(self, key: str, before: datetime | None) -> None:
         """After a failed search, raise if the primary is down, or only copy-only targets have a "latest"."""
         targets = self.targets
-        copies = self._holders_of_latest(before) if key == LATEST else []
-        hint = self._describe_holders(copies)
-        error: BaoBackupError | None = targets.silent.get(targets.names[0])
+        copies = self._latest_in_copy_only_targets(before) if key == LATEST else []
+        hint = self._describe_locations(copies)
+        error: BaoBackupError | None = targets.errors.get(targets.names[0])
         if error is not None and not hint:
             raise error
         if error is not None:
             raise type(error)(error.doing, error.why, hint=f"{error.hint}; {hint}") from error
         if hint:
-            searched = " or ".join(name for name in targets.deciding if name not in targets.silent)
+            searched = " or ".join(name for name in targets.authoritative if name not in targets.errors)
             why = f"there is none in the target {searched}, and no other target decides what is latest"
             raise ObjectNotFoundError(f"find the newest good backup below {targets.prefix}/", why, hint=hint)
 
-    def _holders_of_latest(self, before: datetime | None) -> list[Found]:
+    def _latest_in_copy_only_targets(self, before: datetime | None) -> list[BackupCopy]:
         """Return the newest backup of each copy-only target. Once one has any, slow ones are not awaited."""
         targets = self.targets
-        for target in targets.as_they_answer(targets.others):
-            if self._holders([target], LATEST, before):
-                return self._holders(targets.within_grace(targets.others), LATEST, before)
+        for target in targets.as_completed(targets.copy_only):
+            if self._match_per_target([target], LATEST, before):
+                return self._match_per_target(targets.wait_briefly(targets.copy_only), LATEST, before)
         return []
 
-    def _holders(self, targets: Iterable[ListedTarget], key: str, before: datetime | None) -> list[Found]:
+    def _match_per_target(
+        self, targets: Iterable[ListedTarget], key: str, before: datetime | None
+    ) -> list[BackupCopy]:
         """Return the first good backup in each target's listing that matches `key`, newest first."""
         copies = []
         for target in targets:
             matches: Iterable[StoredBackup] = (
-                candidates(target.backups, self._context.clock.now())
+                latest_candidates(target.backups, self._context.clock.now())
                 if key == LATEST
                 else find_backups(target.backups, key)
             )
             eligible = (
                 match for match in matches if match.good and (before is None or match.taken <= before)
             )
-            copies += [Found(target, backup) for backup in islice(eligible, 1)]
+            copies += [BackupCopy(target, backup) for backup in islice(eligible, 1)]
         return sorted(copies, key=lambda copy: copy.backup.taken, reverse=True)
 
-    def _describe_holders(self, holders: Sequence[Found]) -> str:
-        if not holders:
+    def _describe_locations(self, copies: Sequence[BackupCopy]) -> str:
+        if not copies:
             return ""
-        locations = ", and ".join(f"the target {copy.target.name} has {copy.backup.key}" for copy in holders)
-        return f"{locations}; {self._advice.read_from(holders[0].target.name)}"
+        locations = ", and ".join(f"the target {copy.target.name} has {copy.backup.key}" for copy in copies)
+        return f"{locations}; {self._hints.read_from(copies[0].target.name)}"
 
     def _describe_pending(self, names: Iterable[str]) -> str:
         slow = self.targets.pending(names)
         return "; ".join(f"the target {name} is slow to respond, and may have more backups" for name in slow)
 
 
-def _copies_of(key: str, targets: Iterable[ListedTarget]) -> Iterator[Found]:
+def _find_copies(key: str, targets: Iterable[ListedTarget]) -> Iterator[BackupCopy]:
     """Yield the backup's copies in these targets, whether they are encrypted or not."""
     for target in targets:
-        yield from (Found(target, copy) for copy in target.backups if plain_key(copy.key) == plain_key(key))
+        yield from (
+            BackupCopy(target, copy) for copy in target.backups if plain_key(copy.key) == plain_key(key)
+        )
 
 
-def _each_backup(targets: Sequence[ListedTarget]) -> list[Found]:
+def _unique_backups(targets: Sequence[ListedTarget]) -> list[BackupCopy]:
     """Return one copy of each backup, newest first.
 
     It prefers an authoritative target, then one that has the receipt, then the earlier target.
     """
 
-    def rank(copy: Found) -> tuple[bool, bool]:
+    def rank(copy: BackupCopy) -> tuple[bool, bool]:
         has_receipt = copy.backup.proven or copy.backup.damaged or copy.backup.lost
-        return copy.target.decides, has_receipt
+        return copy.target.authoritative, has_receipt
 
-    chosen: dict[str, Found] = {}
+    chosen: dict[str, BackupCopy] = {}
     for target in targets:
         for backup in target.backups:
-            copy = Found(target, backup)
+            copy = BackupCopy(target, backup)
             best = chosen.setdefault(plain_key(backup.key), copy)
             # One target may have a backup both plain and encrypted, with one of them broken.
             is_better_form = best.target is target and backup.good and not best.backup.good

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import is_encrypted, plain_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import newest_good
@@ -21,11 +21,11 @@ from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedErr
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.targets.copies import (
     describe_encrypted_copies,
-    describe_other_recipients,
     describe_plain_copies,
+    describe_recipient_mismatches,
 )
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.read import concurrently, read_receipt
+from bao_backup.flows.storage.read import map_concurrently, read_receipt
 from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.ports import Store
 
@@ -63,7 +63,7 @@ def recipient_warnings(
     ]
 
     def read_recipients(key: str) -> tuple[str, ...] | None:
-        if context.cancellation.peek() is not None:
+        if context.cancellation.peek_error() is not None:
             return ()
         try:
             return read_receipt(store, key).recipients
@@ -76,9 +76,9 @@ def recipient_warnings(
 
     def read_and_check(keys: Iterable[str]) -> list[str]:
         unread_keys = sorted(filter(is_encrypted, set(keys) - recipients_by_key.keys()))
-        recipients_by_key.update(concurrently(read_recipients, unread_keys))
+        recipients_by_key.update(map_concurrently(read_recipients, unread_keys))
         existing = {key: actual for key, actual in recipients_by_key.items() if actual is not None}
-        return list(describe_other_recipients(recipients, existing, store.location))
+        return list(describe_recipient_mismatches(recipients, existing, store.location))
 
     # Recipients change rarely. So a copy after each backup need not read the receipts of all earlier ones.
     step = max(1, math.ceil(len(earlier_keys) / _MAX_SAMPLES))
@@ -86,7 +86,7 @@ def recipient_warnings(
         yield from read_and_check(earlier_keys)
 
 
-def proven_recipients(receipt: Receipt | None, identities: Sequence[object]) -> tuple[str, ...]:
+def confirmed_recipients(receipt: Receipt | None, identities: Sequence[object]) -> tuple[str, ...]:
     """Return a receipt's recipients if one of the identities matches one of them, and otherwise none."""
     recipients = receipt.recipients if receipt else ()
     return recipients if recipients and can_decrypt(identities, recipients) else ()
@@ -95,6 +95,6 @@ def proven_recipients(receipt: Receipt | None, identities: Sequence[object]) -> 
 def seems_encrypted(store: Store, prefix: str) -> bool:
     """Whether the cluster's latest backup, or its newest of any class, is encrypted. Raises StorageError."""
     with suppress(StorageDeniedError):  # a write by key needs no list permission
-        good = [backup for backup in catalogue(store.list(prefix), prefix) if backup.good]
+        good = [backup for backup in build_catalog(store.list(prefix), prefix) if backup.good]
         return any(is_encrypted(backup.key) for backup in (*good[:1], *newest_good(good)))
     return False

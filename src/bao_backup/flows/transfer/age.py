@@ -22,7 +22,7 @@ from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import Digest
 from bao_backup.flows.transfer.handoff import BackgroundDigest
-from bao_backup.flows.transfer.pipeline import Proven
+from bao_backup.flows.transfer.pipeline import VerifiedStream
 from bao_backup.ports.keys import Identity
 
 AGE_MAGIC = b"age-encryption.org/v1\n"
@@ -32,10 +32,10 @@ AGE_MAGIC = b"age-encryption.org/v1\n"
 MAX_HEADER_BYTES = 32 * 1024
 MAX_HEADER_LINES = 512
 #: The last line of a header.
-_HEADER_END = re.compile(rb"\n---[^\n]*\n")
+_HEADER_END_PATTERN = re.compile(rb"\n---[^\n]*\n")
 
 
-class Tally:
+class StreamMeter:
     """Tracks the size and SHA-256 of a stream of chunks."""
 
     def __init__(self, digest: Digest | None = None) -> None:
@@ -63,7 +63,7 @@ class Tally:
         return Fingerprint(self.size, self.sha256)
 
 
-def encrypted(snapshot: Proven, recipients: tuple[str, ...]) -> Proven:
+def encrypt_snapshot(snapshot: VerifiedStream, recipients: tuple[str, ...]) -> VerifiedStream:
     """Yield the snapshot encrypted with age, followed by its contents. Without recipients, pass it through.
 
     The stream ends normally only if the snapshot was verified.
@@ -81,7 +81,7 @@ def encrypted(snapshot: Proven, recipients: tuple[str, ...]) -> Proven:
                 contents.append(item)
 
     with closing(snapshot), closing(BackgroundDigest()) as digest:
-        tally = Tally(digest)
+        tally = StreamMeter(digest)
         with closing(encrypt(chunks(), recipients)) as ciphertext:
             yield from tally.count(ciphertext)
         if not contents:
@@ -100,7 +100,7 @@ def encrypt(chunks: Iterable[bytes], recipients: Sequence[str]) -> Generator[byt
         keys = [parse_recipient(recipient) for recipient in recipients]
     except ValueError as error:
         raise translate_error(error) from None
-    return _pumped(lambda pipe: pyrage.encrypt_io(pipe, pipe, keys), chunks, translate_error)
+    return _stream_through(lambda pipe: pyrage.encrypt_io(pipe, pipe, keys), chunks, translate_error)
 
 
 def decrypt(chunks: Iterable[bytes], identities: Sequence[object], name: str) -> Generator[bytes, None, None]:
@@ -116,14 +116,14 @@ def decrypt(chunks: Iterable[bytes], identities: Sequence[object], name: str) ->
 
     def translate_error(error: BaseException) -> Exception:
         if isinstance(error, pyrage.DecryptError) and "No matching keys" in str(error):
-            return none_fits(
+            return no_matching_identity_error(
                 f"decrypt {name}", "not checked: none of the given identities matches", age_identities
             )
         if isinstance(error, pyrage.DecryptError | OSError):
             return ArchiveError(f"decrypt {name}", "not a complete age file", details=str(error))
-        return InternalError.unforeseen(f"decrypt {name}", error)
+        return InternalError.from_exception(f"decrypt {name}", error)
 
-    return _pumped(
+    return _stream_through(
         lambda pipe: pyrage.decrypt_io(pipe, pipe, keys), _with_bounded_header(chunks, name), translate_error
     )
 
@@ -134,7 +134,7 @@ def _with_bounded_header(chunks: Iterable[bytes], name: str) -> Iterator[bytes]:
     head = b""
     for chunk in source:
         head += chunk
-        header_end = _HEADER_END.search(head, 0, MAX_HEADER_BYTES)
+        header_end = _HEADER_END_PATTERN.search(head, 0, MAX_HEADER_BYTES)
         header_size = header_end.end() if header_end else len(head)
         if not AGE_MAGIC.startswith(head[: len(AGE_MAGIC)]):
             # The library would also take ASCII armor, in which the header cannot be measured.
@@ -156,7 +156,9 @@ def as_identities(identities: Sequence[object]) -> Sequence[Identity]:
     return cast("Sequence[Identity]", identities)
 
 
-def none_fits(doing: str, why: str, identities: Sequence[object], hint: str | None = None) -> IdentityError:
+def no_matching_identity_error(
+    doing: str, why: str, identities: Sequence[object], hint: str | None = None
+) -> IdentityError:
     """Return the error for identities that do not match, listing any entries that could not be tried."""
     incomplete = [identity for identity in as_identities(identities) if identity.problems]
     untried = "".join(f"; in {identity.name}, {', and '.join(identity.problems)}" for identity in incomplete)
@@ -190,7 +192,7 @@ class _Pipe:
         data = self._input.read(size)
         if data or self._ended:
             return data
-        self._hand_over(more=True)
+        self._emit_output(needs_input=True)
         chunk = self.inputs.get()
         if chunk is None:
             raise OSError("abandoned")
@@ -211,16 +213,18 @@ class _Pipe:
         except BaseException as error:  # noqa: BLE001 - raised in the consuming thread
             self.outputs.put(error)
         else:
-            self._hand_over(more=False)
+            self._emit_output(needs_input=False)
 
-    def _hand_over(self, *, more: bool) -> None:
+    def _emit_output(self, *, needs_input: bool) -> None:
         output = b"".join(self._written)
         self._written = []
-        self.outputs.put((output, more))
+        self.outputs.put((output, needs_input))
 
 
-def _pumped(
-    work: Callable[[Any], object], chunks: Iterable[bytes], failed: Callable[[BaseException], Exception]
+def _stream_through(
+    work: Callable[[Any], object],
+    chunks: Iterable[bytes],
+    translate_error: Callable[[BaseException], Exception],
 ) -> Generator[bytes, None, None]:
     """Run a file-to-file pyrage call in a thread, feeding it `chunks` and yielding its output.
 
@@ -236,10 +240,10 @@ def _pumped(
             chunk = next(source, b"")
             result = pipe.outputs.get()
             if isinstance(result, BaseException):
-                raise failed(result) from result
+                raise translate_error(result) from result
             output, needs_input = result
             if chunk and not needs_input:
-                raise failed(OSError("unexpected data after the end"))
+                raise translate_error(OSError("unexpected data after the end"))
             pipe.inputs.put(chunk)
             if output:
                 yield output

@@ -15,32 +15,32 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.flows.cancellation import Cancellation
 
 #: How often a waiting thread checks for a cancellation, in seconds.
-CHECK_EVERY = 0.25
+CANCEL_POLL_INTERVAL = 0.25
 #: The capacity of a queue, in chunks of at most 1 MiB.
-MOST_WAITING = 4
+MAX_QUEUED_CHUNKS = 4
 
 
-def _nothing() -> None:
+def _no_op() -> None:
     """Do nothing."""
 
 
-class Handover:
+class ChunkQueue:
     """A bounded queue of chunks between a producer thread and a consumer thread."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
-        self._waiting: deque[bytes] = deque()
+        self._queued: deque[bytes] = deque()
         self._ended = False
         self._error: BaseException | None = None
-        self._taken = True
+        self._is_accepting = True
 
     def put(self, chunk: bytes) -> bool:
         """Add a chunk, blocking while the queue is full. Return False if the consumer has stopped."""
         with self._changed:
-            self._changed.wait_for(lambda: len(self._waiting) < MOST_WAITING or not self._taken)
-            self._waiting.append(chunk)
+            self._changed.wait_for(lambda: len(self._queued) < MAX_QUEUED_CHUNKS or not self._is_accepting)
+            self._queued.append(chunk)
             self._changed.notify_all()
-            return self._taken
+            return self._is_accepting
 
     def end(self, error: BaseException | None = None) -> None:
         """Signal the end of the stream. With an error, the consumer gets it instead of the queued chunks."""
@@ -49,36 +49,38 @@ class Handover:
             self._error = error
             self._changed.notify_all()
 
-    def refuse(self) -> None:
+    def stop_accepting(self) -> None:
         """Accept no more chunks, so that the producer stops."""
         with self._changed:
-            self._taken = False
+            self._is_accepting = False
             self._changed.notify_all()
 
-    def chunks(self, check: Callable[[], None] = _nothing) -> Generator[bytes, None, None]:
+    def chunks(self, check: Callable[[], None] = _no_op) -> Generator[bytes, None, None]:
         """Yield chunks until the stream ends. Raises the error that was passed to `end`.
 
         `check` is called periodically while waiting, and can raise to abort the wait.
         """
         while True:
             with self._changed:
-                while not self._changed.wait_for(lambda: self._waiting or self._ended, CHECK_EVERY):
+                while not self._changed.wait_for(lambda: self._queued or self._ended, CANCEL_POLL_INTERVAL):
                     check()
                 if self._error is not None:
                     raise self._error
-                if not self._waiting:
+                if not self._queued:
                     return
-                chunk = self._waiting.popleft()
+                chunk = self._queued.popleft()
                 self._changed.notify_all()
             yield chunk
 
 
-def ahead(source: Generator[bytes, None, None], stop: Cancellation) -> Generator[bytes, None, None]:
+def read_ahead(
+    source: Generator[bytes, None, None], cancellation: Cancellation
+) -> Generator[bytes, None, None]:
     """Yield the chunks of `source`, which another thread reads ahead. Its errors are raised here.
 
     A cancellation takes effect also while the source waits for data.
     """
-    queue = Handover()
+    queue = ChunkQueue()
 
     def run() -> None:
         try:
@@ -94,17 +96,17 @@ def ahead(source: Generator[bytes, None, None], stop: Cancellation) -> Generator
     thread = threading.Thread(target=run, name="read ahead", daemon=True)
     thread.start()
     try:
-        yield from queue.chunks(stop.raise_if_cancelled)
+        yield from queue.chunks(cancellation.raise_if_cancelled)
     finally:
-        queue.refuse()
-        thread.join(CHECK_EVERY)
+        queue.stop_accepting()
+        thread.join(CANCEL_POLL_INTERVAL)
 
 
 class BackgroundDigest:
     """Computes a SHA-256 in its own thread. `update` blocks only if the queue is full. Must be closed."""
 
     def __init__(self) -> None:
-        self._handover = Handover()
+        self._queue = ChunkQueue()
         self._result = ""
         self._error: BaseException | None = None
         self._thread = threading.Thread(target=self._run, name="digest", daemon=True)
@@ -112,7 +114,7 @@ class BackgroundDigest:
 
     def update(self, chunk: bytes, /) -> None:
         """Add the next bytes. Raises InternalError if the thread has ended."""
-        if not self._handover.put(chunk):
+        if not self._queue.put(chunk):
             raise InternalError("hash the snapshot", "its thread has ended") from self._error
 
     def hexdigest(self) -> str:
@@ -124,16 +126,16 @@ class BackgroundDigest:
 
     def close(self) -> None:
         """Wait for the thread to hash the few queued chunks and exit."""
-        self._handover.end()
+        self._queue.end()
         self._thread.join()
 
     def _run(self) -> None:
         try:
             digest = hashlib.sha256()
-            for chunk in self._handover.chunks():
+            for chunk in self._queue.chunks():
                 digest.update(chunk)
             self._result = digest.hexdigest()
         except BaseException as error:  # noqa: BLE001 - raised in the thread that uses the digest
             self._error = error
         finally:
-            self._handover.refuse()
+            self._queue.stop_accepting()

@@ -17,22 +17,24 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.rate_limit import RateLimit
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.handoff import CHECK_EVERY, Handover
+from bao_backup.flows.transfer.handoff import CANCEL_POLL_INTERVAL, ChunkQueue
 from bao_backup.ports import Clock, Store
 
 #: How long a store may take to abort an upload when the run must end, in seconds.
-ABORT_GRACE = 10.0
+ABORT_GRACE_SECONDS = 10.0
 
 #: Includes the first attempt.
-UPLOAD_ATTEMPTS = 3
+MAX_UPLOAD_ATTEMPTS = 3
 
 #: Yields chunks, and finally their verified `Contents`.
-Proven = Generator[bytes | Contents, None, None]
+VerifiedStream = Generator[bytes | Contents, None, None]
 #: Waits until this number of bytes may be sent.
-Limit = Callable[[int], None]
+Throttle = Callable[[int], None]
 
 
-def limited(rate: int, part_size: int, clock: Clock, wait: Callable[[float], None]) -> Limit | None:
+def create_throttle(
+    rate: int, part_size: int, clock: Clock, wait: Callable[[float], None]
+) -> Throttle | None:
     """Return a throttle for an average of `rate` bytes per second, or None if `rate` is 0 (unlimited).
 
     A burst after idling is limited to one second's worth of bytes, and to one part. `wait` raises when the
@@ -43,7 +45,7 @@ def limited(rate: int, part_size: int, clock: Clock, wait: Callable[[float], Non
     rate_limit = RateLimit(rate, min(rate, part_size))
 
     def throttle(size: int) -> None:
-        delay = rate_limit.wait_for(size, clock.monotonic())
+        delay = rate_limit.reserve(size, clock.monotonic())
         if delay:
             wait(delay)
 
@@ -53,45 +55,45 @@ def limited(rate: int, part_size: int, clock: Clock, wait: Callable[[float], Non
 class _Transfer:
     """The work of the two threads, and its results."""
 
-    def __init__(self, store: Store, key: str, chunks: Proven, limit: Limit | None) -> None:
+    def __init__(self, store: Store, key: str, chunks: VerifiedStream, limit: Throttle | None) -> None:
         self._store = store
         self._key = key
         self._limit = limit
         self._source = chunks
-        self._handover = Handover()
+        self._queue = ChunkQueue()
         self.contents: Contents | None = None
         self.stored: Stored | None = None
         self.error: BaseException | None = None
 
-    def prove(self) -> None:
+    def read_source(self) -> None:
         """Feed the source into the queue. The upload can only complete if the source ends normally."""
         try:
             for chunk in self._source:
                 if not isinstance(chunk, bytes):
                     self.contents = chunk
-                elif not self._handover.put(chunk):
+                elif not self._queue.put(chunk):
                     return
             if self.contents is None:
                 raise InternalError("upload", "the chunks ended without verified contents")
         except BaseException as error:  # noqa: BLE001 - the upload raises it, and so aborts itself
-            self._handover.end(error)
+            self._queue.end(error)
         else:
-            self._handover.end()
+            self._queue.end()
         finally:
             self._source.close()
 
     def upload(self) -> None:
         """Store the chunks."""
         try:
-            self.stored = self._store.put(self._key, self._chunks())
+            self.stored = self._store.put(self._key, self._throttled_chunks())
         except BaseException as error:  # noqa: BLE001 - handed to the waiting thread, which raises it
             self.error = error
         finally:
-            self._handover.refuse()
+            self._queue.stop_accepting()
 
-    def _chunks(self) -> Iterator[bytes]:
+    def _throttled_chunks(self) -> Iterator[bytes]:
         """Yield the chunks, no faster than the limit."""
-        for chunk in self._handover.chunks():
+        for chunk in self._queue.chunks():
             if self._limit is not None:
                 self._limit(len(chunk))
             yield chunk
@@ -100,10 +102,10 @@ class _Transfer:
 def transfer(
     store: Store,
     key: str,
-    chunks: Proven,
-    stop: Cancellation,
-    grace: float = ABORT_GRACE,
-    limit: Limit | None = None,
+    chunks: VerifiedStream,
+    cancellation: Cancellation,
+    grace: float = ABORT_GRACE_SECONDS,
+    limit: Throttle | None = None,
 ) -> tuple[Stored, Contents]:
     """Upload the chunks to `key`, throttled by `limit`. Return the object and its verified contents.
 
@@ -111,21 +113,21 @@ def transfer(
     raised. The source notices a cancellation at its next chunk.
     """
     work = _Transfer(store, key, chunks, limit)
-    reader = _start(work.prove, "prove")
-    uploader = _start(work.upload, "upload")
+    reader = _start_thread(work.read_source, "prove")
+    uploader = _start_thread(work.upload, "upload")
     while uploader.is_alive():
-        uploader.join(CHECK_EVERY)
-        error = stop.peek()
+        uploader.join(CANCEL_POLL_INTERVAL)
+        error = cancellation.peek_error()
         if error is not None:
-            stop.wake()
-            grace -= CHECK_EVERY
+            cancellation.interrupt_reads()
+            grace -= CANCEL_POLL_INTERVAL
             if grace < 0:
                 # The store does not respond. Nothing is visible, since the upload is incomplete. A later run
                 # removes it.
                 raise error
     while reader.is_alive():  # the upload failed: do not wait for the source
-        stop.wake()
-        reader.join(CHECK_EVERY)
+        cancellation.interrupt_reads()
+        reader.join(CANCEL_POLL_INTERVAL)
     if work.error is not None:
         raise work.error
     assert work.stored is not None and work.contents is not None  # noqa: S101, PT018 - a normal end has both
@@ -133,10 +135,14 @@ def transfer(
 
 
 def transfer_with_restarts(
-    store: Store, key: str, read: Callable[[], Proven], context: RunContext, limit: Limit | None = None
+    store: Store,
+    key: str,
+    read: Callable[[], VerifiedStream],
+    context: RunContext,
+    limit: Throttle | None = None,
 ) -> tuple[Stored, Contents]:
     """Upload like `transfer`, restarting with a fresh `read()` after a restartable storage error."""
-    for attempt in range(1, UPLOAD_ATTEMPTS):
+    for attempt in range(1, MAX_UPLOAD_ATTEMPTS):
         try:
             return transfer(store, key, read(), context.cancellation, limit=limit)
         except StorageError as error:
@@ -147,7 +153,7 @@ def transfer_with_restarts(
     return transfer(store, key, read(), context.cancellation, limit=limit)
 
 
-def _start(work: Callable[[], None], name: str) -> threading.Thread:
+def _start_thread(work: Callable[[], None], name: str) -> threading.Thread:
     thread = threading.Thread(target=work, name=name, daemon=True)
     thread.start()
     return thread

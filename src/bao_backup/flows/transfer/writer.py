@@ -10,8 +10,8 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.age import encrypted
-from bao_backup.flows.transfer.pipeline import Limit, Proven, transfer, transfer_with_restarts
+from bao_backup.flows.transfer.age import encrypt_snapshot
+from bao_backup.flows.transfer.pipeline import Throttle, VerifiedStream, transfer, transfer_with_restarts
 from bao_backup.ports import Store
 
 
@@ -23,26 +23,26 @@ class SnapshotWriter:
     #: The age recipients of the resolved target: see `core/documents/recipients.py`.
     recipients: tuple[str, ...]
     context: RunContext
-    limit: Limit | None = None
+    limit: Throttle | None = None
 
     def key_for(self, key: str) -> str:
         """Return the key under which this target stores the plain snapshot `key`."""
         return stored_key(key, encrypted=bool(self.recipients))
 
-    def write_stream(self, key: str, snapshot: Proven, grace: float) -> tuple[Stored, Contents]:
+    def write_stream(self, key: str, snapshot: VerifiedStream, grace: float) -> tuple[Stored, Contents]:
         """Store a plain snapshot that can be read only once, at `key_for(key)`."""
-        chunks = encrypted(snapshot, self.recipients)
+        chunks = encrypt_snapshot(snapshot, self.recipients)
         return transfer(self.store, self.key_for(key), chunks, self.context.cancellation, grace, self.limit)
 
-    def write(self, key: str, read: Callable[[], Proven]) -> tuple[Stored, Contents]:
+    def write(self, key: str, read: Callable[[], VerifiedStream]) -> tuple[Stored, Contents]:
         """Store a plain snapshot that can be read again, at `key_for(key)`."""
-        return self._upload(self.key_for(key), lambda: encrypted(read(), self.recipients))
+        return self._upload(self.key_for(key), lambda: encrypt_snapshot(read(), self.recipients))
 
-    def write_ciphertext(self, key: str, read: Callable[[], Proven]) -> tuple[Stored, Contents]:
+    def write_ciphertext(self, key: str, read: Callable[[], VerifiedStream]) -> tuple[Stored, Contents]:
         """Store an encrypted backup unchanged. Re-encrypting it would require a private key."""
         if not is_encrypted(key):
             raise InternalError(f"write {key}", "only an encrypted backup is stored as it is")
         return self._upload(key, read)
 
-    def _upload(self, key: str, read: Callable[[], Proven]) -> tuple[Stored, Contents]:
+    def _upload(self, key: str, read: Callable[[], VerifiedStream]) -> tuple[Stored, Contents]:
         return transfer_with_restarts(self.store, key, read, self.context, self.limit)

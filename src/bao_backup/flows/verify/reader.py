@@ -31,60 +31,62 @@ from bao_backup.core.errors.verification import (
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import GZIP_MAGIC, ArchiveReader
 from bao_backup.core.snapshot.wrapping import HEAD_SIZE, find_wrapping, unpack_command, unpacked_name
-from bao_backup.core.text import short_recipient
+from bao_backup.core.text import shorten_recipient
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import (
     Readable,
-    compare,
-    fed_chunks,
+    check_against_receipt,
+    feed_chunks,
     needs_identity,
     read_receipt,
     read_small,
     stored_chunks,
 )
-from bao_backup.flows.transfer.age import AGE_MAGIC, Tally, decrypt, none_fits
+from bao_backup.flows.transfer.age import AGE_MAGIC, StreamMeter, decrypt, no_matching_identity_error
 from bao_backup.flows.verify.damage import record_damage
-from bao_backup.flows.verify.source import Recorder, SnapshotSource, find_object, find_receipt
+from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, find_object, find_receipt
 from bao_backup.ports import Store
 
-_OF_STORES = "do not restore this backup; take a new one, and find out who else writes to the store"
-_OF_FILES = "do not restore this file; get a complete one from the download command or the server"
+_DAMAGED_BACKUP_HINT = "do not restore this backup; take a new one, and find out who else writes to the store"
+_DAMAGED_FILE_HINT = "do not restore this file; get a complete one from the download command or the server"
 
 
 def read_chunks(
-    source: SnapshotSource, reader: ArchiveReader | None = None, *, piece: int = 0
+    source: SnapshotSource, reader: ArchiveReader | None = None, *, max_chunk_bytes: int = 0
 ) -> Generator[bytes, None, None]:
     """Yield the chunks of a snapshot. It is verified only once the generator ends without an error.
 
     Args:
         source: the snapshot.
         reader: verifies the chunks. Pass one to get the records, or the contents from its `finish`.
-        piece: the largest chunk to yield. 0: as the store returns them.
+        max_chunk_bytes: the largest chunk to yield. 0: as the store returns them.
 
     Raises:
         ArchiveError, StoredDiffersError: the snapshot is bad. A backup with a receipt is recorded as damaged.
         StorageError, NotASnapshotError, IdentityError: it was not checked.
     """
-    reader = reader or ArchiveReader(counted=False)
+    reader = reader or ArchiveReader(with_inventory=False)
     try:
         if needs_identity(source.store, source.stored.key, source.context.identities):
-            yield from _read_decrypted(source, reader, piece)
+            yield from _read_decrypted(source, reader, max_chunk_bytes)
         else:
-            yield from _read_plain(source, reader, piece)
+            yield from _read_plain(source, reader, max_chunk_bytes)
     except (ArchiveError, StoredDiffersError, StorageError, IdentityError) as error:
         if source.failures is not None:
             source.failures.append(error)
         raise
 
 
-def _read_plain(source: SnapshotSource, reader: ArchiveReader, piece: int) -> Iterator[bytes]:
+def _read_plain(source: SnapshotSource, reader: ArchiveReader, max_chunk_bytes: int) -> Iterator[bytes]:
     try:
-        yield from fed_chunks(stored_chunks(source.store, source.stored, source.context), reader, piece)
+        yield from feed_chunks(
+            stored_chunks(source.store, source.stored, source.context), reader, max_chunk_bytes
+        )
         contents = reader.finish()
         if source.receipt is not None:
-            compare(source.receipt, contents)
+            check_against_receipt(source.receipt, contents)
     except (ArchiveError, StoredDiffersError) as error:
-        raise _verdict(source, reader, error) from error
+        raise _diagnose_failure(source, reader, error) from error
 
 
 def read_contents(source: SnapshotSource, reader: ArchiveReader | None = None) -> Contents:
@@ -100,13 +102,13 @@ def read_ciphertext(source: SnapshotSource) -> Generator[bytes, None, None]:
     It needs no key. Raises like `read_chunks`.
     """
     if source.receipt is None:
-        raise _no_identity(source, "the backup is encrypted, and has no receipt to compare it with")
-    tally = Tally()
+        raise _identity_error(source, "the backup is encrypted, and has no receipt to compare it with")
+    tally = StreamMeter()
     yield from tally.count(stored_chunks(source.store, source.stored, source.context))
     try:
-        compare(source.receipt, tally.fingerprint)
+        check_against_receipt(source.receipt, tally.fingerprint)
     except StoredDiffersError as error:
-        raise _verdict_of_encrypted(source, tally, error) from error
+        raise _diagnose_encrypted_failure(source, tally, error) from error
 
 
 def check_backup(source: SnapshotSource) -> Contents | None:
@@ -120,13 +122,13 @@ def check_backup(source: SnapshotSource) -> Contents | None:
     return None
 
 
-def verify_listed(source: SnapshotSource) -> None:
+def verify_after_listing(source: SnapshotSource) -> None:
     """Verify the whole snapshot after listing a part of it: a flipped bit in a path hides its record."""
-    read_contents(source, ArchiveReader(counted=False))
+    read_contents(source, ArchiveReader(with_inventory=False))
 
 
 @contextmanager
-def unless_damaged(source: SnapshotSource, *errors: type[BaoBackupError]) -> Iterator[None]:
+def verify_on_error(source: SnapshotSource, *errors: type[BaoBackupError]) -> Iterator[None]:
     """If the block raises one of `errors`, verify the whole snapshot, and raise any damage instead.
 
     This is for work that reads only a part, where a flipped bit looks like a wrong key or a missing secret.
@@ -136,7 +138,7 @@ def unless_damaged(source: SnapshotSource, *errors: type[BaoBackupError]) -> Ite
     except errors:
         source.context.reporter.report(f"reading all of {source.name}, to rule out damage")
         try:
-            read_contents(source, ArchiveReader(counted=False))
+            read_contents(source, ArchiveReader(with_inventory=False))
         except ReadingsDifferError:
             raise  # the first error may come from changed bytes, too
         except StorageError as failure:
@@ -144,37 +146,41 @@ def unless_damaged(source: SnapshotSource, *errors: type[BaoBackupError]) -> Ite
         raise
 
 
-def unknown_format(source: SnapshotSource, error: BaoBackupError) -> NotASnapshotError:
+def unknown_format_error(source: SnapshotSource, error: BaoBackupError) -> NotASnapshotError:
     """Build the error for an intact snapshot that cannot be parsed."""
     why = f"the checksums match, but the format is unknown: {error.why}"
     return NotASnapshotError(f"read {source.name}", why, hint="a newer bao-backup may support the format")
 
 
-def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, piece: int) -> Iterator[bytes]:
+def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, max_chunk_bytes: int) -> Iterator[bytes]:
     if not source.context.identities:
-        raise _no_identity(source, "the backup is encrypted, and no identity was given")
-    tally = Tally()
+        raise _identity_error(source, "the backup is encrypted, and no identity was given")
+    tally = StreamMeter()
     receipt = source.receipt
     ciphertext = tally.count(stored_chunks(source.store, source.stored, source.context))
     try:
         with closing(decrypt(ciphertext, source.context.identities, source.name)) as chunks:
-            yield from fed_chunks(chunks, reader, piece)
+            yield from feed_chunks(chunks, reader, max_chunk_bytes)
         contents = reader.finish()
         if receipt is not None:
-            compare(receipt, tally.fingerprint)
-            compare(receipt.before_encryption(), contents)
+            check_against_receipt(receipt, tally.fingerprint)
+            check_against_receipt(receipt.before_encryption(), contents)
     except (ArchiveError, StoredDiffersError, IdentityError) as error:
-        raise _verdict_of_encrypted(source, tally, error) from error
+        raise _diagnose_encrypted_failure(source, tally, error) from error
 
 
-def _no_identity(source: SnapshotSource, why: str) -> IdentityError:
+def _identity_error(source: SnapshotSource, why: str) -> IdentityError:
     recipients = source.receipt.recipients if source.receipt else ()
-    names = ", ".join(map(short_recipient, recipients))
+    names = ", ".join(map(shorten_recipient, recipients))
     suffix = f"; its recipients are {names}" if names else ""
-    return none_fits(f"read {source.name}", f"not checked: {why}{suffix}", source.context.identities)
+    return no_matching_identity_error(
+        f"read {source.name}", f"not checked: {why}{suffix}", source.context.identities
+    )
 
 
-def _verdict_of_encrypted(source: SnapshotSource, first: Tally, error: BaoBackupError) -> BaoBackupError:
+def _diagnose_encrypted_failure(
+    source: SnapshotSource, first_read: StreamMeter, error: BaoBackupError
+) -> BaoBackupError:
     """Reread an encrypted object after a failure, record confirmed damage, and return the error to raise.
 
     An IdentityError is reread, too: a flipped bit in the header looks like a wrong identity.
@@ -182,9 +188,9 @@ def _verdict_of_encrypted(source: SnapshotSource, first: Tally, error: BaoBackup
     doing = f"read {source.name}"
     receipt = source.receipt
     context = source.context
-    ciphertext = Tally()
-    plaintext = Tally()
-    prefix_check = _Beginning(first)
+    ciphertext = StreamMeter()
+    plaintext = StreamMeter()
+    prefix_check = _PrefixCheck(first_read)
     chunks = prefix_check.watch(ciphertext.count(stored_chunks(source.store, source.stored, context)))
     try:
         context.reporter.report(f"{error.why}: reading it again to confirm")
@@ -195,19 +201,19 @@ def _verdict_of_encrypted(source: SnapshotSource, first: Tally, error: BaoBackup
         if receipt is not None and read_receipt(source.store, source.stored.key) != receipt:
             return ObjectChangedError(doing, "the receipt was replaced during the read")
     except StorageError as failure:
-        return _unconfirmed(doing, error, failure)
+        return _unconfirmed_error(doing, error, failure)
     if (
         ciphertext.size != source.stored.size
-        or not prefix_check.same
-        or (first.ended and first.size != ciphertext.size)
+        or not prefix_check.matches
+        or (first_read.ended and first_read.size != ciphertext.size)
     ):
-        return _unconfirmed(doing, error)
-    return _confirmed(
+        return _unconfirmed_error(doing, error)
+    return _classify_encrypted_failure(
         source, error, ciphertext.fingerprint, plaintext.fingerprint if plaintext.ended else None
     )
 
 
-def _confirmed(
+def _classify_encrypted_failure(
     source: SnapshotSource, error: BaoBackupError, stored: Fingerprint, plain: Fingerprint | None
 ) -> BaoBackupError:
     """Return the error for an encrypted object whose two reads agree, and record any damage.
@@ -217,40 +223,48 @@ def _confirmed(
     receipt = source.receipt
     if receipt is not None:
         try:
-            compare(receipt, stored)
+            check_against_receipt(receipt, stored)
         except StoredDiffersError as mismatch:
-            return record_damage(source, StoredDiffersError(mismatch.doing, mismatch.why, hint=_OF_STORES))
+            return record_damage(
+                source, StoredDiffersError(mismatch.doing, mismatch.why, hint=_DAMAGED_BACKUP_HINT)
+            )
     if isinstance(error, IdentityError):
-        return _no_identity(source, "none of the given identities can decrypt it")
+        return _identity_error(source, "none of the given identities can decrypt it")
     if receipt is None:
-        return ArchiveError(f"verify {source.name}", error.why, hint=_OF_FILES, details=error.details)
+        return ArchiveError(
+            f"verify {source.name}", error.why, hint=_DAMAGED_FILE_HINT, details=error.details
+        )
     if plain == receipt.plain:
-        return unknown_format(source, error)
+        return unknown_format_error(source, error)
     why = f"the decrypted snapshot does not match the receipt: {error.why}"
-    return record_damage(source, DecryptedDiffersError(f"verify {source.name}", why, hint=_OF_STORES))
+    return record_damage(
+        source, DecryptedDiffersError(f"verify {source.name}", why, hint=_DAMAGED_BACKUP_HINT)
+    )
 
 
-class _Beginning:
+class _PrefixCheck:
     """Checks whether a second read starts with the bytes of the first."""
 
-    def __init__(self, first: ArchiveReader | Tally) -> None:
-        self._first = first
+    def __init__(self, first_read: ArchiveReader | StreamMeter) -> None:
+        self._first_read = first_read
         self._digest = hashlib.sha256()
 
     def watch(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         """Pass the chunks through, hashing as many bytes as the first read returned."""
-        remaining = self._first.size
+        remaining = self._first_read.size
         for chunk in chunks:
             self._digest.update(chunk[: max(remaining, 0)])
             remaining -= len(chunk)
             yield chunk
 
     @property
-    def same(self) -> bool:
-        return self._digest.hexdigest() == self._first.sha256
+    def matches(self) -> bool:
+        return self._digest.hexdigest() == self._first_read.sha256
 
 
-def _unconfirmed(doing: str, error: BaoBackupError, failure: StorageError | None = None) -> StorageError:
+def _unconfirmed_error(
+    doing: str, error: BaoBackupError, failure: StorageError | None = None
+) -> StorageError:
     """Build the "not checked" error for when the second read differed, or failed with `failure`."""
     why = f"not checked: the first read failed ({error.why}), and"
     if failure is None:
@@ -259,36 +273,36 @@ def _unconfirmed(doing: str, error: BaoBackupError, failure: StorageError | None
     return type(failure)(doing, why, hint=failure.hint, details=failure.details)
 
 
-def _verdict(
-    source: SnapshotSource, first: ArchiveReader, error: ArchiveError | StoredDiffersError
+def _diagnose_failure(
+    source: SnapshotSource, first_read: ArchiveReader, error: ArchiveError | StoredDiffersError
 ) -> BaoBackupError:
     """Reread a plain object after a failure, record confirmed damage, and return the error to raise."""
     doing = f"read {source.name}"
     try:
-        if source.receipt is None and (format_error := _other_format(source, error)):
+        if source.receipt is None and (format_error := _foreign_format_error(source, error)):
             return format_error
         source.context.reporter.report(f"{error.why}: reading it again to confirm")
-        reads_agree, is_intact = _read_again(source, first)
+        reads_agree, is_intact = _reread(source, first_read)
         if source.receipt is not None and read_receipt(source.store, source.stored.key) != source.receipt:
             return ObjectChangedError(doing, "the receipt was replaced during the read")
     except StorageError as failure:
-        return _unconfirmed(doing, error, failure)
+        return _unconfirmed_error(doing, error, failure)
     # A first read that was merely cut short is also a prefix of an intact second read.
     if not reads_agree or (is_intact and isinstance(error, ArchiveTruncatedError | StoredDiffersError)):
-        return _unconfirmed(doing, error)
+        return _unconfirmed_error(doing, error)
     if is_intact:
-        return unknown_format(source, error)
-    hint = _OF_STORES if source.store.location else _OF_FILES
+        return unknown_format_error(source, error)
+    hint = _DAMAGED_BACKUP_HINT if source.store.location else _DAMAGED_FILE_HINT
     doing = f"verify {source.name}" if isinstance(error, ArchiveError) else error.doing
     return record_damage(source, type(error)(doing, error.why, hint=hint, details=error.details))
 
 
-def _other_format(source: SnapshotSource, error: BaoBackupError) -> BaoBackupError | None:
+def _foreign_format_error(source: SnapshotSource, error: BaoBackupError) -> BaoBackupError | None:
     """Return an error if the data is not a plain OpenBao or Vault snapshot. None if it starts like one."""
     doing = f"read {source.name}"
     head = read_small(source.store, source.stored.key, HEAD_SIZE)[:HEAD_SIZE]
     if head.startswith(AGE_MAGIC) and source.stored.key.endswith(".snap.age"):
-        return _no_identity(source, "the backup is encrypted, and no identity was given")
+        return _identity_error(source, "the backup is encrypted, and no identity was given")
     layers, is_consul, is_unrelated = find_wrapping(head)
     if is_consul:
         hint = "restore it with consul snapshot restore; bao-backup reads Raft snapshots of OpenBao and Vault"
@@ -310,19 +324,19 @@ def _other_format(source: SnapshotSource, error: BaoBackupError) -> BaoBackupErr
     return None
 
 
-def _read_again(source: SnapshotSource, first: ArchiveReader) -> tuple[bool, bool]:
+def _reread(source: SnapshotSource, first_read: ArchiveReader) -> tuple[bool, bool]:
     """Read the object again, and return (whether the reads agree, whether the snapshot is intact).
 
     They agree if the whole object arrives, and starts with the bytes of `first_read`.
     """
-    reader = ArchiveReader(counted=False)
-    tally = Tally()
-    prefix_check = _Beginning(first)
+    reader = ArchiveReader(with_inventory=False)
+    tally = StreamMeter()
+    prefix_check = _PrefixCheck(first_read)
     for chunk in prefix_check.watch(tally.count(stored_chunks(source.store, source.stored, source.context))):
         if source.receipt is None:
             with suppress(ArchiveError):  # `finish` raises it again
                 reader.feed(chunk)
-    reads_agree = tally.size == source.stored.size and prefix_check.same
+    reads_agree = tally.size == source.stored.size and prefix_check.matches
     if source.receipt is not None:  # a newer version may have verified a format that this one refuses
         return reads_agree, tally.fingerprint == source.receipt.stored
     try:
@@ -333,10 +347,10 @@ def _read_again(source: SnapshotSource, first: ArchiveReader) -> tuple[bool, boo
 
 
 def open_download(
-    store: Readable, key: str, context: RunContext, recorder: Recorder | None = None
+    store: Readable, key: str, context: RunContext, recorder: DamageRecorder | None = None
 ) -> SnapshotSource:
     """Open a backup for download. Without a readable receipt, only its own checksums are verified."""
-    stored = find_object(store, key, recorder or Recorder())
+    stored = find_object(store, key, recorder or DamageRecorder())
     notice = f"{key} has no receipt"
     try:
         receipt = find_receipt(store, key)

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
-from bao_backup.core.attestations.predicates import ReadBackup
+from bao_backup.core.attestations.predicates import VerifiedPredicate
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import AttestationName
@@ -19,13 +19,13 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import StoredDiffersError, VerificationError
 from bao_backup.core.values import Value
-from bao_backup.core.verify.scrub import ScrubPlan, fits
-from bao_backup.flows.attestations.statements import read_statement
-from bao_backup.flows.storage.read import Readable, concurrently
+from bao_backup.core.verify.scrub import ScrubPlan, fits_budget
+from bao_backup.flows.attestations.statements import read_attestation
+from bao_backup.flows.storage.read import Readable, map_concurrently
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, failed_verdict
 
 #: Failures that use none of the byte budget. Such backups are due at every scrub, and would exhaust it.
-_REFUSED = {error.reason for error in (ObjectArchivedError, StorageDeniedError, StorageKeyError)}
+_UNREADABLE_REASONS = {error.reason for error in (ObjectArchivedError, StorageDeniedError, StorageKeyError)}
 
 
 class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -60,10 +60,10 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
     pending = deque((*plan.chosen, *plan.postponed))
     spent_bytes = 0
     try:
-        while pending and fits(pending[0], spent_bytes, plan.max_bytes):
+        while pending and fits_budget(pending[0], spent_bytes, plan.max_bytes):
             (result,) = flow.verify_all([pending[0]])
             backup = pending.popleft()
-            if result.reason not in _REFUSED:
+            if result.reason not in _UNREADABLE_REASONS:
                 spent_bytes += backup.size
             if result.reason == ObjectArchivedError.reason:
                 archived.append(backup)
@@ -76,7 +76,9 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
     beyond_plan = max(len(plan.postponed) - len(pending), 0)
     return ScrubOutcome(
         backups=tuple(results),
-        damaged=tuple(still_damaged(backup.key) for backup in (*pending, *archived) if backup.damaged),
+        damaged=tuple(
+            still_damaged_verdict(backup.key) for backup in (*pending, *archived) if backup.damaged
+        ),
         postponed=len(pending),
         overdue=max(plan.overdue - beyond_plan, 0),
         archived=tuple(backup.key for backup in archived),
@@ -86,12 +88,12 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
     )
 
 
-def still_damaged(key: str) -> VerifiedBackup:
+def still_damaged_verdict(key: str) -> VerifiedBackup:
     """Return the failed verdict for a backup that is marked as damaged, and was not read again."""
     return failed_verdict(key, StoredDiffersError(f"verify {key}", "an earlier check found it damaged"))
 
 
-def trusted_readings(
+def trusted_verification_times(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
 ) -> dict[str, datetime]:
     """Map each key to the time of its last `verified` attestation with a trusted signature.
@@ -107,10 +109,10 @@ def trusted_readings(
         for moment in reversed(by_key[key].verified):
             try:
                 name = AttestationName(key, AttestationKind.VERIFIED, moment)
-                if moment <= now and read_statement(store, name, ReadBackup, trusted):
+                if moment <= now and read_attestation(store, name, VerifiedPredicate, trusted):
                     return moment
             except (VerificationError, ObjectNotFoundError, ObjectArchivedError):
                 continue
         return by_key[key].modified
 
-    return concurrently(last_verified, list(by_key))
+    return map_concurrently(last_verified, list(by_key))

@@ -23,7 +23,7 @@ from bao_backup.flows.storage.read import Readable, read_receipt
 
 
 @dataclass(frozen=True)
-class Recorder:
+class DamageRecorder:
     """The settings for signing a `damaged` mark, and for the hints in the error."""
 
     #: The store's settings, for the commands that messages print.
@@ -48,7 +48,7 @@ class SnapshotSource:
     context: RunContext
     #: None for a file, and for an object without a receipt. Neither counts as good, so nothing is recorded.
     receipt: Receipt | None = None
-    recorder: Recorder | None = None
+    recorder: DamageRecorder | None = None
     #: `read_chunks` appends its errors, so that `flows.targets.failover` knows which copy failed.
     failures: list[BaoBackupError] | None = field(default=None, compare=False)
 
@@ -72,7 +72,7 @@ class SnapshotSource:
         return shlex.join(("bao-backup", name, *options, *arguments))
 
 
-def find_object(store: Readable, key: str, recorder: Recorder) -> Stored:
+def find_object(store: Readable, key: str, recorder: DamageRecorder) -> Stored:
     """Return the object's metadata. If it is missing, the error's hint names a target that still has it."""
     try:
         return store.head(key)
@@ -93,7 +93,7 @@ def find_receipt(store: Readable, key: str) -> Receipt | None:
 
 
 def open_source(
-    store: Readable, stored: Stored, context: RunContext, recorder: Recorder | None = None
+    store: Readable, stored: Stored, context: RunContext, recorder: DamageRecorder | None = None
 ) -> SnapshotSource:
     """Open a snapshot with its receipt. An unreadable receipt only warns: the backup may be intact."""
     try:

@@ -15,14 +15,14 @@ from msgspec.structs import asdict
 from bao_backup import __version__
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
-from bao_backup.core.catalog.names import is_encrypted, named_statements, receipt_key
+from bao_backup.core.catalog.names import is_encrypted, parse_attestation_keys, receipt_key
 from bao_backup.core.catalog.receipt import (
     EncryptedContents,
     Receipt,
     Verification,
     adopted_receipt,
+    build_cluster_identity,
     encode_receipt,
-    identity_of,
 )
 from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
@@ -32,12 +32,17 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.core.verify.levels import Level
-from bao_backup.flows.attestations.statements import record_reading
+from bao_backup.flows.attestations.statements import record_verification
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.read import compare, needs_identity, read_back, read_receipt
-from bao_backup.flows.verify.damage import WRONG_BYTES, clear_damage, still_bad
+from bao_backup.flows.storage.read import (
+    check_against_receipt,
+    needs_identity,
+    read_fingerprint,
+    read_receipt,
+)
+from bao_backup.flows.verify.damage import CORRUPTION_ERRORS, clear_damage, content_damage_error
 from bao_backup.flows.verify.reader import check_backup
-from bao_backup.flows.verify.source import Recorder, SnapshotSource, find_object, find_receipt
+from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, find_object, find_receipt
 from bao_backup.ports import Store
 
 _TOOL = f"bao-backup {__version__}"
@@ -73,13 +78,13 @@ class VerifiedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     decrypted: bool | None = None
 
 
-def verdicts_of(
-    backups: Iterable[StoredBackup], read: Callable[[StoredBackup], VerifiedBackup]
+def iter_verdicts(
+    backups: Iterable[StoredBackup], check: Callable[[StoredBackup], VerifiedBackup]
 ) -> Iterator[VerifiedBackup]:
     """Yield the verdict of `check` for each backup. A failure does not stop the others, but a signal does."""
     for backup in backups:
         try:
-            yield read(backup)
+            yield check(backup)
         except InterruptedRunError:
             raise
         except BaoBackupError as error:
@@ -107,7 +112,7 @@ class VerifyFlow:
         store: Store,
         context: RunContext,
         signing_key: SigningKey | None = None,
-        recorder: Recorder | None = None,
+        recorder: DamageRecorder | None = None,
     ) -> None:
         """`signing_key` signs the attestations. `recorder` supplies the hints for a damaged backup."""
         self._namespace = namespace
@@ -115,11 +120,13 @@ class VerifyFlow:
         self._store = store
         self._context = context
         self._signing_key = signing_key
-        self._recorder = replace(recorder or Recorder(), signing_key=lambda: signing_key)
+        self._recorder = replace(recorder or DamageRecorder(), signing_key=lambda: signing_key)
 
     def verify_all(self, backups: Iterable[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Verify the backups, and yield a verdict for each. A failure does not stop the others."""
-        return verdicts_of(backups, lambda backup: self.verify(backup.key, damaged=_has_damage(backup)))
+        return iter_verdicts(
+            backups, lambda backup: self.verify(backup.key, damaged=_has_damage_mark(backup))
+        )
 
     def verify(self, key: str, *, damaged: bool = False) -> VerifiedBackup:
         """Verify the stored bytes of `key` and its receipt. Write a receipt if there is none.
@@ -148,23 +155,23 @@ class VerifyFlow:
             source = replace(source, receipt=self._adopt(head, contents))
         assert source.receipt is not None  # noqa: S101 - without one, only the contents verify a backup
         decrypted = contents is not None and is_encrypted(key)
-        ruled_out = (*WRONG_BYTES, DecryptedDiffersError) if decrypted else WRONG_BYTES
+        ruled_out = (*CORRUPTION_ERRORS, DecryptedDiffersError) if decrypted else CORRUPTION_ERRORS
         if damaged and (remaining_damage := clear_damage(source, *ruled_out)):
-            raise still_bad(source, remaining_damage)
+            raise content_damage_error(source, remaining_damage)
         return VerifiedBackup(
             key=key,
             verdict=VerifyVerdict.PROVEN if receipt is not None else VerifyVerdict.ADOPTED,
             size=source.receipt.size,
             sha256=source.receipt.sha256,
-            message=self._record(head, source.receipt.sha256, decrypted=decrypted),
+            message=self._record_verification(head, source.receipt.sha256, decrypted=decrypted),
             decrypted=decrypted if is_encrypted(key) else None,
         )
 
-    def _record(self, stored: Stored, sha256: str, *, decrypted: bool) -> str:
+    def _record_verification(self, stored: Stored, sha256: str, *, decrypted: bool) -> str:
         """Write the `verified` attestation. Returns a message if that fails, and "" otherwise."""
         try:
             now = self._context.clock.now()
-            record_reading(self._store, stored, sha256, now, self._signing_key, decrypted=decrypted)
+            record_verification(self._store, stored, sha256, now, self._signing_key, decrypted=decrypted)
         except StorageError as error:
             return f"intact, but the verification could not be recorded: {error.why}"
         return ""
@@ -173,18 +180,18 @@ class VerifyFlow:
         """Write and return a receipt for a verified snapshot that has none."""
         key = stored.key
         if is_encrypted(key):  # an age file does not name its recipients
-            fingerprint = read_back(self._store, stored, self._context)
+            fingerprint = read_fingerprint(self._store, stored, self._context)
             contents = EncryptedContents(**asdict(contents), stored=fingerprint, recipients=())
         verification = Verification(level=VerifyLevel.FULL, time=self._context.clock.now())
-        cluster = identity_of(self._namespace, self._name, None)
+        cluster = build_cluster_identity(self._namespace, self._name, None)
         receipt = adopted_receipt(key, contents, cluster, verification, _TOOL)
         try:
             self._store.create(receipt_key(key), encode_receipt(receipt))
         except ObjectExistsError:
-            compare(read_receipt(self._store, key), receipt.stored)
+            check_against_receipt(read_receipt(self._store, key), receipt.stored)
         return receipt
 
 
-def _has_damage(backup: StoredBackup) -> bool:
+def _has_damage_mark(backup: StoredBackup) -> bool:
     """Whether a `damaged` mark is in force, or will be once the backup has a receipt again."""
-    return not backup.proven and bool(named_statements(backup.attestations, {AttestationKind.DAMAGED}))
+    return not backup.proven and bool(parse_attestation_keys(backup.attestations, {AttestationKind.DAMAGED}))

@@ -19,7 +19,7 @@ from kubernetes_asyncio.client import Configuration
 from tests.harness.kubernetes.api_request import ApiRequest, Place, parse
 from tests.harness.kubernetes.api_rules import failure
 
-from bao_backup.adapters.kubernetes.api.client import Kind, KubernetesApi, path_of
+from bao_backup.adapters.kubernetes.api.client import Kind, KubernetesApi, resource_path
 from bao_backup.adapters.kubernetes.api.connection import open_client
 
 Json = dict[str, Any]
@@ -210,7 +210,7 @@ def merged(target: Any, patch: Any) -> Any:
 
 
 def _place(kind: Kind, namespace: str, name: str) -> Place:
-    return parse("GET", path_of(kind, namespace, name), {}, b"").place
+    return parse("GET", resource_path(kind, namespace, name), {}, b"").place
 
 
 def _is_chosen(body: Json, query: Mapping[str, str]) -> bool:

@@ -15,16 +15,16 @@ from bao_backup.adapters.kubernetes.api.client import (
     EXPIRED_HINT,
     JOBS,
     LEASES,
-    LONGEST_ANSWER,
+    MAX_MESSAGE_LENGTH,
     NETWORK_POLICIES,
-    PAGE,
+    PAGE_SIZE,
     PODS,
     RESTORES,
     SERVICE_ACCOUNTS,
     Kind,
     KubernetesApi,
-    path_of,
-    translate,
+    error_from_response,
+    resource_path,
 )
 from bao_backup.core.errors.kubernetes import (
     KubernetesConflictError,
@@ -91,15 +91,15 @@ def test_the_code_decides_the_error(code: int, kind: type[KubernetesError], tran
     """Whatever the body is. The message contains the API server's text."""
     hint = EXPIRED_HINT if code == 401 else kind.default_hint
     for body, said in BODIES:
-        error = translate(DOING, code, body)
+        error = error_from_response(DOING, code, body)
         assert (type(error), error.transient, error.exit_code) == (kind, transient, 1), body
         assert error.message == f"cannot {DOING}: {said or f'the API server returned {code}'}; {hint}"
 
 
 def test_a_long_answer_is_cut() -> None:
     """A message is one line for people."""
-    error = translate(DOING, 422, json.dumps(failure(422, "", "x" * 10_000)).encode())
-    assert error.why == "x" * LONGEST_ANSWER
+    error = error_from_response(DOING, 422, json.dumps(failure(422, "", "x" * 10_000)).encode())
+    assert error.why == "x" * MAX_MESSAGE_LENGTH
 
 
 # --- paths -------------------------------------------------------------------------------------
@@ -120,15 +120,15 @@ def test_a_long_answer_is_cut() -> None:
 )
 def test_paths(kind: Kind, path: str) -> None:
     """As the API has them, for one object, for a namespace, and for all."""
-    assert path_of(kind, "vault", "a") == path
-    assert path_of(kind, "vault") == path.removesuffix("/a")
-    assert path_of(kind) == path.removesuffix("/a").replace("/namespaces/vault", "")
+    assert resource_path(kind, "vault", "a") == path
+    assert resource_path(kind, "vault") == path.removesuffix("/a")
+    assert resource_path(kind) == path.removesuffix("/a").replace("/namespaces/vault", "")
 
 
 def test_a_name_stays_one_part_of_a_path() -> None:
     """Special characters in names are escaped."""
-    assert path_of(PODS, "a?b", "c d#e") == "/api/v1/namespaces/a%3Fb/pods/c%20d%23e"
-    assert path_of(PODS, "../x", "a/b") == "/api/v1/namespaces/..%2Fx/pods/a%2Fb"
+    assert resource_path(PODS, "a?b", "c d#e") == "/api/v1/namespaces/a%3Fb/pods/c%20d%23e"
+    assert resource_path(PODS, "../x", "a/b") == "/api/v1/namespaces/..%2Fx/pods/a%2Fb"
 
 
 # --- calls -------------------------------------------------------------------------------------
@@ -153,7 +153,7 @@ def test_objects_are_made_changed_and_replaced() -> None:
         replaced = await api.replace(LEASES, "vault", "a", changed | {"spec": {}})
         assert replaced["spec"] == {}
         body = {"spec": {"d": 4}, "status": {"e": 5}}
-        assert (await api.patch(LEASES, "vault", "a", body, part="status"))["spec"] == {}
+        assert (await api.patch(LEASES, "vault", "a", body, subresource="status"))["spec"] == {}
 
     with_api(server, work)
     assert server.asked() == [
@@ -187,7 +187,7 @@ def test_a_patch_of_an_older_version_is_a_conflict() -> None:
     with_api(ApiInMemory(), work)
 
 
-@pytest.mark.parametrize("count", [0, 1, PAGE, PAGE + 1])
+@pytest.mark.parametrize("count", [0, 1, PAGE_SIZE, PAGE_SIZE + 1])
 def test_a_list_is_read_page_by_page(count: int) -> None:
     """To its end, with the selectors on each page; empty ones are left out."""
     server = ApiInMemory()
@@ -200,8 +200,8 @@ def test_a_list_is_read_page_by_page(count: int) -> None:
         return [each["metadata"]["name"] async for each in found]
 
     assert sorted(with_api(server, work)) == sorted(f"a-{number}" for number in range(count))
-    assert len(server.requests) == (2 if count > PAGE else 1)
+    assert len(server.requests) == (2 if count > PAGE_SIZE else 1)
     for request in server.requests:
-        assert f"limit={PAGE}" in request.path
+        assert f"limit={PAGE_SIZE}" in request.path
         assert "labelSelector=x%3Dy" in request.path
         assert "fieldSelector" not in request.path

@@ -13,7 +13,7 @@ from kubernetes_asyncio.client import Configuration
 from tests.adapters.kubernetes.api.in_memory import served
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, KubernetesApi
-from bao_backup.adapters.kubernetes.api.connection import _proxy, api_audiences, connect, open_client
+from bao_backup.adapters.kubernetes.api.connection import _select_proxy, api_audiences, connect, open_client
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: Environment -> URL -> its proxy.
@@ -45,14 +45,14 @@ def test_the_environment_names_the_proxy(
     """By the variables that everybody reads, but not for hosts that are excepted."""
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    assert _proxy(url, None) == proxy
+    assert _select_proxy(url, None) == proxy
 
 
 @pytest.mark.parametrize("url", ["socks5://me:secret@proxy", "http://me:secret@proxy:port"])
 def test_a_proxy_that_cannot_be_used(url):
     """It gets no request, and the error has no password."""
     with pytest.raises(ConfigurationError, match="from the kubeconfig") as raised:
-        _proxy("https://api.example", url)
+        _select_proxy("https://api.example", url)
     assert "secret" not in raised.value.message
 
 

@@ -68,7 +68,7 @@ def test_the_token_goes_to_the_server_only() -> None:
 @pytest.mark.parametrize("status", [200, 502])
 def test_an_answer_without_end(monkeypatch, status):
     """It would take all memory, in a call and in a watch."""
-    monkeypatch.setattr(credentials, "LARGEST_ANSWER", 100_000)
+    monkeypatch.setattr(credentials, "MAX_RESPONSE_BYTES", 100_000)
 
     async def endless(request):
         answer = web.StreamResponse(status=status)

@@ -11,7 +11,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 from tests.harness import build
 
-from bao_backup.adapters.kubernetes.api.connection import IN_POD, connect
+from bao_backup.adapters.kubernetes.api.connection import IN_POD_VARIABLE, connect
 from bao_backup.core.errors.configuration import ConfigurationError
 
 SERVER = "https://127.0.0.1:1"
@@ -19,7 +19,7 @@ SERVER = "https://127.0.0.1:1"
 
 @pytest.fixture(autouse=True)
 def _outside_a_pod(monkeypatch):
-    monkeypatch.delenv(IN_POD, raising=False)
+    monkeypatch.delenv(IN_POD_VARIABLE, raising=False)
 
 
 def config(*words):
@@ -110,7 +110,7 @@ def test_the_kubeconfig_of_a_large_fleet(tmp_path):
 
 def test_in_a_pod_a_kubeconfig_comes_first(tmp_path, monkeypatch):
     """A pipeline that runs in one cluster acts on the other one that it names."""
-    monkeypatch.setenv(IN_POD, "127.0.0.1")
+    monkeypatch.setenv(IN_POD_VARIABLE, "127.0.0.1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "2")
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
     (tmp_path / "config").write_text(document({"token": "none"}))

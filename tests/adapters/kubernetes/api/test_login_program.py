@@ -11,7 +11,7 @@ import pytest
 from kubernetes_asyncio.config import ConfigException
 from tests.harness.process import SLOWER
 
-from bao_backup.adapters.kubernetes.api.kubeconfigs import run_login_program
+from bao_backup.adapters.kubernetes.api.kubeconfigs import run_exec_plugin
 
 VERSION = "client.authentication.k8s.io/v1"
 SECRET = "a-secret-token"
@@ -33,8 +33,8 @@ def test_a_prompt_is_shown_before_the_program_waits():
     asking = program(f"echo \"$PROMPT $KUBERNETES_EXEC_INFO\" >&2; read code; printf '{answer}' $code")
     asking["env"] = [{"name": "PROMPT", "value": "Enter the code"}]
     code = (
-        "import asyncio; from bao_backup.adapters.kubernetes.api.kubeconfigs import run_login_program;"
-        f"print(asyncio.run(asyncio.wait_for(run_login_program({asking!r}), {60 * SLOWER}))['token'])"
+        "import asyncio; from bao_backup.adapters.kubernetes.api.kubeconfigs import run_exec_plugin;"
+        f"print(asyncio.run(asyncio.wait_for(run_exec_plugin({asking!r}), {60 * SLOWER}))['token'])"
     )
     ours, theirs = pty.openpty()
     with (
@@ -67,7 +67,7 @@ def test_a_prompt_is_shown_before_the_program_waits():
 def test_a_failure_is_named_without_the_output(section, why):
     """The output may be a token."""
     with pytest.raises(ConfigException, match=why) as raised:
-        asyncio.run(run_login_program(section))
+        asyncio.run(run_exec_plugin(section))
     assert SECRET not in str(raised.value)
 
 
@@ -76,7 +76,7 @@ def test_a_program_ends_with_the_wait_for_it(tmp_path):
     file = tmp_path / "pid"
 
     async def give_up():
-        running = asyncio.create_task(run_login_program(program(f"echo $$ > {file}; exec sleep 600")))
+        running = asyncio.create_task(run_exec_plugin(program(f"echo $$ > {file}; exec sleep 600")))
         while not (file.exists() and file.read_text()):
             assert not running.done()
             await asyncio.sleep(0.01)

@@ -13,10 +13,10 @@ from msgspec.structs import replace
 from tests.adapters.kubernetes.api.statuses import json_objects, json_values, locks, statuses
 
 from bao_backup.adapters.kubernetes.api.status_patch import (
-    OUR_FIELDS,
+    BACKUP_STATUS_FIELDS,
     backup_patch,
-    lacks,
     lock_patch,
+    pruned_backup_fields,
     status_as_json,
 )
 from bao_backup.core.catalog.backups import Trigger
@@ -25,11 +25,13 @@ from bao_backup.core.documents.status import Attempt, BackupStatus, OperationLoc
 Json = dict[str, Any]
 NOW = datetime(2026, 11, 22, 2, 0, 5, 999_999, tzinfo=UTC)
 
-lacking_fields = st.just(frozenset[str]()) | st.frozensets(st.sampled_from(sorted(OUR_FIELDS)))
+lacking_fields = st.just(frozenset[str]()) | st.frozensets(st.sampled_from(sorted(BACKUP_STATUS_FIELDS)))
 #: `status.backup` as anybody may have left it: of ours something right or wrong, and of others.
 backups = (
     st.builds(lambda status, others: others | status_as_json(status), statuses, json_objects)
-    | st.dictionaries(st.sampled_from(sorted(OUR_FIELDS)) | st.text(max_size=5), json_values, max_size=6)
+    | st.dictionaries(
+        st.sampled_from(sorted(BACKUP_STATUS_FIELDS)) | st.text(max_size=5), json_values, max_size=6
+    )
     | json_values
 ).map(
     # This field may be the OpenBao operator's, and has a test of its own.
@@ -66,8 +68,8 @@ def after(raw: Json, status: BackupStatus, lacking: frozenset[str]) -> Json:
 def split(backup: object) -> tuple[Json, Json]:
     """Our fields in `status.backup`, and all others."""
     found = backup if isinstance(backup, Mapping) else {}
-    ours = {name: value for name, value in found.items() if name in OUR_FIELDS}
-    return ours, {name: value for name, value in found.items() if name not in OUR_FIELDS}
+    ours = {name: value for name, value in found.items() if name in BACKUP_STATUS_FIELDS}
+    return ours, {name: value for name, value in found.items() if name not in BACKUP_STATUS_FIELDS}
 
 
 @given(raws, statuses, lacking_fields)
@@ -97,20 +99,20 @@ def test_what_has_no_room_is_never_sent(raw: Json, status: BackupStatus, lacking
     assert not [name for name in lacking if change.get(name) is not None]
 
 
-@given(statuses, st.frozensets(st.sampled_from(sorted(OUR_FIELDS))))
+@given(statuses, st.frozensets(st.sampled_from(sorted(BACKUP_STATUS_FIELDS))))
 def test_what_did_not_arrive_is_noticed(status: BackupStatus, pruned: frozenset[str]) -> None:
     """The fields that are missing in the answer were pruned, and are not sent again."""
     sent = status_as_json(status)
     raw = {"backup": {name: value for name, value in sent.items() if name not in pruned}, "phase": "Running"}
-    assert lacks(raw, status) == pruned & set(sent)
-    assert backup_patch(raw, status, lacks(raw, status)) == {}
+    assert pruned_backup_fields(raw, status) == pruned & set(sent)
+    assert backup_patch(raw, status, pruned_backup_fields(raw, status)) == {}
 
 
 @pytest.mark.parametrize("raw", [{}, {"backup": None}, {"backup": []}, {"backup": {}}])
 def test_where_nothing_arrives_everything_lacks(raw: Json) -> None:
     """A schema without `status.backup` prunes all fields."""
     status = BackupStatus(last_attempt_time=NOW)
-    assert lacks(raw, status) == {"consecutiveFailures", "lastAttemptTime"}
+    assert pruned_backup_fields(raw, status) == {"consecutiveFailures", "lastAttemptTime"}
 
 
 def test_a_patch_holds_what_differs_only() -> None:

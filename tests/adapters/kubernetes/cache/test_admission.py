@@ -10,7 +10,7 @@ from bao_backup.core.admission.allowlist import Allowlist
 def _cached(version, uid="one", **backup):
     spec = {"schedule": "@daily", "target": {"bucket": "backups"}, "jwtAuthRole": "backup", **backup}
     metadata = {"namespace": "team", "name": "bao", "uid": uid, "resourceVersion": str(version)}
-    return CachedCluster.of({"metadata": metadata, "spec": {"backup": spec}})
+    return CachedCluster.from_json({"metadata": metadata, "spec": {"backup": spec}})
 
 
 def test_each_spec_gets_its_own_verdict():
@@ -33,7 +33,7 @@ def test_clusters_are_read_while_they_are_listed():
     allowed, clusters = AllowedDocuments(Allowlist()), {"old": _cached(1, "old")}
 
     async def list_pages():
-        reading = asyncio.create_task(allowed.read_ahead(clusters))
+        reading = asyncio.create_task(allowed.preload(clusters))
         await asyncio.sleep(0)
         for page in (("a", "b"), ("c",)):
             clusters.update({uid: _cached(1, uid) for uid in page})

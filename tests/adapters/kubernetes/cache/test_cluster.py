@@ -15,9 +15,14 @@ from tests.adapters.kubernetes.api.statuses import json_values, locks, statuses,
 from tests.core.documents.cluster_cases import WRONG
 from tests.core.documents.samples import document
 
-from bao_backup.adapters.kubernetes.api.objects import MEMORY, TRIGGER
-from bao_backup.adapters.kubernetes.api.status_patch import OUR_FIELDS, lock_patch, memory_of, status_as_json
-from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, is_newer, read_backup_status
+from bao_backup.adapters.kubernetes.api.objects import STATE_ANNOTATION, TRIGGER_ANNOTATION
+from bao_backup.adapters.kubernetes.api.status_patch import (
+    BACKUP_STATUS_FIELDS,
+    encode_saved_state,
+    lock_patch,
+    status_as_json,
+)
+from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, is_newer_version, read_backup_status
 from bao_backup.core.documents.status import BackupStatus, ObservedSchedule, OperationLock
 
 Json = dict[str, Any]
@@ -45,7 +50,7 @@ def body(changes: Json | None = None, *, status: Any = None, annotations: Json |
 
 def known(**given_: Any) -> CachedCluster:
     """The same, taken in."""
-    return CachedCluster.of(body(**given_))
+    return CachedCluster.from_json(body(**given_))
 
 
 # --- status ------------------------------------------------------------------------------------
@@ -59,14 +64,14 @@ def test_a_status_is_read_as_it_was_written(status: BackupStatus) -> None:
     assert known(status={"backup": told}).read_status() == to_the_second(status)
 
 
-@given(st.dictionaries(st.sampled_from(sorted(OUR_FIELDS)) | st.text(max_size=5), json_values))
+@given(st.dictionaries(st.sampled_from(sorted(BACKUP_STATUS_FIELDS)) | st.text(max_size=5), json_values))
 def test_any_status_can_be_read(backup: Json) -> None:
     """Every status is readable, and reading it again gives the same result."""
     status = read_backup_status(backup)
     assert read_backup_status(status_as_json(status)) == to_the_second(status)
 
 
-@pytest.mark.parametrize("field", sorted(OUR_FIELDS))
+@pytest.mark.parametrize("field", sorted(BACKUP_STATUS_FIELDS))
 @settings(max_examples=10)
 @given(status=statuses)
 def test_a_broken_field_is_as_if_it_were_not_there(field: str, status: BackupStatus) -> None:
@@ -98,7 +103,10 @@ def test_without_a_status_there_is_none(status: Any) -> None:
 @given(statuses)
 def test_the_memory_in_an_annotation_wins(status: BackupStatus) -> None:
     """The annotation has the whole status, while the CRD may lack fields."""
-    there = known(status={"backup": status_as_json(OTHERS)}, annotations={MEMORY: memory_of("u-1", status)})
+    there = known(
+        status={"backup": status_as_json(OTHERS)},
+        annotations={STATE_ANNOTATION: encode_saved_state("u-1", status)},
+    )
     assert there.read_status() == to_the_second(status)
 
 
@@ -106,14 +114,18 @@ def test_the_memory_changes_nothing_that_our_crd_has_room_for() -> None:
     """Somebody who may annotate a cluster cannot forge its last backup."""
     schedule = ObservedSchedule(expression="@daily", time_zone="UTC", since=NOW)
     real = replace(OTHERS, schedule=schedule)
-    forged = {MEMORY: memory_of("u-1", BackupStatus(last_failure_reason="none", last_backup_name="x"))}
+    forged = {
+        STATE_ANNOTATION: encode_saved_state(
+            "u-1", BackupStatus(last_failure_reason="none", last_backup_name="x")
+        )
+    }
     read = known(status={"backup": status_as_json(real)}, annotations=forged).read_status()
     assert read == replace(real, last_backup_name="x")
 
 
 def test_the_memory_of_another_cluster_is_ignored() -> None:
     """People copy documents with their annotations."""
-    copied = {MEMORY: memory_of("another", BackupStatus(successful_backups=7))}
+    copied = {STATE_ANNOTATION: encode_saved_state("another", BackupStatus(successful_backups=7))}
     assert known(annotations=copied).read_status() == BackupStatus()
 
 
@@ -124,7 +136,7 @@ def test_the_memory_of_another_cluster_is_ignored() -> None:
 )
 def test_a_broken_memory_is_ignored(memory: str) -> None:
     """With a broken annotation, the visible status counts."""
-    there = known(status={"backup": status_as_json(OTHERS)}, annotations={MEMORY: memory})
+    there = known(status={"backup": status_as_json(OTHERS)}, annotations={STATE_ANNOTATION: memory})
     assert there.read_status() == OTHERS
 
 
@@ -140,7 +152,7 @@ def test_a_broken_memory_is_ignored(memory: str) -> None:
 def test_a_number_or_time_out_of_all_bounds_is_ignored(field: str, value: object) -> None:
     """Values that are out of range are ignored. The other fields count."""
     status = json.dumps({field: value, "consecutiveFailures": 2})
-    there = known(status={}, annotations={MEMORY: f'{{"uid": "u-1", "status": {status}}}'})
+    there = known(status={}, annotations={STATE_ANNOTATION: f'{{"uid": "u-1", "status": {status}}}'})
     assert there.read_status() == BackupStatus(consecutive_failures=2)
 
 
@@ -183,12 +195,12 @@ def test_no_lock(lock: Any) -> None:
 
 def test_a_document_is_read() -> None:
     """With its name, uid and generation, and the status of its manager."""
-    there = known(status={"phase": "Running"}, annotations={TRIGGER: "now"})
+    there = known(status={"phase": "Running"}, annotations={TRIGGER_ANNOTATION: "now"})
     found, problems = there.read_document()
     assert problems == ()
     assert found is not None
     assert (found.metadata.namespace, found.metadata.name, found.metadata.uid) == ("vault", "prod", "u-1")
-    assert (there.uid, there.generation, there.version, there.trigger) == ("u-1", 3, "7", "now")
+    assert (there.uid, there.generation, there.resource_version, there.trigger) == ("u-1", 3, "7", "now")
     assert found.status.phase == "Running"
 
 
@@ -203,7 +215,7 @@ def test_a_wrong_document_has_its_problems(changes: Json, problems: Json) -> Non
 @pytest.mark.parametrize("spec", [[], "x", {"backup": []}])
 def test_a_document_of_no_form_has_problems(spec: Any) -> None:
     """A malformed document has problems, and causes no exception."""
-    found, said = CachedCluster.of(body() | {"spec": spec}).read_document()
+    found, said = CachedCluster.from_json(body() | {"spec": spec}).read_document()
     assert found is None
     assert said
 
@@ -217,9 +229,9 @@ def test_a_document_of_no_form_has_problems(spec: Any) -> None:
 )
 def test_versions_are_compared_as_numbers(version: str, other: str, newer: bool) -> None:
     """Of those that are none, each other one is newer."""
-    assert is_newer(version, other) is newer
+    assert is_newer_version(version, other) is newer
 
 
 def test_versions_that_are_no_numbers_and_equal() -> None:
     """The same one is not newer."""
-    assert not is_newer("a", "a")
+    assert not is_newer_version("a", "a")

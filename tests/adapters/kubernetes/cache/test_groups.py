@@ -46,7 +46,7 @@ def test_one_of_two_documents_counts(old, new, counts, order):
     for body in [document(OLD, **old), document(NEW, **new)][::order]:
         told.cache.store_cluster(body)
     assert list(told.cache.clusters) == [counts]
-    assert told.cache.named("vault", "bao").uid == counts
+    assert told.cache.find_cluster_by_name("vault", "bao").uid == counts
 
 
 def test_the_new_document_takes_over_after_the_run_with_status_and_hold():
@@ -56,11 +56,11 @@ def test_the_new_document_takes_over_after_the_run_with_status_and_hold():
     told.cache.store_cluster(document(OLD, status=LOCKED))
     told.cache.store_cluster(document(NEW, 2))
     assert set(told.changed) == {OLD}
-    told.cache.store_cluster(document(OLD, 3, status=RUNNING | done, annotations=hold), by_us=True)
+    told.cache.store_cluster(document(OLD, 3, status=RUNNING | done, annotations=hold), own_write=True)
     assert (told.gone, told.changed[-1]) == ([OLD], NEW)
     new = told.cache.clusters[NEW]
     assert (new.read_status().successful_backups, dict(new.hold), new.twin) == (5, hold, OLD)
-    told.cache.drop_cluster(document(NEW, 4))
+    told.cache.remove_cluster(document(NEW, 4))
     assert (list(told.cache.clusters), told.changed[-1]) == ([OLD], OLD)
 
 
@@ -88,7 +88,10 @@ def test_a_restore_that_repeats_one_of_the_other_group():
     told = Told()
     told.cache.store_restore(document(NEW))
     told.cache.store_restore(document(OLD, creationTimestamp="2026-01-02T00:00:00Z"))
-    assert [told.cache.repeats_another(told.cache.restore(uid)) for uid in (NEW, OLD)] == [False, True]
+    assert [told.cache.is_duplicate_restore(told.cache.get_restore(uid)) for uid in (NEW, OLD)] == [
+        False,
+        True,
+    ]
     moved = {"migration.kubebao.org/source-uid": "1"}
     told.cache.store_restore(document(NEW, name="moved", uid="moved", annotations=moved))
-    assert [told.cache.restore(uid).copied for uid in (NEW, "moved")] == [False, True]
+    assert [told.cache.get_restore(uid).is_copy for uid in (NEW, "moved")] == [False, True]

@@ -53,7 +53,7 @@ def test_the_objects_of_one_watch_can_be_dropped(kind, left):
     relist(told, filled())
     assert told.cache.objects_in((kind, "elsewhere")) == {}
     for body in told.cache.objects_in((kind, "vault")).values():
-        told.cache.see(kind, body, gone=True)
+        told.cache.apply_event(kind, body, deleted=True)
     assert [len(told.cache.objects_in((each, ""))) for each in (CLUSTERS, JOBS, RESTORES)] == left
 
 
@@ -151,8 +151,8 @@ def test_events_go_on_while_everything_is_listed() -> None:
         told.cache.store_job(job(901, "new", "j-3", of="u-3", of_name="new"))
         told.cache.store_restore(restore(902, name="new", uid="r-3", cluster="new"))
         told.cache.store_restore(restore(903, "Completed"))
-        told.cache.drop_cluster(cluster(904, "u-2", "other"))
-        told.cache.drop_job(job(905))
+        told.cache.remove_cluster(cluster(904, "u-2", "other"))
+        told.cache.remove_job(job(905))
 
     for resource in ("openbaoclusters", "openbaorestores", "jobs"):
         told = Told()

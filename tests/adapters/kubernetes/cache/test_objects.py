@@ -28,11 +28,11 @@ def test_an_unknown_cluster_is_a_defect() -> None:
     """Asking for an unknown uid is an internal error."""
     told = Told()
     with pytest.raises(InternalError):
-        told.cache.cluster("u-1")
+        told.cache.get_cluster("u-1")
     told.cache.store_cluster(cluster(1))
-    told.cache.drop_cluster(cluster(2))
+    told.cache.remove_cluster(cluster(2))
     with pytest.raises(InternalError):
-        told.cache.cluster("u-1")
+        told.cache.get_cluster("u-1")
     assert told.gone == ["u-1"]
 
 
@@ -46,7 +46,7 @@ def test_the_newest_cluster_is_known(events: list[Json]) -> None:
         news += int(event["metadata"]["resourceVersion"]) > highest
         highest = max(highest, int(event["metadata"]["resourceVersion"]))
     assert told.clusters() == {"u-1": "12"}
-    assert told.cache.cluster("u-1").spec == msgspec.json.encode({"replicas": 12})
+    assert told.cache.get_cluster("u-1").spec == msgspec.json.encode({"replicas": 12})
     assert (told.changed, told.gone) == (["u-1"] * news, [])
 
 
@@ -56,7 +56,7 @@ def test_a_cluster_that_was_made_anew_is_the_new_one(events: list[Json], deleted
     told = Told()
     for number, event in enumerate(events):
         if number == deleted_at:
-            told.cache.drop_cluster(cluster(9))
+            told.cache.remove_cluster(cluster(9))
         told.cache.store_cluster(event)
     assert told.clusters() == {"u-2": "11"}
     assert set(told.gone) <= {"u-1"}
@@ -66,7 +66,7 @@ def test_nobody_is_told_of_our_own_writes() -> None:
     """Nor of the event that repeats them."""
     told = Told()
     told.cache.store_cluster(cluster(1))
-    told.cache.store_cluster(cluster(2), by_us=True)
+    told.cache.store_cluster(cluster(2), own_write=True)
     told.cache.store_cluster(cluster(2))
     assert told.changed == ["u-1"]
     told.cache.store_cluster(cluster(3))
@@ -77,8 +77,8 @@ def test_a_late_answer_does_not_revive_what_is_gone() -> None:
     """The object was deleted before the answer to our patch arrived."""
     told = Told()
     told.cache.store_cluster(cluster(1))
-    told.cache.drop_cluster(cluster(3))
-    told.cache.store_cluster(cluster(2), by_us=True)
+    told.cache.remove_cluster(cluster(3))
+    told.cache.store_cluster(cluster(2), own_write=True)
     assert told.clusters() == {}
 
 
@@ -97,9 +97,9 @@ def test_the_newest_job_is_known(events: list[Json], deleted_at: int) -> None:
     told.cache.store_cluster(cluster(1))
     for number, event in enumerate(events):
         if number == deleted_at:
-            told.cache.drop_job(job(10))
+            told.cache.remove_job(job(10))
         told.cache.store_job(event)
-    (found,) = told.cache.jobs.of("vault", "bao")
+    (found,) = told.cache.jobs.for_cluster("vault", "bao")
     assert (found["metadata"]["uid"], found["metadata"]["resourceVersion"]) == ("j-2", "12")
     assert told.cache.jobs.get("vault", "bao", "backup-bao-1") == found
 
@@ -114,13 +114,13 @@ def test_jobs_are_news_for_their_cluster() -> None:
     told.cache.store_job(job(4, "other", "j-2", of=""))
     told.cache.store_job(job(5, "long", "j-3", of="", of_name=LONG))
     told.cache.store_job(job(6, "older", "j-4", of="u-0"))
-    told.cache.store_job(job(7, "mine", "j-5"), by_us=True)
+    told.cache.store_job(job(7, "mine", "j-5"), own_write=True)
     assert told.changed == ["u-1", "u-1", "u-9", "u-1"]
-    told.cache.drop_job(job(8, "other", "j-2", of=""))
+    told.cache.remove_job(job(8, "other", "j-2", of=""))
     assert told.changed[4:] == ["u-1"]
-    names = {each["metadata"]["name"] for each in told.cache.jobs.of("vault", "bao")}
+    names = {each["metadata"]["name"] for each in told.cache.jobs.for_cluster("vault", "bao")}
     assert names == {"backup-bao-1", "older", "mine"}
-    assert [each["metadata"]["name"] for each in told.cache.jobs.of("vault", LONG)] == ["long"]
+    assert [each["metadata"]["name"] for each in told.cache.jobs.for_cluster("vault", LONG)] == ["long"]
 
 
 def test_jobs_are_kept_small() -> None:
@@ -147,9 +147,9 @@ def test_what_was_asked_for_just_now_counts_whatever_its_version() -> None:
     told = Told()
     told.cache.store_cluster(cluster(1000))
     told.cache.store_cluster(cluster(50))
-    assert told.cache.cluster("u-1").version == "1000"
-    told.cache.store_cluster(cluster(50), just_read=True)
-    assert told.cache.cluster("u-1").version == "50"
+    assert told.cache.get_cluster("u-1").resource_version == "1000"
+    told.cache.store_cluster(cluster(50), force=True)
+    assert told.cache.get_cluster("u-1").resource_version == "50"
 
 
 # --- restores ----------------------------------------------------------------------------------
@@ -181,7 +181,7 @@ def test_an_unfinished_restore_is_news_twice(phase: str | None, end: str) -> Non
     told.cache.store_restore(restore(3, phase, more="x"))
     assert told.changed == ["u-1"]
     if end == "deleted":
-        told.cache.drop_restore(restore(4, phase))
+        told.cache.remove_restore(restore(4, phase))
     else:
         told.cache.store_restore(restore(4, end))
     assert (told.restore(), told.changed) == ("", ["u-1", "u-1"])
@@ -220,5 +220,5 @@ def test_a_restore_that_was_made_anew_blocks() -> None:
     told.cache.store_cluster(cluster(1))
     told.cache.store_restore(restore(2, "Running", uid="r-1"))
     told.cache.store_restore(restore(5, uid="r-2"))
-    told.cache.drop_restore(restore(4, "Running", uid="r-1"))
+    told.cache.remove_restore(restore(4, "Running", uid="r-1"))
     assert told.restore() == "back"

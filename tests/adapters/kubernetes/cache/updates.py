@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from bao_backup.adapters.kubernetes.api.objects import (
-    CLUSTER,
+    CLUSTER_LABEL,
     CLUSTER_UID,
     COMPONENT,
     MANAGED_BY,
-    OURS,
-    RECORDED,
+    MANAGER_NAME,
+    RECORDED_ANNOTATION,
     label_value,
 )
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
@@ -32,11 +32,11 @@ class Told:
 
     def clusters(self) -> dict[str, str]:
         """Uid and version of each cluster that is known."""
-        return {uid: known.version for uid, known in self.cache.clusters.items()}
+        return {uid: known.resource_version for uid, known in self.cache.clusters.items()}
 
     def restore(self, uid: str = "u-1") -> str:
         """The first unfinished restore of a cluster, by name."""
-        restores = self.cache.restores_of(self.cache.cluster(uid)) or ()
+        restores = self.cache.unfinished_restores(self.cache.get_cluster(uid)) or ()
         return min((restore.name for restore in restores), default="")
 
 
@@ -58,7 +58,11 @@ def job(
     recorded: bool = False,
 ) -> Json:
     """One of our Jobs at a version; `of=""`: of another manager."""
-    labels = {CLUSTER: label_value(of_name), COMPONENT: "backup", MANAGED_BY: OURS if of else "other"}
+    labels = {
+        CLUSTER_LABEL: label_value(of_name),
+        COMPONENT: "backup",
+        MANAGED_BY: MANAGER_NAME if of else "other",
+    }
     return {
         "metadata": {
             "namespace": "vault",
@@ -66,7 +70,8 @@ def job(
             "uid": uid,
             "resourceVersion": str(version),
             "labels": labels,
-            "annotations": ({CLUSTER_UID: of} if of else {}) | ({RECORDED: "true"} if recorded else {}),
+            "annotations": ({CLUSTER_UID: of} if of else {})
+            | ({RECORDED_ANNOTATION: "true"} if recorded else {}),
             "managedFields": [{"manager": "x"}],
         },
         "spec": {"template": {"spec": {"containers": [{"name": "backup", "image": "x" * 1000}]}}}

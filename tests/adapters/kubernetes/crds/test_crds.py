@@ -18,7 +18,7 @@ from tests.core.documents.restore_cases import RIGHT_RESTORES
 from tests.core.documents.samples import document, problems_of, problems_of_restore, restore_document
 from tests.harness.kubernetes.existing_operator import custom_resource_definitions
 
-from bao_backup.adapters.kubernetes.crds.crds import cluster_crd, crds, restore_crd, to_yaml
+from bao_backup.adapters.kubernetes.crds.crds import build_crds, cluster_crd, restore_crd, to_yaml
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.restore import RestoreSpec, parse_restore
 from bao_backup.core.documents.schema.checks import TextRule
@@ -62,13 +62,13 @@ BOTH = [
 @pytest.mark.parametrize("plural", ["openbaoclusters", "openbaorestores"])
 def test_the_files_are_what_the_structs_say(plural: str) -> None:
     """After a change of the structs, `make manifests` writes the files again."""
-    assert (FOLDER / f"{plural}.yaml").read_text() == to_yaml(crds()[plural]), "run `make manifests`"
-    assert {path.stem for path in FOLDER.iterdir()} == set(crds())
+    assert (FOLDER / f"{plural}.yaml").read_text() == to_yaml(build_crds()[plural]), "run `make manifests`"
+    assert {path.stem for path in FOLDER.iterdir()} == set(build_crds())
 
 
 def test_the_text_is_always_the_same_and_says_the_whole() -> None:
     """The text does not depend on the order of a set or on the process."""
-    for crd in crds().values():
+    for crd in build_crds().values():
         assert to_yaml(crd) == to_yaml(deepcopy(crd))
         assert yaml.safe_load(to_yaml(crd)) == crd
         assert "&id" not in to_yaml(crd)
@@ -147,7 +147,7 @@ def test_defaults_that_the_existing_operator_has_not_are_only_told() -> None:
 
 def test_names_are_the_existing_operators() -> None:
     """Group, kinds, plurals and short names are the same, and the status is a subresource."""
-    for ours, theirs in zip(crds().values(), custom_resource_definitions(), strict=True):
+    for ours, theirs in zip(build_crds().values(), custom_resource_definitions(), strict=True):
         assert {**ours["spec"], "versions": []} == {**theirs["spec"], "versions": []}
         assert ours["metadata"]["name"] == theirs["metadata"]["name"]
         (version,) = ours["spec"]["versions"]

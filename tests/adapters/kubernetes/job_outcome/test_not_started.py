@@ -24,7 +24,7 @@ from tests.adapters.kubernetes.job_outcome.jobs import (
     waiting,
 )
 
-from bao_backup.adapters.kubernetes.job_outcome.outcome import START_LIMIT, could_not_start
+from bao_backup.adapters.kubernetes.job_outcome.outcome import START_TIMEOUT, find_fatal_start_failure
 
 NOW = after(700)
 READY = condition("PodReadyToStartContainers", seconds=4)
@@ -138,8 +138,11 @@ def test_a_job_whose_pod_cannot_start_is_ended(
     of: Json, pods: list[Json], events: list[Json], first: float, reason: str, words: str
 ) -> None:
     """The Job is ended two minutes after the first sign. The message names the missing object."""
-    assert could_not_start(of, pods, events, after(first) + START_LIMIT - timedelta(seconds=1)) is None
-    verdict = could_not_start(of, pods, events, after(first) + START_LIMIT)
+    assert (
+        find_fatal_start_failure(of, pods, events, after(first) + START_TIMEOUT - timedelta(seconds=1))
+        is None
+    )
+    verdict = find_fatal_start_failure(of, pods, events, after(first) + START_TIMEOUT)
     assert verdict is not None
     assert verdict[0] == reason
     assert words in verdict[1]
@@ -171,25 +174,25 @@ def test_a_job_that_may_still_come_to_something_goes_on(
     of: Json, pods: list[Json], events: list[Json]
 ) -> None:
     """It runs, or ran, or is past its trouble, or waits for a node."""
-    assert could_not_start(of, pods, events, NOW) is None
+    assert find_fatal_start_failure(of, pods, events, NOW) is None
 
 
 def test_a_job_that_is_being_deleted_is_not_ended() -> None:
     """A Job that is being deleted needs no further action."""
     of = active_job()
     of["metadata"]["deletionTimestamp"] = at(50)
-    assert could_not_start(of, [CREATING], [FAILED_MOUNT], NOW) is None
+    assert find_fatal_start_failure(of, [CREATING], [FAILED_MOUNT], NOW) is None
 
 
 def test_the_newest_trouble_is_told() -> None:
     """In whichever order Events come; the scheduler's have other times than the kubelet's."""
     newer = event("FailedMount", MOUNT.replace("prod-s3", "newer"), first=150, last=200)
-    verdict = could_not_start(active_job(), [CREATING], [newer, FAILED_MOUNT], NOW)
+    verdict = find_fatal_start_failure(active_job(), [CREATING], [newer, FAILED_MOUNT], NOW)
     assert verdict is not None
     assert '"newer"' in verdict[1]
     series: Json = {"firstTimestamp": None, "lastTimestamp": None, "eventTime": "2026-11-22T02:00:06.000001Z"}
     series |= {"series": {"count": 9, "lastObservedTime": at(210)}}
-    verdict = could_not_start(active_job(), [CREATING], [newer, FAILED_MOUNT | series], NOW)
+    verdict = find_fatal_start_failure(active_job(), [CREATING], [newer, FAILED_MOUNT | series], NOW)
     assert verdict is not None
     assert '"prod-s3"' in verdict[1]
 
@@ -215,6 +218,6 @@ NOT_ATTACHED = event("FailedAttachVolume", 'Multi-Attach error for volume "pvc-1
 def test_a_volume_is_not_waited_for_while_a_fallback_waits(of, events, reason):
     """Without a fallback, the Job has until its deadline."""
     with_fallback = active_job(annotations={"openbao.org/fallback": "offsite"})
-    assert (could_not_start(with_fallback, [of], events, NOW) or [None])[0] == reason
-    assert could_not_start(with_fallback, [of], events, after(60)) is None
-    assert could_not_start(active_job(), [of], events, NOW) is None
+    assert (find_fatal_start_failure(with_fallback, [of], events, NOW) or [None])[0] == reason
+    assert find_fatal_start_failure(with_fallback, [of], events, after(60)) is None
+    assert find_fatal_start_failure(active_job(), [of], events, NOW) is None

@@ -27,9 +27,9 @@ from tests.adapters.kubernetes.job_outcome.jobs import (
     terminated,
 )
 
-from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE
-from bao_backup.adapters.kubernetes.job_outcome.outcome import created_pods, is_ours, run_of
-from bao_backup.adapters.kubernetes.job_outcome.reasons import REASONS, ended_because
+from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE_ANNOTATION
+from bao_backup.adapters.kubernetes.job_outcome.outcome import created_pod_names, is_managed, run_from_job
+from bao_backup.adapters.kubernetes.job_outcome.reasons import JOB_FAILURE_REASONS, format_ended_because
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.reconcile.backup.observed import RunState
@@ -40,7 +40,7 @@ NOW = after(700)
 
 def result_of(of: Json, *pods: Json, events: tuple[Json, ...] = ()) -> Result:
     """The result of the finished run."""
-    run = run_of(of, pods, events, NOW)
+    run = run_from_job(of, pods, events, NOW)
     assert run.state is RunState.FINISHED
     assert run.result is not None
     return run.result
@@ -52,8 +52,8 @@ def result_of(of: Json, *pods: Json, events: tuple[Json, ...] = ()) -> Result:
 def test_a_message_is_the_result() -> None:
     """As the executor left it, its own times included."""
     ended = pod(terminated(0, "Completed", message(result())), phase="Succeeded")
-    run = run_of(complete_job(), [ended], [], NOW)
-    assert (run.name, run.state, run.ours, run.result) == (NAME, RunState.FINISHED, True, result())
+    run = run_from_job(complete_job(), [ended], [], NOW)
+    assert (run.name, run.state, run.is_managed, run.result) == (NAME, RunState.FINISHED, True, result())
 
 
 def test_a_success_is_a_success() -> None:
@@ -193,8 +193,8 @@ def test_without_a_message_the_reason_is_worked_out(
     assert told.reason == reason
     assert words in told.message
     assert NAME in told.message
-    assert told.message.endswith(REASONS[reason].hint) or "bao-backup list" in told.message
-    assert (told.outcome, told.exit_code) == (Outcome.FAILED, REASONS[reason].exit_code)
+    assert told.message.endswith(JOB_FAILURE_REASONS[reason].hint) or "bao-backup list" in told.message
+    assert (told.outcome, told.exit_code) == (Outcome.FAILED, JOB_FAILURE_REASONS[reason].exit_code)
 
 
 def test_memory_without_a_limit_is_the_nodes() -> None:
@@ -208,7 +208,9 @@ def test_memory_without_a_limit_is_the_nodes() -> None:
 
 def test_what_the_job_was_ended_for_is_told() -> None:
     """The reason for ending a Job counts before everything except the executor's result."""
-    annotation = {ENDED_BECAUSE: ended_because("SecretNotFound", 'there is no Secret "a"; create it')}
+    annotation = {
+        ENDED_BECAUSE_ANNOTATION: format_ended_because("SecretNotFound", 'there is no Secret "a"; create it')
+    }
     ended = failed_job("DeadlineExceeded", annotations=annotation)
     told = result_of(ended, KILLED)
     assert (told.reason, told.message, told.exit_code) == (
@@ -222,7 +224,7 @@ def test_what_the_job_was_ended_for_is_told() -> None:
 @pytest.mark.parametrize("value", ["", "SecretNotFound", "Foreign: words", "SecretNotFound: "])
 def test_an_annotation_that_is_none_of_ours_is_passed_over(value: str) -> None:
     """Reasons are a closed list."""
-    assert result_of(failed_job(annotations={ENDED_BECAUSE: value}), KILLED).reason == "NoResult"
+    assert result_of(failed_job(annotations={ENDED_BECAUSE_ANNOTATION: value}), KILLED).reason == "NoResult"
 
 
 def test_what_the_job_was_for_is_in_the_result() -> None:
@@ -260,8 +262,8 @@ def test_a_foreign_job_has_no_result() -> None:
     """Only whether it is finished counts."""
     for of, state in ((failed_job(), RunState.FINISHED), (active_job(), RunState.UNFINISHED)):
         of["metadata"]["labels"]["app.kubernetes.io/managed-by"] = "openbao-operator"
-        run = run_of(of, [KILLED], [], NOW)
-        assert (run.state, run.ours, run.result) == (state, False, None)
+        run = run_from_job(of, [KILLED], [], NOW)
+        assert (run.state, run.is_managed, run.result) == (state, False, None)
 
 
 def test_an_event_of_an_older_job_says_nothing() -> None:
@@ -284,7 +286,7 @@ def test_pods_that_are_gone_are_known_by_the_jobs_events() -> None:
     other = event("SuccessfulCreate", "Created pod: other", kind="Job")
     other["involvedObject"]["uid"] = "another"
     events = [made, other, event("Started", ""), event("SuccessfulCreate", "", kind="Job")]
-    assert created_pods(failed_job(), events) == (f"{NAME}-x7k2p",)
+    assert created_pod_names(failed_job(), events) == (f"{NAME}-x7k2p",)
 
 
 #: So much may stand in a message: what somebody said, the rest of the sentence, and the hint.
@@ -304,7 +306,7 @@ def test_whatever_is_said_the_result_is_short_and_of_a_known_reason(
     left = pod(terminated(1, container, f"hvs.SECRET {said}"), phase="Failed", reason=of_pod)
     for pods in ([], [left], [pod(phase="Failed", reason=of_pod, message=said)]):
         told = result_of(OVER, *pods, events=(event(of_event, said),))
-        assert told.reason in REASONS
+        assert told.reason in JOB_FAILURE_REASONS
         assert one_line(told.message) == told.message
         assert len(told.message) <= LONGEST_MESSAGE
         assert container == "StartError" or "SECRET" not in told.message
@@ -316,11 +318,11 @@ def test_whatever_is_said_the_result_is_short_and_of_a_known_reason(
 def test_a_job_is_ours_by_its_label() -> None:
     """The existing operator's have another value."""
     of = job()
-    assert is_ours(of)
+    assert is_managed(of)
     of["metadata"]["labels"]["app.kubernetes.io/managed-by"] = "openbao-operator"
-    assert not is_ours(of)
+    assert not is_managed(of)
     del of["metadata"]["labels"]
-    assert not is_ours(of)
+    assert not is_managed(of)
 
 
 def test_a_drill_without_a_server() -> None:

@@ -11,26 +11,26 @@ from hypothesis import strategies as st
 from bao_backup.adapters.kubernetes.job_outcome import event_messages
 from bao_backup.adapters.kubernetes.job_outcome.pod import PodSpec
 from bao_backup.adapters.kubernetes.job_outcome.reasons import (
-    LONGEST_SAID,
-    REASONS,
+    JOB_FAILURE_REASONS,
+    MAX_QUOTE_LENGTH,
     RunExplanation,
-    ended_because,
+    format_ended_because,
     parse_ended_because,
-    quoted,
+    sanitize_message,
 )
 from bao_backup.core.errors.base import one_line
 
 PAGE = (Path(__file__).parents[4] / "docs/reference/errors.md").read_text()
-reasons = st.sampled_from(sorted(REASONS))
+reasons = st.sampled_from(sorted(JOB_FAILURE_REASONS))
 
 
-@pytest.mark.parametrize("reason", REASONS)
+@pytest.mark.parametrize("reason", JOB_FAILURE_REASONS)
 def test_a_reason_is_explained(reason: str) -> None:
     """docs/reference/errors.md has every reason, with what to do."""
     part = PAGE.partition("## How a slot ends without a result")[2].partition("\n## ")[0]
     (row,) = (line for line in part.splitlines() if line.startswith(f"| `{reason}` | "))
     _, _, exit_code, meaning, advice, _ = (cell.strip() for cell in row.split("|"))
-    assert exit_code == str(REASONS[reason].exit_code)
+    assert exit_code == str(JOB_FAILURE_REASONS[reason].exit_code)
     assert len(meaning) > 10
     assert len(advice) > 10
 
@@ -39,7 +39,7 @@ def test_a_message_says_what_to_do() -> None:
     """A message is one line, with a precise hint or that of the reason."""
     assert (
         RunExplanation(reason="NodeLost", summary="run a:\nlost").message
-        == f"run a: lost; {REASONS['NodeLost'].hint}"
+        == f"run a: lost; {JOB_FAILURE_REASONS['NodeLost'].hint}"
     )
     assert RunExplanation(reason="NodeLost", summary="run a", hint="wait").message == "run a; wait"
 
@@ -55,31 +55,31 @@ def test_a_message_says_what_to_do() -> None:
         ),
         ("http://SECRET@reg, https://SECRET@reg", "http://reg, https://reg"),
         ("registry.example/a@sha256:abc: not found", "registry.example/a@sha256:abc: not found"),
-        ("x" * 500, "x" * (LONGEST_SAID - 1) + "…"),
+        ("x" * 500, "x" * (MAX_QUOTE_LENGTH - 1) + "…"),
     ],
 )
 def test_a_foreign_text_is_cut_and_cleaned(text: str, expected: str) -> None:
     """Of addresses, users, passwords and queries stay out."""
-    assert quoted(text) == expected
+    assert sanitize_message(text) == expected
 
 
 @given(st.text())
 def test_a_foreign_text_stays_short_and_on_one_line(text: str) -> None:
     """Whatever it is."""
-    assert len(quoted(text)) <= LONGEST_SAID
-    assert quoted(text).isprintable()
+    assert len(sanitize_message(text)) <= MAX_QUOTE_LENGTH
+    assert sanitize_message(text).isprintable()
 
 
 @given(reasons, st.text(max_size=800).map(one_line).filter(bool))
 def test_the_annotation_brings_back_what_it_was_given(reason: str, message: str) -> None:
     """Reason and message."""
-    assert parse_ended_because(ended_because(reason, message)) == (reason, message)
+    assert parse_ended_because(format_ended_because(reason, message)) == (reason, message)
 
 
 @given(reasons, st.text(min_size=1))
 def test_the_annotation_is_short_and_on_one_line(reason: str, message: str) -> None:
     """However long the message is."""
-    value = ended_because(reason, message)
+    value = format_ended_because(reason, message)
     assert len(value) <= 1_000
     assert value.isprintable()
 
@@ -142,7 +142,7 @@ def test_what_a_containers_configuration_says(text: str, reason: str, words: str
 )
 def test_what_a_refusal_says(text: str, reason: str, words: str) -> None:
     """The refusals of quotas, Pod Security and webhooks are quoted."""
-    explanation = event_messages.explain_refused_pod(REFUSED + text, "a")
+    explanation = event_messages.explain_rejected_pod(REFUSED + text, "a")
     assert explanation.reason == reason
     assert words in explanation.message
 
@@ -161,5 +161,5 @@ def test_what_a_refusal_says(text: str, reason: str, words: str) -> None:
 )
 def test_what_a_failure_says(text: str, reason: str | None) -> None:
     """A deleted Pod is explained by its Events."""
-    explanation = event_messages.explain_failure(text, "i", "a")
+    explanation = event_messages.explain_container_event(text, "i", "a")
     assert (explanation.reason if explanation is not None else None) == reason

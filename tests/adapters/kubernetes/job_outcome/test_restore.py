@@ -32,16 +32,16 @@ from tests.adapters.kubernetes.job_outcome.jobs import (
 
 from bao_backup.adapters.kubernetes.api.objects import (
     COMPONENT,
-    ENDED_BECAUSE,
+    ENDED_BECAUSE_ANNOTATION,
     RESTORE_COMPONENT,
     RESTORE_UID,
 )
-from bao_backup.adapters.kubernetes.job_outcome.outcome import could_not_start, run_of
+from bao_backup.adapters.kubernetes.job_outcome.outcome import find_fatal_start_failure, run_from_job
 from bao_backup.adapters.kubernetes.job_outcome.reasons import (
-    NEVER_BEGAN,
-    REASONS,
+    JOB_FAILURE_REASONS,
+    NEVER_STARTED_REASONS,
     RunExplanation,
-    ended_because,
+    format_ended_because,
 )
 from bao_backup.core.run.outcome import Outcome, Result
 
@@ -61,7 +61,7 @@ def of_restore(job: Json) -> Json:
 
 def result_of(job: Json, *pods: Json, events: tuple[Json, ...] = ()) -> Result:
     """The result of a finished Job of a restore."""
-    told = run_of(of_restore(job), pods, events, after(900)).result
+    told = run_from_job(of_restore(job), pods, events, after(900)).result
     assert told is not None
     return told
 
@@ -89,7 +89,7 @@ def test_what_the_server_took_is_known_only_where_nothing_began(
     told = result_of(job, *pods, events=tuple(events))
     assert (told.outcome, told.reason, told.exit_code) == (Outcome.FAILED, reason, exit_code)
     assert NAME in told.message
-    assert ("create a new OpenBaoRestore" in told.message) == (reason in NEVER_BEGAN)
+    assert ("create a new OpenBaoRestore" in told.message) == (reason in NEVER_STARTED_REASONS)
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,9 @@ def test_what_the_server_took_is_known_only_where_nothing_began(
 )
 def test_a_job_that_was_ended_as_its_pod_started_after_all(events: tuple[Json, ...], exit_code: int) -> None:
     """The Pod's event shows that it started. The reason stays the one for which the Job was ended."""
-    annotation = {ENDED_BECAUSE: ended_because("ImageNotFound", "there is no image; correct it")}
+    annotation = {
+        ENDED_BECAUSE_ANNOTATION: format_ended_because("ImageNotFound", "there is no image; correct it")
+    }
     told = result_of(failed_job("DeadlineExceeded", annotations=annotation), events=events)
     assert (told.reason, told.message) == ("ImageNotFound", "there is no image; correct it")
     assert told.exit_code == exit_code
@@ -193,10 +195,10 @@ def test_a_second_start_that_finds_the_server_initialized() -> None:
     assert result_of(failed_job(), second).reason == "AlreadyInitialized"
 
 
-@pytest.mark.parametrize("reason", REASONS)
+@pytest.mark.parametrize("reason", JOB_FAILURE_REASONS)
 def test_words_for_a_restore_name_no_field_of_backups(reason: str) -> None:
     """Nor do they promise that it is tried again."""
-    told = RunExplanation(reason=reason, summary="start restore-a: it failed").message_of_restore
+    told = RunExplanation(reason=reason, summary="start restore-a: it failed").restore_message
     assert told.startswith("start restore-a: it failed; ")
     assert "spec.backup" not in told
     assert "is retried" not in told
@@ -205,12 +207,12 @@ def test_words_for_a_restore_name_no_field_of_backups(reason: str) -> None:
 def test_a_pod_that_cannot_start_is_ended_with_words_for_a_restore() -> None:
     """As a backup's, after two minutes."""
     pulling = pod(waiting("ImagePullBackOff", PULL))
-    verdict = could_not_start(of_restore(active_job()), [pulling], [], after(600))
+    verdict = find_fatal_start_failure(of_restore(active_job()), [pulling], [], after(600))
     assert verdict is not None
     assert verdict[0] == "ImageNotFound"
     assert "spec.image" in verdict[1]
     begun = pod(running(), phase="Running")
-    assert could_not_start(of_restore(active_job()), [begun], [], after(600)) is None
+    assert find_fatal_start_failure(of_restore(active_job()), [begun], [], after(600)) is None
 
 
 # --- who is told -------------------------------------------------------------------------------
@@ -233,9 +235,9 @@ def test_a_restore_is_told_of_its_job_and_of_its_cluster() -> None:
     told.restores_changed.clear()
     news: tuple[Callable[[], None], ...] = (
         partial(told.cache.store_cluster, cluster(3)),
-        partial(told.cache.store_cluster, cluster(4), by_us=True),
+        partial(told.cache.store_cluster, cluster(4), own_write=True),
         partial(told.cache.store_job, job_of(5)),
-        partial(told.cache.drop_cluster, cluster(6)),
+        partial(told.cache.remove_cluster, cluster(6)),
         partial(told.cache.store_restore, restore(7)),
     )
     for tell in news:
@@ -245,7 +247,7 @@ def test_a_restore_is_told_of_its_job_and_of_its_cluster() -> None:
     told.cache.store_job(restoring_job(8))
     assert "r-1" in told.restores_changed
     told.restores_changed.clear()
-    told.cache.store_restore(restore(9, "Running"), by_us=True)
+    told.cache.store_restore(restore(9, "Running"), own_write=True)
     assert told.restores_changed == []
 
 
@@ -270,9 +272,9 @@ def test_the_next_in_line_is_told_when_one_is_over() -> None:
     told.cache.store_restore(restore(3, name="b", uid="r-2"))
     told.changed.clear()
     told.restores_changed.clear()
-    told.cache.store_restore(restore(4, "Completed", name="a", uid="r-1"), by_us=True)
+    told.cache.store_restore(restore(4, "Completed", name="a", uid="r-1"), own_write=True)
     assert (told.changed, told.restores_changed) == (["u-1"], ["r-2"])
-    told.cache.drop_restore(restore(5, name="b", uid="r-2"))
+    told.cache.remove_restore(restore(5, name="b", uid="r-2"))
     assert told.restores_gone == ["r-2"]
 
 
@@ -281,8 +283,8 @@ def test_a_late_answer_does_not_revive_a_restore_that_is_gone() -> None:
     told = Told()
     told.cache.store_cluster(cluster(1))
     told.cache.store_restore(restore(2))
-    told.cache.drop_restore(restore(3))
-    told.cache.store_restore(restore(4, "Running"), by_us=True)
+    told.cache.remove_restore(restore(3))
+    told.cache.store_restore(restore(4, "Running"), own_write=True)
     assert told.restore() == ""
     assert told.cache.find_restore("r-1") is None
 
@@ -293,5 +295,5 @@ def test_a_cluster_is_told_of_the_job_of_an_earlier_one_of_its_name() -> None:
     told.cache.store_job(job_of(1, of="u-1"))
     told.cache.store_cluster(cluster(2, "u-2"))
     told.changed.clear()
-    told.cache.drop_job(job_of(3, of="u-1"))
+    told.cache.remove_job(job_of(3, of="u-1"))
     assert told.changed == ["u-2"]

@@ -17,7 +17,12 @@ from tests.adapters.kubernetes.job_outcome.jobs import (
     terminated,
 )
 
-from bao_backup.adapters.kubernetes.job_outcome.outcome import hung, is_finished, needs_pods, run_of
+from bao_backup.adapters.kubernetes.job_outcome.outcome import (
+    is_finished,
+    is_job_hung,
+    needs_pods,
+    run_from_job,
+)
 from bao_backup.core.reconcile.backup.observed import RunState
 
 NOW = after(700)
@@ -50,17 +55,17 @@ def test_a_condition_that_does_not_hold_finishes_nothing() -> None:
     assert not is_finished(job(condition("Failed", status="False")))
     assert not is_finished(job(condition("FailureTarget")))
     for none in (job(condition("Failed", status="False")), job(condition("Complete", status="Unknown"))):
-        assert run_of(none, [], [], NOW).state is RunState.UNFINISHED
+        assert run_from_job(none, [], [], NOW).state is RunState.UNFINISHED
 
 
 def test_a_job_of_a_lost_node_is_finished() -> None:
     """Such a Job counts as finished a minute after its Pod should be gone. Kubernetes waits for ever."""
     ending = job(condition("FailureTarget", "BackoffLimitExceeded", 300), terminating=1, ready=0)
     stuck = lost(deleted=360)
-    assert not hung(ending, [stuck], after(419))
-    assert run_of(ending, [stuck], [], after(419)).state is RunState.UNFINISHED
-    assert hung(ending, [stuck], after(420))
-    told = run_of(ending, [stuck], [], after(420)).result
+    assert not is_job_hung(ending, [stuck], after(419))
+    assert run_from_job(ending, [stuck], [], after(419)).state is RunState.UNFINISHED
+    assert is_job_hung(ending, [stuck], after(420))
+    told = run_from_job(ending, [stuck], [], after(420)).result
     assert told is not None
     assert (told.reason, told.finished) == ("NodeLost", after(360))
 
@@ -68,9 +73,9 @@ def test_a_job_of_a_lost_node_is_finished() -> None:
 @pytest.mark.parametrize("pods", [[], [pod(running(), phase="Running")], [lost(deleted=10), pod(running())]])
 def test_a_job_with_a_pod_that_may_run_does_not_hang(pods: list[Json]) -> None:
     """A Job only hangs if all of its Pods are lost."""
-    assert not hung(active_job(), pods, NOW)
+    assert not is_job_hung(active_job(), pods, NOW)
 
 
 def test_a_pod_that_ended_is_not_stuck() -> None:
     """The Job controller is only late."""
-    assert not hung(active_job(), [pod(terminated(0), phase="Succeeded", deleted=10)], NOW)
+    assert not is_job_hung(active_job(), [pod(terminated(0), phase="Succeeded", deleted=10)], NOW)

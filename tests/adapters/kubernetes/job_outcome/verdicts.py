@@ -7,12 +7,12 @@ from datetime import timedelta
 
 from tests.adapters.kubernetes.job_outcome.recorded import EXPECTED, Expected, Seen
 
-from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE
+from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE_ANNOTATION
 from bao_backup.adapters.kubernetes.job_outcome.outcome import (
-    START_LIMIT,
-    could_not_start,
+    START_TIMEOUT,
+    find_fatal_start_failure,
     needs_pods,
-    run_of,
+    run_from_job,
 )
 from bao_backup.core.reconcile.backup.observed import RunState
 from bao_backup.core.run.outcome import Outcome
@@ -29,19 +29,19 @@ def check(case: str, seen: list[Seen]) -> None:
         _check_stuck(stuck, expected)
     else:
         (ended,) = seen
-    assert could_not_start(ended.job, ended.pods, ended.events, ended.at + LONG_AFTER) is None
+    assert find_fatal_start_failure(ended.job, ended.pods, ended.events, ended.at + LONG_AFTER) is None
     _check_ended(ended, expected)
     # Also where nobody had noted why it was ended.
     silent = deepcopy(ended.job)
-    silent["metadata"]["annotations"].pop(ENDED_BECAUSE, None)
+    silent["metadata"]["annotations"].pop(ENDED_BECAUSE_ANNOTATION, None)
     _check_ended(Seen(ended.at, silent, ended.pods, ended.events), expected)
 
 
 def _check_stuck(seen: Seen, expected: Expected) -> None:
-    assert run_of(seen.job, seen.pods, seen.events, seen.at + LONG_AFTER).state is RunState.UNFINISHED
-    assert could_not_start(seen.job, seen.pods, seen.events, seen.at) is None
-    assert needs_pods(seen.job, seen.at + START_LIMIT)
-    verdict = could_not_start(seen.job, seen.pods, seen.events, seen.at + START_LIMIT)
+    assert run_from_job(seen.job, seen.pods, seen.events, seen.at + LONG_AFTER).state is RunState.UNFINISHED
+    assert find_fatal_start_failure(seen.job, seen.pods, seen.events, seen.at) is None
+    assert needs_pods(seen.job, seen.at + START_TIMEOUT)
+    verdict = find_fatal_start_failure(seen.job, seen.pods, seen.events, seen.at + START_TIMEOUT)
     assert verdict is not None
     assert verdict[0] == expected.reason
     assert expected.words in verdict[1]
@@ -50,7 +50,7 @@ def _check_stuck(seen: Seen, expected: Expected) -> None:
 def _check_ended(seen: Seen, expected: Expected) -> None:
     now = seen.at + LONG_AFTER
     assert needs_pods(seen.job, now)
-    run = run_of(seen.job, seen.pods, seen.events, now)
+    run = run_from_job(seen.job, seen.pods, seen.events, now)
     assert run.state is RunState.FINISHED
     result = run.result
     assert result is not None

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from tests.adapters.kubernetes.manifests.expected import CASES, TASKS, document_of, objects_of
 
-from bao_backup.adapters.kubernetes.cache.jobs import backs_up, is_task, is_watched, restores
+from bao_backup.adapters.kubernetes.cache.jobs import is_backup_job, is_restore_job, is_task_job, is_watched
 from bao_backup.adapters.kubernetes.manifests import task_objects
 from bao_backup.core.run.settings import from_environment
 
@@ -61,8 +61,13 @@ def test_its_settings(case: str) -> None:
 def test_who_sees_it_as_what() -> None:
     """The manager's watch includes the Job, but it never counts as a backup."""
     job = task_objects(document_of("managed"), NAME, CASES["managed"]).job
-    assert (is_task(job), backs_up(job), restores(job), is_watched(job)) == (True, False, False, True)
+    assert (is_task_job(job), is_backup_job(job), is_restore_job(job), is_watched(job)) == (
+        True,
+        False,
+        False,
+        True,
+    )
     backup = objects_of("managed").job
-    assert (is_task(backup), backs_up(backup)) == (False, True)
+    assert (is_task_job(backup), is_backup_job(backup)) == (False, True)
     job["metadata"]["labels"]["app.kubernetes.io/managed-by"] = "another"
-    assert (is_task(job), backs_up(job)) == (False, True)
+    assert (is_task_job(job), is_backup_job(job)) == (False, True)

@@ -14,11 +14,11 @@ from tests.adapters.kubernetes.manifests.run_documents import object_names, run_
 from bao_backup.adapters.kubernetes.api.objects import (
     BACKUP_COMPONENT,
     BACKUP_TYPE,
-    CLUSTER,
+    CLUSTER_LABEL,
     COMPONENT,
     MANAGED_BY,
     RESTORE_COMPONENT,
-    is_ours,
+    is_reserved_key,
     label_value,
     network_policy_name,
     service_account_name,
@@ -60,7 +60,7 @@ def test_every_label_of_ours_is_valid_and_nobody_elses(document: OpenBaoCluster,
         labels = metadata["labels"]
         assert all(len(value) <= 63 and LABEL_VALUE.fullmatch(value) for value in labels.values())
         assert labels[MANAGED_BY] == "bao-backup"
-        assert labels[CLUSTER] == label_value(document.metadata.name)
+        assert labels[CLUSTER_LABEL] == label_value(document.metadata.name)
         assert labels[COMPONENT] == "backup"
 
 
@@ -69,7 +69,7 @@ def test_what_the_manager_reads_again_is_on_its_job(document: OpenBaoCluster) ->
     """Annotations have the complete names, which may be too long for labels. Templates cannot set them."""
     run = run_of(document, number=3)
     annotations = run_objects(document, run, OPTIONS).job["metadata"]["annotations"]
-    assert {key: value for key, value in annotations.items() if is_ours(key)} == {
+    assert {key: value for key, value in annotations.items() if is_reserved_key(key)} == {
         "openbao.org/backup-key": run.key,
         "openbao.org/cluster-name": document.metadata.name,
         "openbao.org/cluster-uid": "00000000-1111",

@@ -15,7 +15,12 @@ from tests.adapters.kubernetes.manifests.run_documents import run_documents
 
 from bao_backup.adapters.kubernetes.manifests import run_objects
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.job_template import OWN_FOLDERS, OWN_VARIABLES, OWN_VOLUME, ROLE_VARIABLES
+from bao_backup.core.documents.job_template import (
+    RESERVED_FOLDERS,
+    RESERVED_VARIABLE_PREFIXES,
+    RESERVED_VOLUME_PREFIX,
+    ROLE_VARIABLES,
+)
 from bao_backup.core.resolve.job import job_settings
 from bao_backup.core.run.settings import from_environment
 from bao_backup.core.server.auth_methods import AuthMethod
@@ -125,11 +130,11 @@ def test_what_is_a_runs_own_is_known_to_the_check_of_templates(document: OpenBao
     """So that no template can take its place."""
     pod = pod_of(replace_template(document))
     (container,) = pod["containers"]
-    assert all(volume["name"].startswith(OWN_VOLUME) for volume in pod["volumes"])
+    assert all(volume["name"].startswith(RESERVED_VOLUME_PREFIX) for volume in pod["volumes"])
     for mount in container["volumeMounts"]:
-        assert any(mount["mountPath"].startswith(str(folder)) for folder in OWN_FOLDERS)
+        assert any(mount["mountPath"].startswith(str(folder)) for folder in RESERVED_FOLDERS)
     for variable in container["env"]:
-        assert variable["name"].startswith(OWN_VARIABLES) or variable["name"] in ROLE_VARIABLES
+        assert variable["name"].startswith(RESERVED_VARIABLE_PREFIXES) or variable["name"] in ROLE_VARIABLES
 
 
 def replace_template(document: OpenBaoCluster) -> OpenBaoCluster:

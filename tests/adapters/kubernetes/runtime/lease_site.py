@@ -14,7 +14,7 @@ from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import LEASES
-from bao_backup.adapters.kubernetes.runtime.leader_election import Lease
+from bao_backup.adapters.kubernetes.runtime.leader_election import LeaderElector
 
 Json = dict[str, Any]
 NAMESPACE, NAME = "bao-backup", "manager"
@@ -31,10 +31,10 @@ class Site:
     clock: HandClock = field(default_factory=HandClock)
 
     @asynccontextmanager
-    async def replica(self, identity: str) -> AsyncIterator[Lease]:
+    async def replica(self, identity: str) -> AsyncIterator[LeaderElector]:
         """A replica. Its requests are recognised by its name."""
         async with client_of(self.url, token=identity) as api:
-            yield Lease(api, NAMESPACE, NAME, identity, self.clock, retry_every=STEP)
+            yield LeaderElector(api, NAMESPACE, NAME, identity, self.clock, retry_period=STEP)
 
     def spec(self) -> Json:
         """The `spec` of the Lease. Empty if there is none."""
@@ -107,9 +107,9 @@ def run(work: Callable[[Site], Coroutine[Any, Any, None]]) -> None:
     asyncio.run(whole())
 
 
-def trouble_of(lease: Lease) -> type[object]:
+def trouble_of(lease: LeaderElector) -> type[object]:
     """The kind of trouble that it has."""
-    return type(lease.trouble)
+    return type(lease.last_error)
 
 
 async def soon(work: Awaitable[None]) -> None:

@@ -13,7 +13,7 @@ from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS
-from bao_backup.adapters.kubernetes.api.objects import CLUSTER, CLUSTER_UID, MANAGED_BY, OURS
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER_LABEL, CLUSTER_UID, MANAGED_BY, MANAGER_NAME
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.core.catalog.backups import Trigger
@@ -70,7 +70,7 @@ class Site:
 
     def put_job(self, body: Json, name: str = RUN) -> None:
         """One of the cluster's Jobs, as the API has it."""
-        labels = {CLUSTER: NAME, MANAGED_BY: OURS, "openbao.org/component": "backup"}
+        labels = {CLUSTER_LABEL: NAME, MANAGED_BY: MANAGER_NAME, "openbao.org/component": "backup"}
         annotations = body["metadata"]["annotations"] | {CLUSTER_UID: self.uid}
         metadata = body["metadata"] | {
             "name": name,
@@ -115,11 +115,11 @@ class Site:
                     clock=HandClock(START),
                     options=self.options,
                     report=lambda _, event: self.told.append(event),
-                    changed=self.changed.append,
-                    gone=self.gone.append,
-                    most_runs=self._most_runs,
+                    on_change=self.changed.append,
+                    on_delete=self.gone.append,
+                    max_runs=self._most_runs,
                 )
-                await self.runtime.begin([NAMESPACE])
+                await self.runtime.initial_sync([NAMESPACE])
                 self.changed.clear()
                 await work(self)
 

@@ -58,7 +58,7 @@ def test_rules_for_the_network_have_no_effect() -> None:
     async def work(site: Site) -> None:
         observed = await site.see()
         assert observed.document is not None
-        assert observed.not_allowed == ("spec.network.egressRules",)
+        assert observed.disallowed_fields == ("spec.network.egressRules",)
         await site.runtime.start(site.uid, THE_RUN)
         policy = site.server.find(NETWORK_POLICIES, NAMESPACE, "prod-bao-backup")
         assert policy is not None

@@ -20,7 +20,11 @@ from tests.harness.kubernetes.api_rules import failure
 from bao_backup.adapters.kubernetes.api.client import NETWORK_POLICIES, SERVICE_ACCOUNTS
 from bao_backup.adapters.kubernetes.api.objects import MANAGED_BY
 from bao_backup.adapters.kubernetes.manifests import RunObjects
-from bao_backup.adapters.kubernetes.runtime.job_prerequisites import ACCOUNT_CHECKED_EVERY, ATTEMPTS, RunParts
+from bao_backup.adapters.kubernetes.runtime.job_prerequisites import (
+    ACCOUNT_RESYNC_SECONDS,
+    MAX_UPDATE_ATTEMPTS,
+    JobPrerequisites,
+)
 from bao_backup.core.errors.kubernetes import KubernetesConflictError, KubernetesError
 
 Json = dict[str, Any]
@@ -47,13 +51,13 @@ class Site:
         self.server = ApiInMemory()
         self.clock = HandClock()
 
-    def ensure(self, *calls: Callable[[RunParts], Awaitable[None]]) -> list[tuple[str, str]]:
+    def ensure(self, *calls: Callable[[JobPrerequisites], Awaitable[None]]) -> list[tuple[str, str]]:
         """The requests of one manager for these calls."""
         before = len(self.server.requests)
 
         async def whole() -> None:
             async with served(self.server.handle) as url, client_of(url) as api:
-                parts = RunParts(api, self.clock)
+                parts = JobPrerequisites(api, self.clock)
                 for call in calls:
                     await call(parts)
 
@@ -73,7 +77,7 @@ class Site:
         self.server.put(SERVICE_ACCOUNTS, body | {"metadata": body["metadata"] | metadata})
 
 
-def of(objects: RunObjects = OBJECTS, uid: str = "u-1") -> Callable[[RunParts], Awaitable[None]]:
+def of(objects: RunObjects = OBJECTS, uid: str = "u-1") -> Callable[[JobPrerequisites], Awaitable[None]]:
     """Make sure of these."""
     return lambda parts: parts.ensure(uid, NAMESPACE, objects)
 
@@ -138,7 +142,7 @@ def test_a_policy_that_was_opened_or_deleted_is_there_before_the_next_job(opened
     assert POLICY is not None
     name, wanted = POLICY["metadata"]["name"], POLICY["spec"]
 
-    async def change(_: RunParts) -> None:
+    async def change(_: JobPrerequisites) -> None:
         stored = site.server.find(NETWORK_POLICIES, NAMESPACE, name)
         assert stored is not None
         if opened is None:
@@ -209,7 +213,9 @@ def test_one_that_another_took_over_meanwhile_is_left_alone() -> None:
     assert "annotations" not in site.account()["metadata"]
 
 
-@pytest.mark.parametrize(("changes", "fails"), [(ATTEMPTS - 1, False), (ATTEMPTS, True)])
+@pytest.mark.parametrize(
+    ("changes", "fails"), [(MAX_UPDATE_ATTEMPTS - 1, False), (MAX_UPDATE_ATTEMPTS, True)]
+)
 def test_a_policy_that_others_change_meanwhile_is_read_again(changes: int, fails: bool) -> None:
     """A selector that is added during the correction is removed, too, with a limited number of attempts."""
     site = Site()
@@ -254,10 +260,10 @@ def test_they_are_looked_at_again_after_a_while() -> None:
     """Somebody may have deleted them."""
     site = Site()
 
-    async def later(_: RunParts) -> None:
+    async def later(_: JobPrerequisites) -> None:
         assert ACCOUNT is not None
         site.server.remove(SERVICE_ACCOUNTS, NAMESPACE, ACCOUNT["metadata"]["name"])
-        site.clock.advance(ACCOUNT_CHECKED_EVERY)
+        site.clock.advance(ACCOUNT_RESYNC_SECONDS)
 
     assert site.ensure(of(), later, of()) == [*MADE, MADE[0], *LOOKED_AT[2:]]
     assert site.account()
@@ -266,8 +272,8 @@ def test_they_are_looked_at_again_after_a_while() -> None:
 def test_after_a_failure_they_are_looked_at_again() -> None:
     """One of them may have caused the failure."""
 
-    async def failed(parts: RunParts) -> None:
-        parts.recheck("u-1")
+    async def failed(parts: JobPrerequisites) -> None:
+        parts.invalidate("u-1")
 
     assert Site().ensure(of(), failed, of()) == [*MADE, *LOOKED_AT]
 
@@ -276,7 +282,7 @@ def test_what_could_not_be_made_is_tried_again() -> None:
     """The caller gets the error, and the next call tries again."""
     site = Site()
 
-    async def refused(parts: RunParts) -> None:
+    async def refused(parts: JobPrerequisites) -> None:
         site.server.befall = refuse_policies
         with pytest.raises(KubernetesError):
             await parts.ensure("u-1", NAMESPACE, OBJECTS)

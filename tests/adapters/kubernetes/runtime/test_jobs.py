@@ -28,13 +28,13 @@ def test_a_run_that_the_api_server_refuses_has_failed(resource: str, code: int, 
         site.failing("POST", resource, code)
         await site.runtime.start(site.uid, THE_RUN)
         (run,) = (await site.see()).runs
-        assert (run.name, run.state, run.ours) == (RUN, RunState.FINISHED, True)
+        assert (run.name, run.state, run.is_managed) == (RUN, RunState.FINISHED, True)
         assert run.result is not None
         assert (run.result.reason, run.result.exit_code, run.result.key) == (reason, 1, KEY)
         assert site.changed == [site.uid]
         await site.runtime.delete_run(site.uid, DeleteRun(name=RUN))
         assert (await site.see()).runs == ()
-        assert site.runtime.counted == {site.uid: RunCounts(failed=1)}
+        assert site.runtime.counts == {site.uid: RunCounts(failed=1)}
 
     Site().run(work)
 
@@ -126,9 +126,9 @@ def test_a_run_s_end_is_worked_out_once() -> None:
         assert site.server.asked("GET").count(("GET", "pods")) == 1
         await site.runtime.delete_run(site.uid, DeleteRun(name=RUN))
         assert (await site.see()).runs == ()
-        assert site.runtime.counted == {site.uid: RunCounts(succeeded=1, dropped=5)}
+        assert site.runtime.counts == {site.uid: RunCounts(succeeded=1, dropped=5)}
         await site.runtime.delete_run(site.uid, DeleteRun(name=RUN))
-        assert site.runtime.counted[site.uid].succeeded == 1
+        assert site.runtime.counts[site.uid].succeeded == 1
 
     site.run(work)
 

@@ -10,7 +10,10 @@ from tests.adapters.kubernetes.api.in_memory import Answer
 from tests.adapters.kubernetes.runtime.lease_site import STEP, Json, Site, run, soon
 from tests.harness.kubernetes.api_request import ApiRequest
 
-from bao_backup.adapters.kubernetes.runtime.leader_election import DURATION, RENEW_WITHIN
+from bao_backup.adapters.kubernetes.runtime.leader_election import (
+    LEASE_DURATION_SECONDS,
+    RENEW_DEADLINE_SECONDS,
+)
 
 
 def test_one_alone_gets_it_and_renews_it() -> None:
@@ -21,16 +24,16 @@ def test_one_alone_gets_it_and_renews_it() -> None:
             await soon(lease.acquire())
             made = site.spec()
             assert made["holderIdentity"] == lease.holder == "a"
-            assert (made["leaseDurationSeconds"], made["leaseTransitions"]) == (DURATION, 0)
-            keeping = asyncio.ensure_future(lease.keep())
+            assert (made["leaseDurationSeconds"], made["leaseTransitions"]) == (LEASE_DURATION_SECONDS, 0)
+            keeping = asyncio.ensure_future(lease.renew_until_lost())
             for _ in range(4):
-                site.clock.advance(RENEW_WITHIN - 1)
+                site.clock.advance(RENEW_DEADLINE_SECONDS - 1)
                 await site.after_tries(6)
             assert not keeping.done()
             keeping.cancel()
             assert site.spec()["renewTime"] > made["renewTime"]
             assert site.spec() | {"renewTime": ""} == made | {"renewTime": ""}
-            assert lease.trouble is None
+            assert lease.last_error is None
 
     run(work)
 
@@ -81,9 +84,12 @@ def test_one_that_is_renewed_never_expires() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as holder, site.replica("b") as waiter:
             await soon(holder.acquire())
-            keeping, waiting = asyncio.ensure_future(holder.keep()), asyncio.ensure_future(waiter.acquire())
+            keeping, waiting = (
+                asyncio.ensure_future(holder.renew_until_lost()),
+                asyncio.ensure_future(waiter.acquire()),
+            )
             for _ in range(10):
-                site.clock.advance(RENEW_WITHIN - 1)
+                site.clock.advance(RENEW_DEADLINE_SECONDS - 1)
                 await site.after_tries(4, "a")
                 await site.after_tries(4, "b")
             assert (keeping.done(), waiting.done()) == (False, False)

@@ -20,7 +20,7 @@ from tests.adapters.kubernetes.runtime.lease_site import (
 )
 
 from bao_backup.adapters.kubernetes.api.client import LEASES
-from bao_backup.adapters.kubernetes.runtime.leader_election import RENEW_WITHIN
+from bao_backup.adapters.kubernetes.runtime.leader_election import RENEW_DEADLINE_SECONDS
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
 
 # --- to lose it --------------------------------------------------------------------------------
@@ -41,13 +41,13 @@ def test_who_is_cut_off_stops_before_another_one_begins() -> None:
             await soon(holder.acquire())
             async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
                 site.server.befall = for_one("a", answering(503))
-                tasks.create_task(at_its_end("lost", holder.keep()))
+                tasks.create_task(at_its_end("lost", holder.renew_until_lost()))
                 tasks.create_task(at_its_end("taken", waiter.acquire()))
                 while "taken" not in times:
                     await site.after_tries(2, "b", unless=lambda: "taken" in times)
                     await site.after_tries(2, "a", unless=lambda: "lost" in times)
                     site.clock.advance(0.5)
-            assert type(holder.trouble) is KubernetesError
+            assert type(holder.last_error) is KubernetesError
         assert 9.5 <= times["lost"] <= 10.5
         assert 15.0 <= times["taken"] <= 16.5
 
@@ -60,13 +60,13 @@ def test_a_call_that_hangs_loses_it_in_time() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
             await soon(lease.acquire())
-            keeping = asyncio.ensure_future(lease.keep())
+            keeping = asyncio.ensure_future(lease.renew_until_lost())
             await site.after_tries(2)
             site.server.befall = hang
-            site.clock.advance(RENEW_WITHIN - 0.3)
+            site.clock.advance(RENEW_DEADLINE_SECONDS - 0.3)
             began = time.monotonic()
             await soon(keeping)
-            assert time.monotonic() - began < RENEW_WITHIN / 2
+            assert time.monotonic() - began < RENEW_DEADLINE_SECONDS / 2
 
     run(work)
 
@@ -77,12 +77,12 @@ def test_a_short_trouble_does_not_lose_it() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
             await soon(lease.acquire())
-            keeping = asyncio.ensure_future(lease.keep())
+            keeping = asyncio.ensure_future(lease.renew_until_lost())
             for befall in (answering(503, times=3), answering(409, method="PUT", times=3)):
                 site.server.befall = befall
-                site.clock.advance(RENEW_WITHIN - 1)
+                site.clock.advance(RENEW_DEADLINE_SECONDS - 1)
                 await site.after_tries(12)
-                assert lease.trouble is None
+                assert lease.last_error is None
             assert not keeping.done()
             keeping.cancel()
 
@@ -95,7 +95,7 @@ def test_it_is_lost_when_another_one_has_it() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
             await soon(lease.acquire())
-            keeping = asyncio.ensure_future(lease.keep())
+            keeping = asyncio.ensure_future(lease.renew_until_lost())
             await site.after_tries(2)
             site.put(holderIdentity="b", renewTime="x", leaseDurationSeconds=15)
             await soon(keeping)
@@ -111,7 +111,7 @@ def test_one_that_was_deleted_is_made_again() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
             await soon(lease.acquire())
-            keeping = asyncio.ensure_future(lease.keep())
+            keeping = asyncio.ensure_future(lease.renew_until_lost())
             await site.after_tries(2)
             site.server.remove(LEASES, NAMESPACE, NAME)
             await until(lambda: bool(site.spec()))
@@ -151,7 +151,7 @@ def test_it_is_given_back_after_a_late_renewal() -> None:
             await soon(lease.acquire())
             site.server.befall = answering(409, method="PUT", times=1)
             await lease.release()
-            assert (site.spec()["holderIdentity"], lease.trouble) == ("", None)
+            assert (site.spec()["holderIdentity"], lease.last_error) == ("", None)
 
     run(work)
 
@@ -162,11 +162,11 @@ def test_what_cannot_be_given_back_expires() -> None:
     async def work(site: Site) -> None:
         async with site.replica("a") as lease:
             await lease.release()
-            assert type(lease.trouble) is KubernetesMissingError
+            assert type(lease.last_error) is KubernetesMissingError
             await soon(lease.acquire())
             site.server.befall = answering(503)
             await lease.release()
-            assert type(lease.trouble) is KubernetesError
+            assert type(lease.last_error) is KubernetesError
             assert site.spec()["holderIdentity"] == "a"
 
     run(work)

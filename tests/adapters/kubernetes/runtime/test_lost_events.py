@@ -8,7 +8,7 @@ from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, RESTORES
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
-from bao_backup.adapters.kubernetes.runtime.events import KEPT, LostEvents
+from bao_backup.adapters.kubernetes.runtime.events import MAX_BACKFILL_AGE, EventBackfill
 
 AT = f"{START:%Y-%m-%dT%H:%M:%SZ}"
 BACKUP = {
@@ -29,7 +29,7 @@ def lead(site, after):
     async def work(api):
         cache, errors = ObjectCache(lambda _: None, lambda _: None), []
         await cache.relist(api, [NAMESPACE])
-        await LostEvents(cache, START + after).write(api, [NAMESPACE], errors.append)
+        await EventBackfill(cache, START + after).run(api, [NAMESPACE], errors.append)
         assert errors == []
 
     with_api(site.server, work)
@@ -45,7 +45,7 @@ def test_what_is_recent_is_written_once():
         "status": RESTORE,
     }
     site.server.put(RESTORES, restore)
-    assert lead(site, KEPT) == []
+    assert lead(site, MAX_BACKFILL_AGE) == []
     assert ("GET", "events") not in site.server.asked()
     for minutes in (1, 2):
         assert lead(site, timedelta(minutes=minutes)) == [

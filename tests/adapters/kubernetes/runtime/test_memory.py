@@ -14,10 +14,10 @@ from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, OUR_LOCK, UN
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import JOBS, LEASES
-from bao_backup.adapters.kubernetes.api.objects import MEMORY, TRIGGER
-from bao_backup.adapters.kubernetes.api.status_patch import memory_of
+from bao_backup.adapters.kubernetes.api.objects import STATE_ANNOTATION, TRIGGER_ANNOTATION
+from bao_backup.adapters.kubernetes.api.status_patch import encode_saved_state
 from bao_backup.adapters.kubernetes.cache.reader import find_cluster, list_clusters
-from bao_backup.adapters.kubernetes.cache.state_lease import lease_name
+from bao_backup.adapters.kubernetes.cache.state_lease import state_lease_name
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError
 from bao_backup.flows.manager.reconcile import reconcile
@@ -71,7 +71,7 @@ def seen(site):
         found.extend(each.read_status() for each in clusters)
 
     site.server.put(
-        site.runtime.cache.cluster(site.uid).kind,
+        site.runtime.cache.get_cluster(site.uid).kind,
         site.there() | {"metadata": site.there()["metadata"] | {"creationTimestamp": "2026-01-01T00:00:00Z"}},
     )
     site.run(work)
@@ -87,7 +87,7 @@ def seen(site):
 def test_the_memory_survives_what_is_refused(refusals):
     """Either place is enough, and a stale annotation does not count."""
     site = foreign(Site(), **refusals)
-    annotate(site, {MEMORY: memory_of(site.uid, BackupStatus(successful_backups=1))})
+    annotate(site, {STATE_ANNOTATION: encode_saved_state(site.uid, BackupStatus(successful_backups=1))})
     save(site, UNDER_WAY)
     save(site, LATER)
     assert seen(site) == [LATER] * 3
@@ -97,11 +97,11 @@ def test_an_annotation_that_an_earlier_release_wrote_later_wins():
     """As after a rollback and another upgrade."""
     site = foreign(Site())
     save(site, UNDER_WAY)
-    annotate(site, {MEMORY: memory_of(site.uid, LATER)})
+    annotate(site, {STATE_ANNOTATION: encode_saved_state(site.uid, LATER)})
     assert seen(site) == [LATER] * 3
 
 
-@pytest.mark.parametrize("annotations", [{}, {MEMORY: memory_of("another", UNDER_WAY)}])
+@pytest.mark.parametrize("annotations", [{}, {STATE_ANNOTATION: encode_saved_state("another", UNDER_WAY)}])
 def test_a_replaced_document_keeps_its_memory(annotations):
     """`kubectl replace` drops the annotation, or brings another cluster's."""
     site = foreign(Site())
@@ -116,7 +116,7 @@ def test_a_deleted_lease_is_made_again():
 
     async def work(site):
         for status in (UNDER_WAY, LATER):
-            site.server.remove(LEASES, NAMESPACE, lease_name(site.uid))
+            site.server.remove(LEASES, NAMESPACE, state_lease_name(site.uid))
             assert await site.runtime.save(site.uid, await site.version(), status, None)
 
     site.run(work)
@@ -153,7 +153,7 @@ def test_a_command_that_may_not_read_the_lease_shows_no_old_status():
 def test_a_request_that_stays_counts_once(code, attempts):
     """The manager stops trying to clear it, and says so once."""
     site = foreign(Site(cluster()), document=code)
-    annotate(site, {TRIGGER: "please"})
+    annotate(site, {TRIGGER_ANNOTATION: "please"})
 
     async def work(site):
         failures = 0
@@ -179,14 +179,20 @@ def test_each_new_value_of_either_group_asks_once(code):
     async def work(site):
         for _ in range(8):
             await reconcile(site.runtime, clock, site.uid)
-            cached = site.runtime.cache.cluster(site.uid)
+            cached = site.runtime.cache.get_cluster(site.uid)
             ended = replace(cached.read_status(), attempt=None)
-            assert await site.runtime.save(site.uid, cached.version, ended, None)
+            assert await site.runtime.save(site.uid, cached.resource_version, ended, None)
             for job in site.server.all(JOBS):
-                site.runtime.cache.drop_job(job)
+                site.runtime.cache.remove_job(job)
                 site.server.remove(JOBS, NAMESPACE, job["metadata"]["name"])
 
-    for change in ({TRIGGER: "a"}, {second: "b"}, {second: "c\nd"}, {TRIGGER: "e", second: "f"}, {}):
+    for change in (
+        {TRIGGER_ANNOTATION: "a"},
+        {second: "b"},
+        {second: "c\nd"},
+        {TRIGGER_ANNOTATION: "e", second: "f"},
+        {},
+    ):
         annotate(site, site.there()["metadata"].get("annotations", {}) | change)
         site.told.clear()
         site.run(work)

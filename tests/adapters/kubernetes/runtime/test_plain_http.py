@@ -11,7 +11,7 @@ from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site, cluste
 from tests.adapters.kubernetes.runtime.test_memory import annotate, foreign
 
 from bao_backup.adapters.kubernetes.api.client import JOBS, RESTORES
-from bao_backup.adapters.kubernetes.api.objects import TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION
 from bao_backup.adapters.kubernetes.cache.reader import find_cluster
 from bao_backup.core.admission.allowlist import parse_allowlist, with_plain_http
 from bao_backup.flows.manager.reconcile import reconcile
@@ -24,7 +24,7 @@ def site_with(hosts, target=TARGET):
     site = foreign(Site(cluster(target=target)), document=422)
     allowlist = parse_allowlist(json.dumps({"endpoints": ["*.svc"], "plainHttp": hosts}))
     site.options = replace(site.options, allowlist=allowlist)
-    annotate(site, {TRIGGER: "please"})
+    annotate(site, {TRIGGER_ANNOTATION: "please"})
     return site
 
 

@@ -15,7 +15,7 @@ from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS, RESTORE_KINDS, RESTORES
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
-from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts, last_durations
+from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts, last_restore_durations
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, OperationLock
 from bao_backup.core.errors.base import InternalError
@@ -156,11 +156,11 @@ def test_an_end_is_counted_once(
     )
     for each in (WAITS, status, replace(status, message="again"), status):
         assert stage.do(stage.runtime.save(stage.uid, look(stage)[1], each))
-    assert dict(stage.runtime.counted) == {(stage.namespace, CLUSTER): counts}
+    assert dict(stage.runtime.counts) == {(stage.namespace, CLUSTER): counts}
     stage.again()
-    assert dict(stage.runtime.counted) == {}
+    assert dict(stage.runtime.counts) == {}
     lasted = {(stage.namespace, CLUSTER): timedelta(seconds=90)} if counts.succeeded else {}
-    assert last_durations(stage.clusters.cache.all_restores()) == lasted
+    assert last_restore_durations(stage.clusters.cache.all_restores()) == lasted
 
 
 def test_an_end_that_is_refused_is_not_counted(stage: OnApiInMemory) -> None:
@@ -168,14 +168,14 @@ def test_an_end_that_is_refused_is_not_counted(stage: OnApiInMemory) -> None:
     _, versions = look(stage)
     stage.server.put(RESTORES, there(stage) | {"status": {"phase": "Validating"}})
     assert not stage.do(stage.runtime.save(stage.uid, versions, RestoreStatus(phase=RestorePhase.FAILED)))
-    assert dict(stage.runtime.counted) == {}
+    assert dict(stage.runtime.counts) == {}
 
 
 def test_the_last_duration_is_that_of_the_newest_success() -> None:
     """The order of events does not matter. Failed restores, and those without times, do not count."""
     ended = [("a", 5, 10, "Completed"), ("b", 9, 20, "Completed"), ("c", 12, 30, "Failed"), ("d", 7, 40, "")]
     known = [
-        CachedRestore.of(
+        CachedRestore.from_json(
             {
                 "metadata": {"name": name, "namespace": "vault", "uid": name, "resourceVersion": "1"},
                 "spec": {"cluster": CLUSTER},
@@ -189,7 +189,7 @@ def test_the_last_duration_is_that_of_the_newest_success() -> None:
         for name, minute, seconds, phase in ended
     ]
     for restores in (known, known[::-1]):
-        assert last_durations(restores) == {("vault", CLUSTER): timedelta(seconds=20)}
+        assert last_restore_durations(restores) == {("vault", CLUSTER): timedelta(seconds=20)}
 
 
 # --- the lock ----------------------------------------------------------------------------------
@@ -312,14 +312,17 @@ def test_a_job_of_somebody_else_has_the_name(stage: OnApiInMemory, component: st
     stage.do(stage.runtime.start(stage.uid, START))
     observed, _ = look(stage)
     assert observed.run is None
-    assert observed.namesake is not None
-    assert (observed.namesake.ours, observed.namesake.state) == (False, RunState.UNFINISHED)
+    assert observed.conflicting_run is not None
+    assert (observed.conflicting_run.is_managed, observed.conflicting_run.state) == (
+        False,
+        RunState.UNFINISHED,
+    )
     stage.do(stage.runtime.discard(stage.uid, DiscardRun(name=RUN)))
     assert stage.begun() == 1, "one under way stays"
     stage.server.remove(JOBS, stage.namespace, RUN)
     if component:
         stage._see()
-    assert look(stage)[0].namesake is None
+    assert look(stage)[0].conflicting_run is None
 
 
 def test_another_job_took_its_place_before_it_was_discarded(stage: OnApiInMemory) -> None:
@@ -440,10 +443,10 @@ def test_a_run_is_asked_for_before_it_is_said_to_be_gone(stage: OnApiInMemory) -
     assert job is not None
     running = RestoreStatus(phase=RestorePhase.RUNNING, run_uid=job["metadata"]["uid"])
     assert stage.do(stage.runtime.save(stage.uid, look(stage)[1], running))
-    stage.clusters.cache.drop_job(job)
+    stage.clusters.cache.remove_job(job)
     assert look(stage)[0].run is not None
     stage.server.remove(JOBS, stage.namespace, RUN)
-    stage.clusters.cache.drop_job(job)
+    stage.clusters.cache.remove_job(job)
     assert look(stage)[0].run is None
 
 
@@ -535,7 +538,7 @@ def test_the_same_restore_in_the_other_group_is_a_copy(stage: OnApiInMemory) -> 
     )
     stage.again()
     copy, _ = stage.do(stage.runtime.observe("2"))
-    assert (copy.copied, copy.cluster, copy.run, copy.namesake) == (True, None, None, None)
+    assert (copy.copied, copy.cluster, copy.run, copy.conflicting_run) == (True, None, None, None)
     assert (look(stage)[0].copied, look(stage)[0].run.name) == (False, RUN)
 
 

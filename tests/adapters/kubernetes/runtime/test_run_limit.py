@@ -35,7 +35,7 @@ async def queue_another(site):
 
 async def has_room(site, uid):
     """Whether this cluster may start a run."""
-    return (await site.runtime.observe(uid))[0].room
+    return (await site.runtime.observe(uid))[0].has_capacity
 
 
 @pytest.mark.parametrize(("before", "after", "room"), [(WAITS, UNDER_WAY, False), (UNDER_WAY, OVER, True)])
@@ -55,7 +55,7 @@ def test_a_listing_during_a_write(before, after, room):
         site.server.befall = hold
         saving = asyncio.create_task(save(site, after))
         await arrived.wait()
-        await site.runtime.begin([NAMESPACE])
+        await site.runtime.initial_sync([NAMESPACE])
         listed.set()
         assert await saving
         assert await has_room(site, other) is room

@@ -18,7 +18,7 @@ from tests.adapters.kubernetes.runtime.site import (
 )
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, EVENTS
-from bao_backup.adapters.kubernetes.api.objects import TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.kubernetes import KubernetesError
@@ -115,7 +115,7 @@ def test_a_save_that_fails_takes_no_place() -> None:
         other = cluster()
         other["metadata"] |= {"name": "other", "uid": "u-2", "resourceVersion": "900"}
         site.runtime.cache.store_cluster(other)
-        assert (await site.runtime.observe("u-2"))[0].room
+        assert (await site.runtime.observe("u-2"))[0].has_capacity
 
     Site(most_runs=1).run(work)
 
@@ -126,14 +126,14 @@ def test_a_save_that_fails_takes_no_place() -> None:
 def test_a_request_that_changed_meanwhile_is_not_cleared() -> None:
     """The new request stays, and is noticed without an event."""
     document = cluster()
-    document["metadata"]["annotations"] = {TRIGGER: "first"}
+    document["metadata"]["annotations"] = {TRIGGER_ANNOTATION: "first"}
     newer = cluster()
-    newer["metadata"]["annotations"] = {TRIGGER: "second"}
+    newer["metadata"]["annotations"] = {TRIGGER_ANNOTATION: "second"}
 
     async def work(site: Site) -> None:
         site.put(newer)
         await site.runtime.clear_trigger(site.uid, ClearTrigger(value="first"))
-        assert site.there()["metadata"]["annotations"] == {TRIGGER: "second"}
+        assert site.there()["metadata"]["annotations"] == {TRIGGER_ANNOTATION: "second"}
         assert (await site.see()).trigger == "second"
 
     Site(document).run(work)

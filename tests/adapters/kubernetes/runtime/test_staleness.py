@@ -13,7 +13,7 @@ from tests.harness.kubernetes.api_rules import failure
 from tests.managers.test_leader import PATIENCE, until
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS
-from bao_backup.adapters.kubernetes.api.objects import TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished
 from bao_backup.adapters.kubernetes.runtime import staleness
@@ -52,7 +52,7 @@ class Scene(Site):
         event = {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": str(version)}}}
         for response in self.open:
             await response.write(json.dumps(event).encode() + b"\n")
-        await until(lambda: len(self.watches._delivered) == 3)
+        await until(lambda: len(self.watches._delivered_versions) == 3)
 
     async def check(self, times=1):
         """Check so often, a minute apart. Returns the severities of the findings."""
@@ -73,11 +73,11 @@ class Scene(Site):
                 self.watches = Watches(api, self.cache, lambda: None, self.reported.append)
                 self.checker = staleness.StalenessCheck(api, self.cache, self.clock, self.reported.append)
                 await self.cache.relist(api, [NAMESPACE])
-                self.watches.follow(tasks)
+                self.watches.sync_scopes(tasks)
                 await until(lambda: len(self.open) == 3)
                 await work()
-                self.cache.listed_at = {}
-                self.watches.follow(tasks)
+                self.cache.list_versions = {}
+                self.watches.sync_scopes(tasks)
 
         asyncio.run(whole())
 
@@ -85,8 +85,8 @@ class Scene(Site):
 @pytest.fixture
 def scene(monkeypatch):
     """An event that is not there at once is missed."""
-    monkeypatch.setattr(staleness, "GRACE", 0)
-    monkeypatch.setattr(staleness, "FIRST_EVENT_WITHIN", PATIENCE)
+    monkeypatch.setattr(staleness, "EVENT_GRACE_SECONDS", 0)
+    monkeypatch.setattr(staleness, "FIRST_EVENT_TIMEOUT_SECONDS", PATIENCE)
     return Scene()
 
 
@@ -98,7 +98,7 @@ def named(name, **metadata):
 CHANGES = {
     "document": (lambda s: s.server.put(CLUSTERS, named("new")), lambda c: c.named(NAMESPACE, "new")),
     "trigger": (
-        lambda s: s.put(named(NAME, annotations={TRIGGER: "now"})),
+        lambda s: s.put(named(NAME, annotations={TRIGGER_ANNOTATION: "now"})),
         lambda c: c.named(NAMESPACE, NAME).trigger,
     ),
     "deletion": (lambda s: s.server.remove(CLUSTERS, NAMESPACE, NAME), lambda c: not c.clusters),
@@ -141,7 +141,7 @@ def test_a_watch_that_is_held_back_is_a_finding_without_any_change(scene, monkey
 
     async def work():
         scene.streams = False
-        monkeypatch.setattr(staleness, "FIRST_EVENT_WITHIN", 0.01)
+        monkeypatch.setattr(staleness, "FIRST_EVENT_TIMEOUT_SECONDS", 0.01)
         assert [await scene.check(), await scene.check(), await scene.check(3)] == [
             [],
             ["warning"],
@@ -152,7 +152,7 @@ def test_a_watch_that_is_held_back_is_a_finding_without_any_change(scene, monkey
         assert await scene.check() == ["critical"]
         scene.well()
         scene.streams = True
-        monkeypatch.setattr(staleness, "FIRST_EVENT_WITHIN", PATIENCE)
+        monkeypatch.setattr(staleness, "FIRST_EVENT_TIMEOUT_SECONDS", PATIENCE)
         assert await scene.check() == []
 
     scene.run(work)
@@ -160,7 +160,7 @@ def test_a_watch_that_is_held_back_is_a_finding_without_any_change(scene, monkey
 
 def test_a_long_list_is_only_read_while_the_watch_is_behind(scene, monkeypatch):
     """A proxy that delays everything delivers bookmarks, too, but old ones."""
-    monkeypatch.setattr(staleness, "PAGE", -1)
+    monkeypatch.setattr(staleness, "PAGE_SIZE", -1)
 
     async def work():
         version = scene.server._newest
@@ -171,6 +171,6 @@ def test_a_long_list_is_only_read_while_the_watch_is_behind(scene, monkeypatch):
         assert [each.path.partition("?")[2] for each in scene.server.requests] == ["limit=1"] * 3
         await scene.bookmark(version)
         await scene.check()
-        await until(lambda: scene.cache.named(NAMESPACE, "new"))
+        await until(lambda: scene.cache.find_cluster_by_name(NAMESPACE, "new"))
 
     scene.run(work)

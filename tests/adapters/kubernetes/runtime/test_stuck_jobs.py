@@ -31,11 +31,15 @@ from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, JOBS, PODS
-from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE, MANAGED_BY
+from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE_ANNOTATION, MANAGED_BY
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
-from bao_backup.adapters.kubernetes.runtime.stuck_jobs import CHECK_EVERY, REFRESH_EVERY, RunWatch
+from bao_backup.adapters.kubernetes.runtime.stuck_jobs import (
+    JOB_RESYNC_SECONDS,
+    POD_CHECK_INTERVAL_SECONDS,
+    StuckJobMonitor,
+)
 from bao_backup.core.errors.kubernetes import KubernetesError
 
 Json = dict[str, Any]
@@ -61,7 +65,7 @@ class Site:
         for each in events:
             self.server.put(EVENTS, each)
         self.runtime: KubernetesRuntime
-        self.watch: RunWatch
+        self.watch: StuckJobMonitor
 
     def show(self, body: Json, name: str = NAME) -> Json:
         """The present Job in the API."""
@@ -89,8 +93,8 @@ class Site:
                     clock=self.clock,
                     options=JobOptions(image="x"),
                     report=lambda *_: None,
-                    changed=self.changed.append,
-                    gone=lambda _: None,
+                    on_change=self.changed.append,
+                    on_delete=lambda _: None,
                 )
                 metadata = self.shown["metadata"]
                 names = {"namespace": metadata["namespace"], "name": "bao"}
@@ -98,7 +102,7 @@ class Site:
                 self.runtime.cache.store_cluster(own)
                 self.runtime.cache.store_job(self.shown)
                 self.changed.clear()
-                self.watch = RunWatch(api, self.runtime, self.clock)
+                self.watch = StuckJobMonitor(api, self.runtime, self.clock)
                 await step(self)
 
         asyncio.run(whole())
@@ -129,16 +133,16 @@ def test_a_run_that_goes_well_is_read_now_and_then() -> None:
 
     async def step(site: Site) -> None:
         asked = []
-        for _ in range(0, 2 * int(REFRESH_EVERY) + 5, 5):
+        for _ in range(0, 2 * int(JOB_RESYNC_SECONDS) + 5, 5):
             asked += await site.check_runs()
             site.clock.advance(5)
         assert asked == 2 * READ
         assert site.changed == []
         site.show(complete_job())
-        site.clock.advance(REFRESH_EVERY)
+        site.clock.advance(JOB_RESYNC_SECONDS)
         assert await site.check_runs() == READ
         assert is_finished(site.cached_job() or {})
-        site.clock.advance(REFRESH_EVERY)
+        site.clock.advance(JOB_RESYNC_SECONDS)
         assert await site.check_runs() == []
 
     site.run(step)
@@ -151,7 +155,7 @@ def test_a_run_that_was_removed_is_noticed() -> None:
     async def step(site: Site) -> None:
         await site.check_runs()
         site.server.remove(JOBS, "vault", NAME)
-        site.clock.advance(REFRESH_EVERY)
+        site.clock.advance(JOB_RESYNC_SECONDS)
         assert await site.check_runs() == READ
         assert site.cached_job() is None
 
@@ -168,20 +172,21 @@ def test_a_pod_that_cannot_start_has_its_run_ended() -> None:
         assert await site.check_runs() == []
         site.clock.advance(120)
         assert await site.check_runs() == AT_PODS
-        site.clock.advance(CHECK_EVERY - 1)
+        site.clock.advance(POD_CHECK_INTERVAL_SECONDS - 1)
         assert await site.check_runs() == []
         site.clock.advance(1)
         assert await site.check_runs() == AT_PODS + ENDED
         told = site.cached_job() or {}
         assert told["spec"]["activeDeadlineSeconds"] == 1
-        assert told["metadata"]["annotations"][ENDED_BECAUSE].startswith("ImageNotFound: ")
+        assert told["metadata"]["annotations"][ENDED_BECAUSE_ANNOTATION].startswith("ImageNotFound: ")
         found = site.server.find(JOBS, "vault", NAME)
         assert found is not None
         assert (
-            found["metadata"]["annotations"][ENDED_BECAUSE] == told["metadata"]["annotations"][ENDED_BECAUSE]
+            found["metadata"]["annotations"][ENDED_BECAUSE_ANNOTATION]
+            == told["metadata"]["annotations"][ENDED_BECAUSE_ANNOTATION]
         )
         site.runtime.cache.store_job(site.show(failed_job("DeadlineExceeded")))
-        site.clock.advance(REFRESH_EVERY)
+        site.clock.advance(JOB_RESYNC_SECONDS)
         assert await site.check_runs() == []
 
     site.run(step)
@@ -205,13 +210,13 @@ def test_why_a_pod_does_not_start_is_known_within_seconds(reason) -> None:
         site.clock.advance(5)
         assert ENDED[0] not in await site.check_runs()
         assert site.changed == [CLUSTER_UID]
-        run = await site.runtime.runs.of(site.cached_job(), CLUSTER_UID)
+        run = await site.runtime.runs.observe(site.cached_job(), CLUSTER_UID)
         assert run.cannot_start.reason == reason
         assert run.cannot_start.message.startswith(f"cannot start {NAME}: ")
-        site.clock.advance(CHECK_EVERY)
+        site.clock.advance(POD_CHECK_INTERVAL_SECONDS)
         await site.check_runs()
         assert site.changed == [CLUSTER_UID], "the same cause is no news"
-        run = await site.runtime.runs.of(site.show(active_job(ready=1)), CLUSTER_UID)
+        run = await site.runtime.runs.observe(site.show(active_job(ready=1)), CLUSTER_UID)
         assert run.cannot_start is None
 
     site.run(step)
@@ -252,7 +257,7 @@ def test_a_run_that_changed_while_it_was_looked_at_is_not_ended(uid: str) -> Non
         found = site.server.find(JOBS, "vault", NAME)
         assert found is not None
         assert found["metadata"]["uid"] == uid
-        assert ENDED_BECAUSE not in found["metadata"].get("annotations", {})
+        assert ENDED_BECAUSE_ANNOTATION not in found["metadata"].get("annotations", {})
         assert found["spec"].get("activeDeadlineSeconds") != 1
         assert site.cached_job() == found
 

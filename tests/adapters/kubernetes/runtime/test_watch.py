@@ -12,7 +12,7 @@ from tests.harness.kubernetes.api_rules import failure
 from tests.managers.test_leader import PATIENCE, until
 
 from bao_backup.adapters.kubernetes.api import client
-from bao_backup.adapters.kubernetes.api.client import CLUSTERS, RESTORES, KubernetesApi, path_of
+from bao_backup.adapters.kubernetes.api.client import CLUSTERS, RESTORES, KubernetesApi, resource_path
 from bao_backup.adapters.kubernetes.api.connection import connect, open_client
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.runtime import watch
@@ -77,12 +77,12 @@ class Scene:
 
                 async def list_again(wanted=namespaces):
                     await self.cache.relist(api, wanted)
-                    watches.follow(tasks)
+                    watches.sync_scopes(tasks)
 
                 await list_again()
                 yield list_again
-                self.cache.listed_at, self.cache.denied = {}, ()
-                watches.follow(tasks)
+                self.cache.list_versions, self.cache.denied_scopes = {}, ()
+                watches.sync_scopes(tasks)
 
     def run(self, *answers, wait):
         """Give these answers, until `wait()` is true."""
@@ -108,13 +108,13 @@ class Scene:
 
     def version(self):
         """That of the cached cluster."""
-        return self.cache.named(NAMESPACE, NAME).version
+        return self.cache.find_cluster_by_name(NAMESPACE, NAME).resource_version
 
 
 @pytest.fixture
 def scene(tmp_path, monkeypatch):
     """With two short pauses."""
-    monkeypatch.setattr(watch, "PAUSES", (0.001, 0.001))
+    monkeypatch.setattr(watch, "BACKOFF_SECONDS", (0.001, 0.001))
     monkeypatch.setenv("NO_PROXY", "127.0.0.1")
     return Scene(tmp_path)
 
@@ -138,8 +138,8 @@ def test_a_large_event_in_pieces(scene):
 
 def test_a_silent_watch_is_opened_again(scene, monkeypatch):
     """A proxy may drop a connection without a word."""
-    monkeypatch.setattr(client, "SILENT_SECONDS", 0.01)
-    monkeypatch.setattr(client, "SHORTEST_WATCH", 0)
+    monkeypatch.setattr(client, "WATCH_IDLE_SECONDS", 0.01)
+    monkeypatch.setattr(client, "MIN_WATCH_SECONDS", 0)
     scene.run(wait=lambda: len(scene.since) > 4)
     assert (len(set(scene.since)), scene.lists(), scene.reported) == (1, 0, [])
 
@@ -185,7 +185,7 @@ def test_a_lost_watch_lists_by_itself(scene, answer):
 )
 def test_failures_that_pass(scene, monkeypatch, answers, reasons, lists, lists_of_all):
     """One that lasts is reported once, and a few lists stand in for the watch."""
-    monkeypatch.setattr(client, "SHORTEST_WATCH", PATIENCE)
+    monkeypatch.setattr(client, "MIN_WATCH_SECONDS", PATIENCE)
     scene.run(*answers, [scene.event("MODIFIED", "200")], wait=lambda: scene.version() == "200")
     assert [each.reason for each in scene.reported] == reasons
     assert (scene.lists(), len(scene.lost)) == (lists, lists_of_all)
@@ -200,11 +200,11 @@ def test_a_crd_that_is_installed_during_the_list(scene):
 
     async def whole():
         async with scene.watching(("first", NAMESPACE)):
-            await until(lambda: path_of(RESTORES, "first") in scene.open)
+            await until(lambda: resource_path(RESTORES, "first") in scene.open)
 
     scene.objects.befall = befall
     asyncio.run(whole())
-    assert scene.cache.has_restores
+    assert scene.cache.has_restore_crd
 
 
 @pytest.mark.parametrize("resource", ["jobs", CLUSTERS[1], RESTORES[1]])

@@ -8,7 +8,7 @@ import pytest
 from tests.adapters.storage.targets import target_with
 
 from bao_backup.adapters.storage.azure.identity import (
-    AUTHORITY,
+    DEFAULT_AUTHORITY,
     AccountKey,
     ClientCertificate,
     ClientSecret,
@@ -106,7 +106,7 @@ def test_the_variable_that_narrows_the_choice(tmp_path, monkeypatch, allowed, mo
     """AZURE_TOKEN_CREDENTIALS keeps a person's login away from a server."""
     (tmp_path / "azureProfile.json").write_text('{"subscriptions": [{}]}')
     (tmp_path / "az").touch(0o700)
-    monkeypatch.setattr("bao_backup.adapters.storage.azure.identity.is_allowed", lambda _: True)
+    monkeypatch.setattr("bao_backup.adapters.storage.azure.identity.is_user_login_allowed", lambda _: True)
     login = {"AZURE_CONFIG_DIR": str(tmp_path), "PATH": str(tmp_path), "AZURE_TOKEN_CREDENTIALS": allowed}
     assert type(chosen({}, login | more).identity).__name__ == kind
 
@@ -114,7 +114,7 @@ def test_the_variable_that_narrows_the_choice(tmp_path, monkeypatch, allowed, mo
 def test_the_usual_authority() -> None:
     """Without a variable it is the public cloud's."""
     of_pod = {name: value for name, value in POD.items() if name != "AZURE_AUTHORITY_HOST"}
-    assert chosen({}, of_pod).identity == FederatedToken(AUTHORITY, "tenant", "client", "/token")
+    assert chosen({}, of_pod).identity == FederatedToken(DEFAULT_AUTHORITY, "tenant", "client", "/token")
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageError
-from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import LockMode
 from bao_backup.ports import Store
@@ -147,9 +147,9 @@ def test_archived_blobs(azurite, container):
 @pytest.mark.servers
 def test_a_pin_changes_the_tag(azurite, container):
     """And no other one. A blob without the tag cannot be exempted."""
-    store = opened(azurite.url, container, tags={"team": "a", EXPIRY_TAG: EXPIRES})
+    store = opened(azurite.url, container, tags={"team": "a", EXPIRY_TAG: EXPIRY_TAG_EXPIRES})
     store.create(NAME, b"x")
-    for until, value in ((FOREVER, "pinned"), (None, EXPIRES)):
+    for until, value in ((FOREVER, "pinned"), (None, EXPIRY_TAG_EXPIRES)):
         assert store.exempt(NAME, until)
         tags = ET.fromstring(azurite.root.ask("GET", f"/{container}/{NAME}", {"comp": "tags"}).body)
         assert {tag[0].text: tag[1].text for tag in tags.iter("Tag")} == {"team": "a", EXPIRY_TAG: value}

@@ -36,10 +36,10 @@ from bao_backup.adapters.storage.azure.identity import (
     ManagedIdentity,
     ambient_identity,
 )
-from bao_backup.adapters.storage.azure.token_services import fetch
+from bao_backup.adapters.storage.azure.token_services import fetch_token
 from bao_backup.adapters.storage.credentials.request import RequestContext
-from bao_backup.adapters.storage.credentials.user_login import telling
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.credentials.user_login import listen_for_logins
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.core.errors.storage import (
     StorageError,
     StorageLoginError,
@@ -48,7 +48,7 @@ from bao_backup.core.errors.storage import (
     StorageUnreachableError,
     StorageUntrustedError,
 )
-from bao_backup.core.storage.settings import USER_LOGIN
+from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 
 Fetched = ClientSecret | FederatedToken | ManagedIdentity
 GIVEN = token()
@@ -64,7 +64,7 @@ def trusted(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 def asking(trusted: Authority) -> RequestContext:
     """For a container."""
     return RequestContext(
-        "log in to azure://a/b", trusted.client_context, Translator("azure://a/b"), wait=lambda _: None
+        "log in to azure://a/b", trusted.client_context, ErrorTranslator("azure://a/b"), wait=lambda _: None
     )
 
 
@@ -105,7 +105,7 @@ def in_an_hour(granted: GrantedAccess) -> bool:
 def failure(identity: Fetched, asking: RequestContext, type_: type[StorageError]) -> StorageError:
     """The error. It has exactly this type, one line, and no secret."""
     with pytest.raises(StorageError) as raised:
-        fetch(identity, asking)
+        fetch_token(identity, asking)
     error = raised.value
     assert type(error) is type_, error.message
     assert "\n" not in error.message
@@ -116,7 +116,7 @@ def failure(identity: Fetched, asking: RequestContext, type_: type[StorageError]
 
 def test_client_secret(entra: Entra, asking: RequestContext) -> None:
     """The endpoint is looked up. Then the secret is in the body of one request, and not in its URL."""
-    granted = fetch(ClientSecret(entra.url, TENANT, CLIENT, SECRET), asking)
+    granted = fetch_token(ClientSecret(entra.url, TENANT, CLIENT, SECRET), asking)
     assert granted.access == Bearer(GIVEN)
     assert in_an_hour(granted)
     _, asked = entra.asked
@@ -134,7 +134,7 @@ def test_client_secret(entra: Entra, asking: RequestContext) -> None:
 def test_federated_token(entra: Entra, asking: RequestContext, token_file: Path) -> None:
     """The pod's token is sent, and read again each time."""
     identity = FederatedToken(entra.url, TENANT, CLIENT, str(token_file))
-    assert fetch(identity, asking).access == Bearer(GIVEN)
+    assert fetch_token(identity, asking).access == Bearer(GIVEN)
     assert parse_qs(entra.asked[0].text) == {
         "grant_type": ["client_credentials"],
         "client_id": [CLIENT],
@@ -151,7 +151,7 @@ def test_federated_token(entra: Entra, asking: RequestContext, token_file: Path)
 def test_managed_identity(asking: RequestContext, machine_of) -> None:
     """The request names one resource, and one identity if the machine has several."""
     with Machine(issue=lambda _seconds: GIVEN, client=CLIENT) as machine:
-        granted = fetch(machine_of(machine, CLIENT), asking)
+        granted = fetch_token(machine_of(machine, CLIENT), asking)
         assert granted.access == Bearer(GIVEN)
         assert in_an_hour(granted)
         (asked,) = machine.asked
@@ -164,7 +164,7 @@ def test_managed_identity(asking: RequestContext, machine_of) -> None:
 def test_identity_of_app_service(asking: RequestContext, machine_of) -> None:
     """It wants to see the header that it gave, which no error shows."""
     with Machine("hush-header", lambda _seconds: GIVEN) as service:
-        assert fetch(machine_of(service, header="hush-header"), asking).access == Bearer(GIVEN)
+        assert fetch_token(machine_of(service, header="hush-header"), asking).access == Bearer(GIVEN)
         assert service.asked[0].headers["x-identity-header"] == "hush-header"
         failure(machine_of(service, header="hush-wrong"), asking, StorageLoginError)
 
@@ -198,13 +198,13 @@ def test_a_machine_that_is_not_ready(asking: RequestContext, machine_of, said: H
     with Machine(issue=lambda _seconds: GIVEN) as machine:
         machine.override = said
         with pytest.raises(StorageError) as raised:
-            fetch(machine_of(machine), asking)
+            fetch_token(machine_of(machine), asking)
         assert raised.value.transient == (said.status in (410, 429, 500))
 
         def recover(_seconds: float) -> None:
             machine.override = None
 
-        assert fetch(machine_of(machine), asking._replace(wait=recover)).access == Bearer(GIVEN)
+        assert fetch_token(machine_of(machine), asking._replace(wait=recover)).access == Bearer(GIVEN)
 
 
 def test_not_there(asking: RequestContext, tmp_path: Path) -> None:
@@ -248,7 +248,7 @@ def test_a_certificate(form, trusted, asking, tmp_path):
             "AZURE_CLIENT_CERTIFICATE_PASSWORD": "hush",
         }
         identity = ambient_identity({"clientId": CLIENT, "tenantId": TENANT}, variables, "open it")
-        assert fetch(identity, asking).access == Bearer(GIVEN)
+        assert fetch_token(identity, asking).access == Bearer(GIVEN)
         assert (
             "AZURE_CLIENT_CERTIFICATE_PASSWORD"
             in failure(identity._replace(password="hush2"), asking, StorageLoginError).hint
@@ -281,13 +281,13 @@ def test_a_login_of_az_and_a_managed_identity(
     (tmp_path / "azureProfile.json").write_text(json.dumps({"subscriptions": accounts}), "utf-8-sig")
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     heard = []
-    with Machine(issue=lambda _: "machine", client=of_machine) as machine, telling(heard.append):
+    with Machine(issue=lambda _: "machine", client=of_machine) as machine, listen_for_logins(heard.append):
         monkeypatch.setenv("AZURE_POD_IDENTITY_AUTHORITY_HOST", machine.url)
-        variables = {**os.environ, "AZURE_CONFIG_DIR": str(tmp_path), USER_LOGIN: "true"}
+        variables = {**os.environ, "AZURE_CONFIG_DIR": str(tmp_path), USER_LOGIN_VARIABLE: "true"}
         identity = ambient_identity({"clientId": named}, variables, "open it")
         if used:
-            granted = fetch(identity, asking)
-            assert (granted.access.token, bool(granted.machine)) == (used, used == "machine")
+            granted = fetch_token(identity, asking)
+            assert (granted.access.token, bool(granted.metadata_url)) == (used, used == "machine")
         else:
             assert "az login" in failure(identity, asking, StorageLoginError).hint
     assert [each.partition(",")[0] for each in heard] == told

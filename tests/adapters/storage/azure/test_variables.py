@@ -9,7 +9,7 @@ from tests.harness.http_server import HttpRequest, HttpResponse
 from tests.harness.storage.identities import Service
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.azure.open import INTERFERING
+from bao_backup.adapters.storage.azure.open import INTERFERING_VARIABLES
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -70,7 +70,7 @@ def test_variables_of_the_library(
     assert asked.headers["authorization"].startswith("SharedKey acme:")
 
 
-@pytest.mark.parametrize("name", INTERFERING)
+@pytest.mark.parametrize("name", INTERFERING_VARIABLES)
 def test_variables_that_interfere(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Variables that cannot be overridden are refused. The error does not show their values."""
     monkeypatch.setenv(name, "hush")

@@ -17,7 +17,7 @@ from tests.harness.storage.minio import Minio
 from tests.harness.storage.s3 import Keys
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.credentials.reload import LIFE, ReloadedCredentials
+from bao_backup.adapters.storage.credentials.reload import RELOAD_INTERVAL, ReloadedCredentials
 from bao_backup.adapters.storage.s3.identity import Identity, choose_identity
 from bao_backup.adapters.system import read_secret_folder
 from bao_backup.core.documents.provider_options import AzureOptions
@@ -48,7 +48,7 @@ def test_without_a_way_to_read_them_again_they_stay() -> None:
     """The environment of a process does not change."""
     fresh = ReloadedCredentials(("key", "secret"), chosen, None, pair("a"))
     assert fresh() == ("key", "secret")
-    assert fresh.until() is None
+    assert fresh.next_reload_time() is None
 
 
 def test_they_are_those_that_are_there_now() -> None:
@@ -58,9 +58,9 @@ def test_they_are_those_that_are_there_now() -> None:
     assert fresh() == ("key-a", "secret-a")
     there |= pair("b")
     assert fresh() == ("key-b", "secret-b")
-    until = fresh.until()
+    until = fresh.next_reload_time()
     assert until is not None
-    assert timedelta() < until - datetime.now(UTC) <= LIFE
+    assert timedelta() < until - datetime.now(UTC) <= RELOAD_INTERVAL
 
 
 def test_what_cannot_be_used_changes_nothing() -> None:
@@ -141,7 +141,9 @@ def test_s3(minio: Minio, bucket: str, tmp_path: Path) -> None:
 
     def exchange() -> None:
         give(users[1].keys)
-        time.sleep(LIFE.total_seconds())  # anyone who replaces keys lets the old ones live for a while
+        time.sleep(
+            RELOAD_INTERVAL.total_seconds()
+        )  # anyone who replaces keys lets the old ones live for a while
         minio.remove_user("fresh-1")
 
     give(users[0].keys)
@@ -159,7 +161,7 @@ def test_s3(minio: Minio, bucket: str, tmp_path: Path) -> None:
 def test_azure(azurite: Azurite, container: str, tmp_path: Path) -> None:
     """A signature that has ended is followed by the next one, for the library and for our own requests."""
     folder = tmp_path / "secret"
-    seconds = int(LIFE.total_seconds()) + 2
+    seconds = int(RELOAD_INTERVAL.total_seconds()) + 2
     first = azurite.root.shared_access(seconds=seconds)
     write(folder, sasToken=first)
 

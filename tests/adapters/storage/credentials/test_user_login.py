@@ -16,16 +16,16 @@ from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.storage.s3_servers import S3Server
 
 from bao_backup.adapters.storage.credentials.request import RequestContext
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs import identity as gcs_identity
 from bao_backup.adapters.storage.gcs import token_services as gcs_services
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.storage.settings import USER_LOGIN
+from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 
 pytestmark = pytest.mark.servers
 
 PROGRAM = "from bao_backup.cli.main import run; run()"
-ASKING = RequestContext("log in", ssl.create_default_context, Translator("it"))
+ASKING = RequestContext("log in", ssl.create_default_context, ErrorTranslator("it"))
 
 
 def run(program: str, *arguments: str, **variables: str) -> Answer:
@@ -56,7 +56,7 @@ def test_a_profile_of_aws_that_assumes_a_role(tmp_path: Path) -> None:
         assert "store login: the AWS profile team-a" in answer.err
         assert "PRIVATE" not in answer.out + answer.err
         assert "write" in {line.split()[0] for line in answer.out.splitlines() if "Passed" in line}
-        nobody = run(PROGRAM, "list", "--target", target, **login | {USER_LOGIN: "false"})
+        nobody = run(PROGRAM, "list", "--target", target, **login | {USER_LOGIN_VARIABLE: "false"})
         assert "no credentials were found" in nobody.complaint
 
 
@@ -85,12 +85,12 @@ def test_a_login_of_gcloud(tmp_path: Path) -> None:
             "token_info_url": f"{service.url}/info",
         }
         identity = of_gcloud(tmp_path, login)
-        assert identity.in_words == "the gcloud login (application default credentials)"
-        assert gcs_services.fetch(identity, ASKING).token == "of-a-person"
+        assert identity.description == "the gcloud login (application default credentials)"
+        assert gcs_services.fetch_token(identity, ASKING).token == "of-a-person"
     # The name resolves nowhere, and is refused before that.
     exposed = of_gcloud(tmp_path, login | {"token_url": "http://sts.invalid/token"})
     with pytest.raises(ConfigurationError, match="without TLS"):
-        gcs_services.fetch(exposed, ASKING)
+        gcs_services.fetch_token(exposed, ASKING)
 
 
 def test_a_login_of_gcloud_runs_no_program(tmp_path: Path) -> None:
@@ -103,4 +103,6 @@ def test_a_login_of_gcloud_runs_no_program(tmp_path: Path) -> None:
 def of_gcloud(folder: Path, login: dict[str, object]) -> gcs_identity.Identity:
     """The identity of a person with this login."""
     (folder / "application_default_credentials.json").write_text(json.dumps(login))
-    return gcs_identity.choose_identity({}, {"CLOUDSDK_CONFIG": str(folder), USER_LOGIN: "true"}, "open it")
+    return gcs_identity.choose_identity(
+        {}, {"CLOUDSDK_CONFIG": str(folder), USER_LOGIN_VARIABLE: "true"}, "open it"
+    )

@@ -16,9 +16,9 @@ from bao_backup.adapters.storage.s3.identity import (
     choose_identity,
 )
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.storage.settings import USER_LOGIN
+from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 
-ALLOWED = {USER_LOGIN: "true", "AWS_PROFILE": "team-a"}
+ALLOWED = {USER_LOGIN_VARIABLE: "true", "AWS_PROFILE": "team-a"}
 ROLE = "arn:aws:iam::1:role/x"
 
 
@@ -35,7 +35,7 @@ def choose(environment: dict[str, str], role: str = "") -> Identity:
         (ALLOWED | {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"}, "", Keys),
         (ALLOWED | {"AWS_WEB_IDENTITY_TOKEN_FILE": "/token"}, ROLE, WebIdentity),
         ({"AWS_PROFILE": "team-a"}, "", InstanceIdentity),
-        (ALLOWED | {USER_LOGIN: "false"}, "", InstanceIdentity),
+        (ALLOWED | {USER_LOGIN_VARIABLE: "false"}, "", InstanceIdentity),
     ],
     ids=["a profile", "with a role", "keys first", "a token of the pod first", "not asked", "refused"],
 )
@@ -56,7 +56,7 @@ def test_a_role_without_a_login_is_refused() -> None:
 def test_files_count_only_for_a_person(tmp_path: Path) -> None:
     """Files in ~/.aws replace the machine's role only for a person, and only if they have a login."""
     (tmp_path / ".aws").mkdir()
-    person = {USER_LOGIN: "true", "HOME": str(tmp_path)}
+    person = {USER_LOGIN_VARIABLE: "true", "HOME": str(tmp_path)}
     (tmp_path / ".aws" / "config").write_text("[default]\nregion = a\n[profile other]\nsso_session = a\n")
     assert isinstance(choose(person), InstanceIdentity)
     (tmp_path / ".aws" / "credentials").write_text("[default]\naws_access_key_id = a\n")

@@ -36,9 +36,9 @@ from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.storage.providers import Provider
 
 TABLES: Mapping[str, StoreErrors] = {
-    "s3": s3_codes.STORE,
-    "gs": gcs_codes.STORE,
-    "azure": azure_codes.STORE,
+    "s3": s3_codes.STORE_ERRORS,
+    "gs": gcs_codes.STORE_ERRORS,
+    "azure": azure_codes.STORE_ERRORS,
 }
 VENDORS = tuple(TABLES)
 #: Those which put in XML what Google's JSON API says as a `reason`.

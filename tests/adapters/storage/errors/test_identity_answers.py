@@ -21,7 +21,7 @@ from bao_backup.adapters.storage.azure import token_services as azure_services
 from bao_backup.adapters.storage.azure.identity import ClientSecret
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.codes import CodeRow, find_row
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs import codes as gcs_codes
 from bao_backup.adapters.storage.gcs import identity as gcs_identity
 from bao_backup.adapters.storage.gcs import token_services as gcs_services
@@ -38,10 +38,10 @@ ROLE = "arn:aws:iam::123456789012:role/bao-backup"
 TOKEN = "hush.of.the.pod"
 STS, POD, ENTRA, GOOGLE = SERVICES = ("sts", "pod", "entra", "google")
 TABLES: Mapping[str, tuple[CodeRow, ...]] = {
-    STS: s3_codes.TOKEN_SERVICE,
-    POD: s3_codes.POD_IDENTITY,
-    ENTRA: azure_codes.ENTRA,
-    GOOGLE: gcs_codes.TOKEN_SERVICE,
+    STS: s3_codes.TOKEN_SERVICE_CODES,
+    POD: s3_codes.POD_IDENTITY_CODES,
+    ENTRA: azure_codes.ENTRA_CODES,
+    GOOGLE: gcs_codes.TOKEN_SERVICE_CODES,
 }
 LONG_AGO = {"Date": "Tue, 02 Jan 2001 00:00:00 GMT"}
 
@@ -67,15 +67,17 @@ def ask(server: Answering, trusted: Authority, tmp_path: Path) -> Callable[[str]
 
     def asking(service: str) -> StorageError:
         told = RequestContext(
-            "log in to it", trusted.client_context, Translator("s3://bucket"), wait=lambda _: None
+            "log in to it", trusted.client_context, ErrorTranslator("s3://bucket"), wait=lambda _: None
         )
         acts: dict[str, Callable[[], object]] = {
-            STS: lambda: s3_services.fetch(
+            STS: lambda: s3_services.fetch_keys(
                 WebIdentity(ROLE, file, TokenService(f"{server.url}/", False), "tests"), told
             ),
-            POD: lambda: s3_services.fetch(ContainerIdentity(f"{server.url}/v1/credentials", file, ""), told),
-            ENTRA: lambda: azure_services.fetch(ClientSecret(server.url, TENANT, CLIENT, SECRET), told),
-            GOOGLE: lambda: gcs_services.fetch(
+            POD: lambda: s3_services.fetch_keys(
+                ContainerIdentity(f"{server.url}/v1/credentials", file, ""), told
+            ),
+            ENTRA: lambda: azure_services.fetch_token(ClientSecret(server.url, TENANT, CLIENT, SECRET), told),
+            GOOGLE: lambda: gcs_services.fetch_token(
                 gcs_identity.choose_identity(
                     {"credentials.json": external_account(server.url, file)}, {}, "open it"
                 ),

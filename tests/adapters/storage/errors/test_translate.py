@@ -18,9 +18,9 @@ from tests.adapters.storage.errors.answering import ACTS, Answering, open_vendor
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.errors.patterns import BY_CLASS, BY_WORDS
-from bao_backup.adapters.storage.errors.translate import MAX_DETAILS, Translator
-from bao_backup.adapters.storage.s3.codes import STORE
+from bao_backup.adapters.storage.errors.patterns import BY_CLASS, BY_PHRASE
+from bao_backup.adapters.storage.errors.translate import MAX_DETAILS_LENGTH, ErrorTranslator
+from bao_backup.adapters.storage.s3.codes import STORE_ERRORS
 from bao_backup.adapters.storage.s3.endpoints import bucket_url
 from bao_backup.core.documents.provider_options import AzureOptions, S3Options
 from bao_backup.core.documents.target import Target
@@ -36,7 +36,7 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Store
 
-TRANSLATOR = Translator("s3://bucket", STORE, ("SECRET-KEY-ID", "s3cr3t"))
+TRANSLATOR = ErrorTranslator("s3://bucket", STORE_ERRORS, ("SECRET-KEY-ID", "s3cr3t"))
 SETTINGS = Target(bucket="bucket", endpoint="https://127.0.0.1:9", max_retries=0)
 KEYS = {"accessKeyId": "id", "secretAccessKey": "secret-value"}
 
@@ -147,7 +147,7 @@ def test_words(words: str) -> None:
 
 def test_no_sign_is_untested() -> None:
     """The tables have no row beyond the cases above."""
-    assert [words for words, _ in BY_WORDS] == list(FAULTS)
+    assert [words for words, _ in BY_PHRASE] == list(FAULTS)
 
 
 def test_unknown() -> None:
@@ -205,7 +205,7 @@ class PanicException(BaseException):
 @pytest.mark.parametrize("error", [PanicException("panicked"), MemoryError(), TypeError("str")])
 def test_defects(error: BaseException) -> None:
     """A panic in the library is an error of this program, and does not fly past everybody."""
-    with pytest.raises(InternalError) as raised, TRANSLATOR.doing("upload", "key"):
+    with pytest.raises(InternalError) as raised, TRANSLATOR.translate_errors("upload", "key"):
         raise error
     assert type(error).__name__ in raised.value.why
 
@@ -213,7 +213,7 @@ def test_defects(error: BaseException) -> None:
 @pytest.mark.parametrize("error", [KeyboardInterrupt(), SystemExit(1), InternalError("do", "why")])
 def test_not_ours(error: BaseException) -> None:
     """KeyboardInterrupt and SystemExit are passed on."""
-    with pytest.raises(type(error)) as raised, TRANSLATOR.doing("upload"):
+    with pytest.raises(type(error)) as raised, TRANSLATOR.translate_errors("upload"):
         raise error
     assert raised.value is error
 
@@ -229,13 +229,13 @@ def test_redacted() -> None:
     for secret in ("SECRET-KEY-ID", "abc123", "tok&", "AWS4", "s3cr3t"):
         assert secret not in details
     assert "uploadId=42" in details
-    assert len(details) == MAX_DETAILS
+    assert len(details) == MAX_DETAILS_LENGTH
 
 
 def test_real_panic() -> None:
     """A panic in the library becomes an error of this program."""
     store = S3Store("bucket", endpoint="no url", access_key_id="id", secret_access_key="x")
-    with pytest.raises(InternalError), TRANSLATOR.doing("upload"):
+    with pytest.raises(InternalError), TRANSLATOR.translate_errors("upload"):
         obstore.put(store, "key", b"x")
 
 

@@ -274,7 +274,7 @@ REASONS = {
 @pytest.mark.parametrize("number", sorted(errno.errorcode))
 def test_system_errors(number: int) -> None:
     """Each error of the system is translated, with path, reason and the system's text."""
-    with pytest.raises(StorageError) as raised, Disk("/target").doing("write", "key"):
+    with pytest.raises(StorageError) as raised, Disk("/target").translate_errors("write", "key"):
         raise OSError(number, os.strerror(number))
     expected = next((reason for reason, numbers in REASONS.items() if number in numbers), "StorageFailed")
     assert raised.value.reason == expected

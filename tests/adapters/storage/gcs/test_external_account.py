@@ -25,9 +25,9 @@ from tests.harness.storage.identities import InstanceMetadata, PodIdentityAgent,
 from tests.harness.storage.s3 import Keys
 
 from bao_backup.adapters.storage.credentials.request import RequestContext
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs.identity import choose_identity
-from bao_backup.adapters.storage.gcs.token_services import fetch
+from bao_backup.adapters.storage.gcs.token_services import fetch_token
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     StorageError,
@@ -73,10 +73,10 @@ class Google:
         given = {"credentials.json": external_account(self.exchange.url, "", source=source)}
         identity = choose_identity(given, environment or {}, "open gs://bucket")
         context = self._authority.client_context
-        return fetch(
+        return fetch_token(
             identity,
             RequestContext(
-                "log in to gs://bucket", context, Translator("gs://bucket"), proxy, wait=lambda _: None
+                "log in to gs://bucket", context, ErrorTranslator("gs://bucket"), proxy, wait=lambda _: None
             ),
         ).token
 

@@ -27,17 +27,17 @@ from tests.harness.storage.gcs_identities import (
 )
 
 from bao_backup.adapters.storage.credentials.request import RequestContext
-from bao_backup.adapters.storage.credentials.transport import NEARBY
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.credentials.transport import METADATA_CONNECT_TIMEOUT
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs.external_account import CredentialSource
 from bao_backup.adapters.storage.gcs.identity import (
     ExternalAccount,
     Identity,
-    Machine,
+    MachineIdentity,
     ServiceAccount,
     choose_identity,
 )
-from bao_backup.adapters.storage.gcs.token_services import SCOPE, fetch
+from bao_backup.adapters.storage.gcs.token_services import READ_WRITE_SCOPE, fetch_token
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     StorageError,
@@ -82,7 +82,7 @@ def trusted(tmp_path: Path) -> Authority:
 def asking(trusted: Authority) -> RequestContext:
     """For a bucket."""
     return RequestContext(
-        "log in to gs://bucket", trusted.client_context, Translator("gs://bucket"), wait=lambda _: None
+        "log in to gs://bucket", trusted.client_context, ErrorTranslator("gs://bucket"), wait=lambda _: None
     )
 
 
@@ -104,7 +104,7 @@ def token_file(tmp_path: Path) -> Path:
 def failure(identity: Identity, asking: RequestContext, type_: type[StorageError]) -> StorageError:
     """The error. It has exactly this type, one line, and no secret."""
     with pytest.raises(StorageError) as raised:
-        fetch(identity, asking)
+        fetch_token(identity, asking)
     error = raised.value
     assert type(error) is type_, error.message
     assert "\n" not in error.message
@@ -176,7 +176,7 @@ def test_external_account(account: bool) -> None:
 )
 def test_machine(environment: dict[str, str], host: str) -> None:
     """Without credentials, the identity of the machine is used."""
-    assert chosen("", environment) == Machine(f"http://{host}")
+    assert chosen("", environment) == MachineIdentity(f"http://{host}")
 
 
 def pem(key: Any) -> str:
@@ -232,13 +232,13 @@ def test_key_that_is_cut(cut: int) -> None:
 
 def test_token_of_a_key(asking: RequestContext) -> None:
     """The token is signed here, for one hour and only for storage, without a request."""
-    token = fetch(chosen(KEY.file), asking)
+    token = fetch_token(chosen(KEY.file), asking)
     begin = KEY.claims(token.token)["iat"]
     assert abs(begin - time.time()) < 60
     assert KEY.claims(token.token) == {
         "iss": EMAIL,
         "sub": EMAIL,
-        "scope": SCOPE,
+        "scope": READ_WRITE_SCOPE,
         "iat": begin,
         "exp": begin + 3600,
     }
@@ -248,12 +248,12 @@ def test_token_of_a_key(asking: RequestContext) -> None:
 def test_token_of_a_machine(asking: RequestContext) -> None:
     """The metadata service gets one scope, and the required header."""
     with GoogleMetadata() as metadata:
-        token = fetch(Machine(metadata.url), asking)
+        token = fetch_token(MachineIdentity(metadata.url), asking)
         assert token.token == "ya29.hush-1"
         assert abs(token.expires.timestamp() - time.time() - 3599) < 60
         (asked,) = metadata.issued
-        assert parse_qs(urlsplit(asked.target).query) == {"scopes": [SCOPE]}
-        failure(Machine(f"{metadata.url}/elsewhere"), asking, StorageLoginError)
+        assert parse_qs(urlsplit(asked.target).query) == {"scopes": [READ_WRITE_SCOPE]}
+        failure(MachineIdentity(f"{metadata.url}/elsewhere"), asking, StorageLoginError)
 
 
 def test_a_new_pod(asking: RequestContext) -> None:
@@ -267,7 +267,7 @@ def test_a_new_pod(asking: RequestContext) -> None:
             if sum(waited) > 10:
                 metadata.override = None
 
-        assert fetch(Machine(metadata.url), asking._replace(wait=wait)).token == "ya29.hush-1"
+        assert fetch_token(MachineIdentity(metadata.url), asking._replace(wait=wait)).token == "ya29.hush-1"
 
 
 def test_a_slow_machine(asking: RequestContext) -> None:
@@ -275,22 +275,22 @@ def test_a_slow_machine(asking: RequestContext) -> None:
 
     class Slow(GoogleMetadata):
         def answer(self, asked):
-            time.sleep(NEARBY + 0.5 if asked.path.endswith("/token") else 0)
+            time.sleep(METADATA_CONNECT_TIMEOUT + 0.5 if asked.path.endswith("/token") else 0)
             return super().answer(asked)
 
     with Slow() as metadata:
-        assert fetch(Machine(metadata.url), asking).token == "ya29.hush-1"
+        assert fetch_token(MachineIdentity(metadata.url), asking).token == "ya29.hush-1"
 
 
 def test_token_exchange(exchange: TokenExchange, asking: RequestContext, token_file: Path) -> None:
     """The token is in the body of one request, and its file is read again each time."""
     identity = chosen(external_account(exchange.url, str(token_file)))
-    assert fetch(identity, asking).token == "ya29.hush-federated"
+    assert fetch_token(identity, asking).token == "ya29.hush-federated"
     (asked,) = exchange.asked
     assert parse_qs(asked.text) == {
         "grant_type": ["urn:ietf:params:oauth:grant-type:token-exchange"],
         "audience": [AUDIENCE],
-        "scope": [SCOPE],
+        "scope": [READ_WRITE_SCOPE],
         "requested_token_type": ["urn:ietf:params:oauth:token-type:access_token"],
         "subject_token_type": [SUBJECT_TYPE],
         "subject_token": ["hush.of.pod"],
@@ -303,13 +303,13 @@ def test_token_exchange(exchange: TokenExchange, asking: RequestContext, token_f
 
 def test_impersonation(exchange: TokenExchange, asking: RequestContext, token_file: Path) -> None:
     """The exchanged token is used to impersonate the service account, whose token is only for storage."""
-    token = fetch(chosen(external_account(exchange.url, str(token_file), account=True)), asking)
+    token = fetch_token(chosen(external_account(exchange.url, str(token_file), account=True)), asking)
     assert token.token == "ya29.hush-account"
     assert token.expires is not None
     assert abs(token.expires.timestamp() - time.time() - 3600) < 60
     first, second = exchange.asked
     assert parse_qs(first.text)["scope"] == ["https://www.googleapis.com/auth/iam"]
-    assert json.loads(second.body) == {"delegates": None, "scope": [SCOPE], "lifetime": "3600s"}
+    assert json.loads(second.body) == {"delegates": None, "scope": [READ_WRITE_SCOPE], "lifetime": "3600s"}
 
 
 @pytest.mark.parametrize(
@@ -340,6 +340,6 @@ def test_odd_answers(
 def test_not_there(asking: RequestContext, token_file: Path) -> None:
     """A missing token service is unreachable. A machine without a service has no identity."""
     failure(chosen(external_account("https://127.0.0.1:9", str(token_file))), asking, StorageUnreachableError)
-    error = failure(Machine("http://127.0.0.1:9/x"), asking, StorageLoginError)
+    error = failure(MachineIdentity("http://127.0.0.1:9/x"), asking, StorageLoginError)
     assert error.why.startswith("no credentials were found")
     assert "credentials.json" in error.hint

@@ -20,7 +20,7 @@ from tests.harness.storage.gcs_identities import AccountKey, GoogleMetadata, Tok
 from tests.harness.storage.gcs_uploads import ResumableService
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.gcs.open import INTERFERING
+from bao_backup.adapters.storage.gcs.open import INTERFERING_VARIABLES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
@@ -150,7 +150,7 @@ def test_variables_of_the_library(name: str, value: str, monkeypatch: pytest.Mon
     assert ACCOUNT.claims(header.removeprefix("Bearer "))
 
 
-@pytest.mark.parametrize("name", INTERFERING)
+@pytest.mark.parametrize("name", INTERFERING_VARIABLES)
 def test_variables_that_interfere(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Variables that cannot be overridden are refused. The error does not show their values."""
     monkeypatch.setenv(name, "hush")

@@ -13,8 +13,8 @@ from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.ports import free_ports
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.azure.listing import read_blobs
-from bao_backup.adapters.storage.http.request import read_xml
+from bao_backup.adapters.storage.azure.listing import parse_blob_listing
+from bao_backup.adapters.storage.http.request import parse_xml
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageUnreachableError
@@ -78,7 +78,7 @@ def test_an_object_of_a_far_year(year, listed):
         f"<EnumerationResults><Blob><Name>a</Name><Properties><Last-Modified>Mon, 01 Jan {year} 00:00:00 GMT"
         "</Last-Modified><Content-Length>1</Content-Length></Properties></Blob></EnumerationResults>"
     )
-    assert [each.modified.year for each in read_blobs(read_xml(blobs.encode())).objects] == [listed]
+    assert [each.modified.year for each in parse_blob_listing(parse_xml(blobs.encode())).objects] == [listed]
 
 
 @pytest.mark.parametrize("act", ["head", "sweep"])

@@ -21,7 +21,7 @@ from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.minio import Minio
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.object_store.pages import SHORT_PAGE, ListingPage, list_after
+from bao_backup.adapters.storage.object_store.pages import SHORT_PAGE_SIZE, ListingPage, list_after
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError, StorageUnavailableError
@@ -57,9 +57,9 @@ def test_s3(minio: Minio, bucket: str, proxy: FaultyProxy) -> None:
     check(store, lambda: proxy.count(Call.LIST), pages=11)
     after, *rest = sorted(NAMES)[-3000:-2700]  # in "ä+ö"
     listed = (stored.key for stored in store.list("many", after=after))
-    assert list(islice(listed, SHORT_PAGE)) == rest[:SHORT_PAGE]
+    assert list(islice(listed, SHORT_PAGE_SIZE)) == rest[:SHORT_PAGE_SIZE]
     assert proxy.count(Call.LIST) == 12
-    assert list(islice(listed, len(rest) - SHORT_PAGE)) == rest[SHORT_PAGE:]
+    assert list(islice(listed, len(rest) - SHORT_PAGE_SIZE)) == rest[SHORT_PAGE_SIZE:]
     assert proxy.count(Call.LIST) > 12
     minio.remove_on_disk(bucket, "many")
 
@@ -70,7 +70,7 @@ def test_s3(minio: Minio, bucket: str, proxy: FaultyProxy) -> None:
         (slice(10, None), "", []),
         (slice(10, 20), "more", ["k/019"]),
         (slice(0), "", ["k/009"]),
-        (slice(10, 10 + SHORT_PAGE), "", [f"k/{9 + SHORT_PAGE}"]),
+        (slice(10, 10 + SHORT_PAGE_SIZE), "", [f"k/{9 + SHORT_PAGE_SIZE}"]),
         (slice(0, 20), "", ["k/009"]),
         (slice(20, 9, -1), "", ["k/009"]),
         (StorageError("list", "501"), "", ["k/009"]),
@@ -80,7 +80,7 @@ def test_s3(minio: Minio, bucket: str, proxy: FaultyProxy) -> None:
 )
 def test_a_short_page_hides_nothing(page, token, asked):
     """Whatever a store makes of the request: a pin that is not listed would be deleted."""
-    count = 20 if not asked else 2 * SHORT_PAGE
+    count = 20 if not asked else 2 * SHORT_PAGE_SIZE
     objects = [Stored(key=f"k/{number:03}", size=1, modified=datetime.now(UTC)) for number in range(count)]
     begun = []
 

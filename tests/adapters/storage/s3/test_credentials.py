@@ -8,8 +8,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from obstore import exceptions
 
-from bao_backup.adapters.storage.credentials.cache import EARLY, PAUSE, TRIES, WAIT
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.credentials.cache import (
+    FIRST_RETRY_DELAY,
+    MAX_ATTEMPTS,
+    RENEWAL_BACKOFF,
+    RENEWAL_MARGIN,
+)
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.s3.identity import IssuedKeys, Keys
 from bao_backup.adapters.storage.s3.open import S3CredentialProvider
 from bao_backup.core.errors.storage import StorageError, StorageLoginError, StorageUnavailableError
@@ -27,7 +32,7 @@ class Source:
         self.answers = list(answers)
         self.asked = 0
         self.now = BEGIN
-        self.translator = Translator("s3://bucket")
+        self.translator = ErrorTranslator("s3://bucket")
         self.waited: list[float] = []
         self.login = S3CredentialProvider(self.fetch, self.translator, lambda: self.now, self.waited.append)
 
@@ -67,7 +72,7 @@ def test_keys_that_do_not_end() -> None:
 def test_renewal(lasting: float) -> None:
     """Keys are renewed five minutes before they expire, or when a quarter of their lifetime is left."""
     source = Source(lasting)
-    early = min(EARLY.total_seconds(), lasting / 4)
+    early = min(RENEWAL_MARGIN.total_seconds(), lasting / 4)
     moments = [0, lasting - early - 0.01, lasting - early, 2 * lasting]
     assert keys_at(source, moments) == ["key-1", "key-1", "key-2", "key-3"]
 
@@ -87,7 +92,7 @@ def test_what_the_library_gets() -> None:
 def test_a_renewal_that_fails() -> None:
     """While the old keys last they are used, and the service is left alone for a while."""
     source = Source(900, REFUSED, REFUSED, 900)
-    pause = PAUSE.total_seconds()
+    pause = RENEWAL_BACKOFF.total_seconds()
     assert keys_at(source, [0, 700, 701, 700 + pause - 1]) == ["key-1"] * 4
     assert source.asked == 2
     assert keys_at(source, [700 + pause, 700 + 2 * pause]) == ["key-1", "key-4"]
@@ -118,8 +123,8 @@ def test_a_service_that_is_busy() -> None:
     source = Source(BUSY)
     with pytest.raises(StorageUnavailableError):
         source.after(0)
-    assert source.asked == TRIES
-    assert source.waited == [WAIT, 2 * WAIT]
+    assert source.asked == MAX_ATTEMPTS
+    assert source.waited == [FIRST_RETRY_DELAY, 2 * FIRST_RETRY_DELAY]
     source = Source(REFUSED)
     with pytest.raises(StorageLoginError):
         source.after(0)

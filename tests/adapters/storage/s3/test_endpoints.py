@@ -9,9 +9,13 @@ from botocore.loaders import Loader
 from tests.harness.proxies.forward_proxy import ForwardProxy
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.s3.endpoints import amazon_url, resolve, token_service
+from bao_backup.adapters.storage.s3.endpoints import amazon_url, choose_token_service, resolve_with_botocore
 from bao_backup.adapters.storage.s3.identity import Keys
-from bao_backup.adapters.storage.s3.signature import SignableRequest, by_library, without_library
+from bao_backup.adapters.storage.s3.signature import (
+    SignableRequest,
+    sign_with_botocore,
+    sign_without_botocore,
+)
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageError
@@ -32,7 +36,7 @@ REGIONS = [
 def test_each_partition(service):
     """The usual endpoint is the one that botocore's rules give."""
     usual = [amazon_url(service, region, {}) for region in REGIONS]
-    assert usual == [resolve(service, region, {}) for region in REGIONS]
+    assert usual == [resolve_with_botocore(service, region, {}) for region in REGIONS]
 
 
 @pytest.mark.parametrize(
@@ -59,7 +63,10 @@ def test_where_requests_go(monkeypatch, region, variables, store, sts):
                 act()
             assert set(proxy.asked) == {("CONNECT", f"backups.{store}:443")}
     for endpoint in ("", f"https://{store}"):
-        assert token_service(Target(endpoint=endpoint), region, variables) == (f"https://{sts}/", False)
+        assert choose_token_service(Target(endpoint=endpoint), region, variables) == (
+            f"https://{sts}/",
+            False,
+        )
 
 
 def test_a_partition_without_fips():
@@ -81,6 +88,6 @@ def test_the_signature_with_static_keys(method, url, body, headers):
     """It is botocore's, byte for byte."""
     keys = Keys("id", "secret/+", None)
     request = SignableRequest(method, url, body, {"host": url.split("/")[2], **headers})
-    expected = by_library(keys, request, "eu-central-1", "s3")
+    expected = sign_with_botocore(keys, request, "eu-central-1", "s3")
     moment = datetime.fromisoformat(expected["x-amz-date"])
-    assert without_library(keys, request, "eu-central-1", moment) == expected
+    assert sign_without_botocore(keys, request, "eu-central-1", moment) == expected

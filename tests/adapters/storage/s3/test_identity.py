@@ -11,9 +11,9 @@ from tests.adapters.storage.targets import target_with
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.storage.s3.endpoints import (
     TokenService,
-    container_service,
-    instance_service,
-    token_service,
+    choose_token_service,
+    container_credentials_url,
+    instance_metadata_url,
 )
 from bao_backup.adapters.storage.s3.identity import (
     ContainerIdentity,
@@ -160,12 +160,14 @@ def test_token_service(
     environment: dict[str, str], changes: dict[str, str], url: str, is_store: bool
 ) -> None:
     """A store that is not Amazon's is its own token service, unless another one is named."""
-    assert token_service(settings(**changes), "eu-central-1", environment) == (url, is_store)
+    assert choose_token_service(settings(**changes), "eu-central-1", environment) == (url, is_store)
 
 
 def test_token_service_of_china() -> None:
     """Amazon's regions in China have their own domain."""
-    found = token_service(settings(endpoint="https://s3.cn-north-1.amazonaws.com.cn"), "cn-north-1", {})
+    found = choose_token_service(
+        settings(endpoint="https://s3.cn-north-1.amazonaws.com.cn"), "cn-north-1", {}
+    )
     assert found == ("https://sts.cn-north-1.amazonaws.com.cn/", False)
 
 
@@ -173,7 +175,7 @@ def test_token_service_of_china() -> None:
 def test_a_region_that_would_name_another_host(region: str) -> None:
     """Neither the store nor the token service is looked for there."""
     with pytest.raises(ConfigurationError, match="not a valid region name"):
-        token_service(settings(), region, {})
+        choose_token_service(settings(), region, {})
     with pytest.raises(ConfigurationError, match="not a valid region name"):
         open_store(settings(region=region), SECRET)
     with pytest.raises(ConfigurationError, match="not a valid region name"):
@@ -183,7 +185,7 @@ def test_a_region_that_would_name_another_host(region: str) -> None:
 def test_a_token_service_in_clear_text() -> None:
     """Plain HTTP would expose the keys, so it is refused with a hint."""
     with pytest.raises(ConfigurationError, match="must use https") as raised:
-        token_service(settings(endpoint="http://minio.example:9000"), "eu-central-1", {})
+        choose_token_service(settings(endpoint="http://minio.example:9000"), "eu-central-1", {})
     assert "s3.stsEndpoint" in raised.value.hint
 
 
@@ -201,7 +203,7 @@ def test_a_token_service_in_clear_text() -> None:
 )
 def test_container_service(url: str) -> None:
     """Plain HTTP is only allowed to the machine itself."""
-    assert container_service({"AWS_CONTAINER_CREDENTIALS_FULL_URI": url}) == url
+    assert container_credentials_url({"AWS_CONTAINER_CREDENTIALS_FULL_URI": url}) == url
 
 
 @pytest.mark.parametrize(
@@ -225,7 +227,7 @@ def test_container_service(url: str) -> None:
 def test_container_service_elsewhere(variables: dict[str, str]) -> None:
     """The container's token is not sent to other hosts."""
     with pytest.raises(ConfigurationError):
-        container_service(variables)
+        container_credentials_url(variables)
 
 
 @pytest.mark.parametrize(
@@ -240,4 +242,4 @@ def test_container_service_elsewhere(variables: dict[str, str]) -> None:
 )
 def test_instance_service(variables: dict[str, str], url: str) -> None:
     """AWS's variables disable the machine's service, or set its address."""
-    assert instance_service(variables) == url
+    assert instance_metadata_url(variables) == url

@@ -28,7 +28,7 @@ from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import StorageError
-from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 from bao_backup.core.storage.settings import LockMode
 from bao_backup.ports import Store
 
@@ -303,9 +303,9 @@ def test_lock_denied(locking: Minio, lockable: str) -> None:
 
 def test_a_pin_changes_the_tag(locking, lockable):
     """And no other one. An object without the tag cannot be exempted."""
-    store = opened(locking, lockable, tags={"team": "a", EXPIRY_TAG: EXPIRES})
+    store = opened(locking, lockable, tags={"team": "a", EXPIRY_TAG: EXPIRY_TAG_EXPIRES})
     store.create(KEY, b"x")
-    for until, value in ((FOREVER, "pinned"), (None, EXPIRES)):
+    for until, value in ((FOREVER, "pinned"), (None, EXPIRY_TAG_EXPIRES)):
         assert store.exempt(KEY, until)
         tags = ET.fromstring(locking.root.ask("GET", f"/{lockable}/{KEY}", {"tagging": ""}).body)
         assert {tag[0].text: tag[1].text for tag in tags[0]} == {"team": "a", EXPIRY_TAG: value}

@@ -12,8 +12,13 @@ from tests.harness.proxies.http_proxy import FaultyProxy
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.storage.s3.identity import Keys
-from bao_backup.adapters.storage.s3.part_checksums import LARGE
-from bao_backup.adapters.storage.s3.signature import PAYLOAD, UNSIGNED, SignableRequest, sign
+from bao_backup.adapters.storage.s3.part_checksums import PROBE_THRESHOLD_BYTES
+from bao_backup.adapters.storage.s3.signature import (
+    PAYLOAD_HASH_HEADER,
+    UNSIGNED_PAYLOAD,
+    SignableRequest,
+    sign,
+)
 from bao_backup.core.documents.provider_options import Checksum, S3Options
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageUnavailableError
@@ -21,7 +26,7 @@ from bao_backup.core.errors.storage import StorageUnavailableError
 pytestmark = pytest.mark.servers
 
 BUCKET = "part-checksums"
-BODY = b"".join(blocks(LARGE // MIB + 1))
+BODY = b"".join(blocks(PROBE_THRESHOLD_BYTES // MIB + 1))
 SIGNED, CHEAP = (False, False), (True, True)
 
 
@@ -38,7 +43,9 @@ class Front(FaultyProxy):
     def refuse(self, call: Call, _path: str, headers: Mapping[str, str]) -> None:
         given = {name.lower(): value for name, value in headers.items()}
         if call is Call.PART and int(given["content-length"]) > MIB:
-            self.parts.add((given[PAYLOAD] == UNSIGNED, "x-amz-checksum-crc64nvme" in given))
+            self.parts.add(
+                (given[PAYLOAD_HASH_HEADER] == UNSIGNED_PAYLOAD, "x-amz-checksum-crc64nvme" in given)
+            )
 
     def connect(self):
         connection = super().connect()
@@ -91,7 +98,7 @@ def test_options(front, put, minio_tls, options, parts):
 
 def test_a_small_object(front, put):
     """It needs no probe."""
-    assert put([BODY[:LARGE]]).size == LARGE
+    assert put([BODY[:PROBE_THRESHOLD_BYTES]]).size == PROBE_THRESHOLD_BYTES
     assert (front.parts, front.count(Call.INITIATE), front.count(Call.HEAD)) == ({SIGNED}, 1, 0)
 
 
@@ -155,5 +162,7 @@ def test_a_source_that_fails_early(front, put):
 @pytest.mark.parametrize("token", [None, "of-a-session"])
 def test_the_probe_is_unsigned_with_any_keys(token):
     """Else it would not notice a policy that forbids unsigned payloads."""
-    request = SignableRequest("PUT", "https://s3.test/b/k?partNumber=1", b"1", {PAYLOAD: UNSIGNED})
-    assert sign(Keys("key", "secret", token), request, "us-east-1")[PAYLOAD] == UNSIGNED
+    request = SignableRequest(
+        "PUT", "https://s3.test/b/k?partNumber=1", b"1", {PAYLOAD_HASH_HEADER: UNSIGNED_PAYLOAD}
+    )
+    assert sign(Keys("key", "secret", token), request, "us-east-1")[PAYLOAD_HASH_HEADER] == UNSIGNED_PAYLOAD

@@ -12,7 +12,7 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageLoginError
-from bao_backup.core.storage.settings import USER_LOGIN
+from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 
 KEYS = "aws_access_key_id = of-the-profile\naws_secret_access_key = hush\n"
 OTHER_KEYS = {"accessKeyId": "other", "secretAccessKey": "hush"}
@@ -28,7 +28,7 @@ def profile(tmp_path, monkeypatch):
     """Writes the profile that AWS_PROFILE names."""
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         monkeypatch.delenv(name)
-    variables = {"HOME": str(tmp_path), USER_LOGIN: "true", "AWS_PROFILE": "team", "no_proxy": ""}
+    variables = {"HOME": str(tmp_path), USER_LOGIN_VARIABLE: "true", "AWS_PROFILE": "team", "no_proxy": ""}
     for name, value in (variables | {"AWS_EC2_METADATA_DISABLED": "true"}).items():
         monkeypatch.setenv(name, value)
     (tmp_path / ".aws").mkdir()

@@ -26,7 +26,7 @@ from tests.harness.storage.identities import (
 from tests.harness.storage.s3 import Keys as Pair
 
 from bao_backup.adapters.storage.credentials.request import RequestContext
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.s3 import endpoints as s3_addresses
 from bao_backup.adapters.storage.s3 import token_services
 from bao_backup.adapters.storage.s3.identity import (
@@ -37,9 +37,9 @@ from bao_backup.adapters.storage.s3.identity import (
     WebIdentity,
 )
 from bao_backup.adapters.storage.s3.token_services import (
-    by_container,
-    by_instance,
-    by_web_identity,
+    fetch_container_keys,
+    fetch_instance_keys,
+    fetch_web_identity_keys,
 )
 from bao_backup.core.errors.storage import (
     StorageError,
@@ -68,7 +68,7 @@ def trusted(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 def asking(trusted: Authority) -> RequestContext:
     """For a bucket."""
     return RequestContext(
-        "log in to s3://bucket", trusted.client_context, Translator("s3://bucket"), wait=lambda _: None
+        "log in to s3://bucket", trusted.client_context, ErrorTranslator("s3://bucket"), wait=lambda _: None
     )
 
 
@@ -134,7 +134,7 @@ def failure(act: Callable[[], object], type_: type[StorageError]) -> StorageErro
 
 def test_exchange(sts: TokenService, asking: RequestContext, token_file: Path) -> None:
     """One request, with the token in its body and not in its URL."""
-    issued = by_web_identity(web(sts.url, token_file), asking)
+    issued = fetch_web_identity_keys(web(sts.url, token_file), asking)
     assert issued.keys == OURS
     assert in_an_hour(issued)
     (asked,) = sts.asked
@@ -152,9 +152,9 @@ def test_exchange(sts: TokenService, asking: RequestContext, token_file: Path) -
 def test_a_token_is_read_each_time(sts: TokenService, asking: RequestContext, token_file: Path) -> None:
     """Kubernetes renews the file, so it is read again each time."""
     token_file.write_text("hush, an old one")
-    failure(lambda: by_web_identity(web(sts.url, token_file), asking), StorageLoginError)
+    failure(lambda: fetch_web_identity_keys(web(sts.url, token_file), asking), StorageLoginError)
     token_file.write_text(TOKEN)
-    assert by_web_identity(web(sts.url, token_file), asking).keys == OURS
+    assert fetch_web_identity_keys(web(sts.url, token_file), asking).keys == OURS
 
 
 @pytest.mark.parametrize(
@@ -174,7 +174,7 @@ def test_other_answers(
 ) -> None:
     """Unknown codes and invalid answers are errors."""
     sts.override = said
-    failure(lambda: by_web_identity(web(sts.url, token_file), asking), type_)
+    failure(lambda: fetch_web_identity_keys(web(sts.url, token_file), asking), type_)
 
 
 @pytest.mark.parametrize("code", ["InvalidParameterValue", "AccessDenied"])
@@ -185,10 +185,10 @@ def test_a_token_that_has_expired(
     sts.override = refused(code, 400)
     issuer = TokenIssuer()
     token_file.write_text(issuer.issue(seconds=-60))
-    error = failure(lambda: by_web_identity(web(sts.url, token_file), asking), StorageExpiredError)
+    error = failure(lambda: fetch_web_identity_keys(web(sts.url, token_file), asking), StorageExpiredError)
     assert error.why == f"the token has expired (400 {code})"
     token_file.write_text(issuer.issue())
-    error = failure(lambda: by_web_identity(web(sts.url, token_file), asking), StorageLoginError)
+    error = failure(lambda: fetch_web_identity_keys(web(sts.url, token_file), asking), StorageLoginError)
     assert "expired" not in error.why
 
 
@@ -199,8 +199,8 @@ def test_no_token(asking: RequestContext, tmp_path: Path, content: bytes | None)
     if content is not None:
         file.write_bytes(content)
     for act in (
-        lambda: by_web_identity(web("https://127.0.0.1:9", file), asking),
-        lambda: by_container(ContainerIdentity(NOWHERE, str(file), ""), asking),
+        lambda: fetch_web_identity_keys(web("https://127.0.0.1:9", file), asking),
+        lambda: fetch_container_keys(ContainerIdentity(NOWHERE, str(file), ""), asking),
     ):
         error = failure(act, StorageLoginError)
         assert str(file) in error.doing
@@ -210,7 +210,7 @@ def test_no_token(asking: RequestContext, tmp_path: Path, content: bytes | None)
 def test_a_token_service_that_is_not_there(asking: RequestContext, token_file: Path) -> None:
     """The error names its address and where that is configured."""
     identity = web("https://127.0.0.1:9", token_file)
-    error = failure(lambda: by_web_identity(identity, asking), StorageUnreachableError)
+    error = failure(lambda: fetch_web_identity_keys(identity, asking), StorageUnreachableError)
     assert "https://127.0.0.1:9/" in error.doing
     assert "stsEndpoint" in error.hint
 
@@ -219,8 +219,8 @@ def test_a_token_service_that_is_not_trusted(
     sts: TokenService, asking: RequestContext, token_file: Path, tmp_path: Path
 ) -> None:
     """The token is not sent to whom the CA does not vouch for."""
-    other = asking._replace(context=Authority(tmp_path / "other").client_context)
-    failure(lambda: by_web_identity(web(sts.url, token_file), other), StorageUntrustedError)
+    other = asking._replace(tls_context=Authority(tmp_path / "other").client_context)
+    failure(lambda: fetch_web_identity_keys(web(sts.url, token_file), other), StorageUntrustedError)
     assert sts.asked == []
 
 
@@ -234,8 +234,8 @@ def test_no_redirect_is_followed(
         away = reply(status, b"", f"Location: {elsewhere.url}/")
         with ScriptedServer({"/": away}, context) as server:
             container = ContainerIdentity(f"{server.url}/", str(token_file), "")
-            failure(lambda: by_web_identity(web(server.url, token_file), asking), StorageLoginError)
-            failure(lambda: by_container(container, asking), StorageLoginError)
+            failure(lambda: fetch_web_identity_keys(web(server.url, token_file), asking), StorageLoginError)
+            failure(lambda: fetch_container_keys(container, asking), StorageLoginError)
             assert {seen.method for seen in server.seen} == {"POST", "GET"}
         assert elsewhere.seen == []
 
@@ -245,11 +245,11 @@ def test_no_redirect_is_followed(
 
 def test_pod_identity(agent: PodIdentityAgent, asking: RequestContext, token_file: Path) -> None:
     """Each request has the present token from the file."""
-    issued = by_container(pod(agent, token_file), asking)
+    issued = fetch_container_keys(pod(agent, token_file), asking)
     assert issued.keys == OURS
     assert in_an_hour(issued)
     token_file.write_text("hush-rotated")
-    by_container(pod(agent, token_file), asking)
+    fetch_container_keys(pod(agent, token_file), asking)
     assert agent.paths == ["GET /v1/credentials"] * 2
     assert [asked.headers["authorization"] for asked in agent.asked] == [TOKEN, "hush-rotated"]
 
@@ -257,9 +257,9 @@ def test_pod_identity(agent: PodIdentityAgent, asking: RequestContext, token_fil
 def test_a_container_without_a_token(asking: RequestContext) -> None:
     """ECS requires no token, so no header is sent."""
     with ScriptedServer({"/v2/x": reply(200, _json(GIVEN))}) as server:
-        assert by_container(ContainerIdentity(f"{server.url}/v2/x", "", ""), asking).keys == OURS
+        assert fetch_container_keys(ContainerIdentity(f"{server.url}/v2/x", "", ""), asking).keys == OURS
         assert "authorization" not in server.seen[0].headers
-        by_container(ContainerIdentity(f"{server.url}/v2/x", "", "hush-direct"), asking)
+        fetch_container_keys(ContainerIdentity(f"{server.url}/v2/x", "", "hush-direct"), asking)
         assert server.seen[1].headers["authorization"] == "hush-direct"
 
 
@@ -288,13 +288,13 @@ def test_an_agent_that_refuses(
 ) -> None:
     """The error explains the refusal, without quoting the answer."""
     agent.override = said
-    failure(lambda: by_container(pod(agent, token_file), asking), type_)
+    failure(lambda: fetch_container_keys(pod(agent, token_file), asking), type_)
 
 
 def test_an_agent_that_is_not_there(asking: RequestContext) -> None:
     """The error names the agent, without the query of its URL."""
     identity = ContainerIdentity(f"{NOWHERE}/v1/credentials?hush", "", "")
-    error = failure(lambda: by_container(identity, asking), StorageUnreachableError)
+    error = failure(lambda: fetch_container_keys(identity, asking), StorageUnreachableError)
     assert f"{NOWHERE}/v1/credentials" in error.doing
     assert "eks-pod-identity-agent" in error.hint
 
@@ -304,7 +304,7 @@ def test_an_agent_that_is_not_there(asking: RequestContext) -> None:
 
 def test_instance(metadata: InstanceMetadata, asking: RequestContext) -> None:
     """A metadata token first, then the role's name, then its keys."""
-    issued = by_instance(InstanceIdentity(metadata.url), asking)
+    issued = fetch_instance_keys(InstanceIdentity(metadata.url), asking)
     assert issued.keys == OURS
     assert in_an_hour(issued)
     folder = "/latest/meta-data/iam/security-credentials/"
@@ -324,14 +324,14 @@ def test_no_proxy_for_services_of_the_machine(
     """They answer here alone; a proxy would hand its own machine's keys to us, or ours to it."""
     monkeypatch.setenv("http_proxy", "http://127.0.0.1:9")
     monkeypatch.delenv("no_proxy", raising=False)
-    assert by_instance(InstanceIdentity(metadata.url), asking).keys == OURS
-    assert by_container(pod(agent, token_file), asking).keys == OURS
+    assert fetch_instance_keys(InstanceIdentity(metadata.url), asking).keys == OURS
+    assert fetch_container_keys(pod(agent, token_file), asking).keys == OURS
 
 
 def test_no_role(asking: RequestContext) -> None:
     """A machine without a role has no keys."""
     with InstanceMetadata(lambda: GIVEN, role="") as service:
-        error = failure(lambda: by_instance(InstanceIdentity(service.url), asking), StorageLoginError)
+        error = failure(lambda: fetch_instance_keys(InstanceIdentity(service.url), asking), StorageLoginError)
     assert "no role is attached" in error.why
 
 
@@ -339,7 +339,7 @@ def test_no_role(asking: RequestContext) -> None:
 def test_a_machine_that_refuses(metadata: InstanceMetadata, asking: RequestContext, status: int) -> None:
     """If the metadata service is switched off or foreign, the error has the request and the answer."""
     metadata.override = HttpResponse(status, "hush")
-    error = failure(lambda: by_instance(InstanceIdentity(metadata.url), asking), StorageLoginError)
+    error = failure(lambda: fetch_instance_keys(InstanceIdentity(metadata.url), asking), StorageLoginError)
     assert metadata.url in error.doing
     assert error.why.startswith(
         "no credentials were found: none are configured, and the instance metadata service provided none: "
@@ -352,7 +352,7 @@ def test_a_machine_that_refuses(metadata: InstanceMetadata, asking: RequestConte
 def test_a_machine_that_cannot_now(metadata: InstanceMetadata, asking: RequestContext) -> None:
     """The failure is temporary."""
     metadata.override = HttpResponse(503)
-    failure(lambda: by_instance(InstanceIdentity(metadata.url), asking), StorageUnavailableError)
+    failure(lambda: fetch_instance_keys(InstanceIdentity(metadata.url), asking), StorageUnavailableError)
 
 
 def test_a_role_without_keys(asking: RequestContext) -> None:
@@ -365,7 +365,7 @@ def test_a_role_without_keys(asking: RequestContext) -> None:
             return HttpResponse(200, '{"Code": "AssumeRoleUnauthorizedAccess", "Message": "hush"}')
 
     with Refusing() as service:
-        error = failure(lambda: by_instance(InstanceIdentity(service.url), asking), StorageLoginError)
+        error = failure(lambda: fetch_instance_keys(InstanceIdentity(service.url), asking), StorageLoginError)
     assert "(AssumeRoleUnauthorizedAccess)" in error.why
 
 
@@ -373,12 +373,12 @@ def test_nobody_answers(asking: RequestContext) -> None:
     """Outside of EC2, the error reports missing credentials, not a broken network."""
     waited: list[float] = []
     counting = asking._replace(wait=waited.append)
-    error = failure(lambda: by_instance(InstanceIdentity(NOWHERE), counting), StorageLoginError)
+    error = failure(lambda: fetch_instance_keys(InstanceIdentity(NOWHERE), counting), StorageLoginError)
     assert sum(waited) < 1
     assert "no credentials were found" in error.why
     with ScriptedServer({"/latest/api/token": Script((), End.HOLD)}) as silent:
         hasty = asking._replace(timeout=0.1)
-        failure(lambda: by_instance(InstanceIdentity(silent.url), hasty), StorageLoginError)
+        failure(lambda: fetch_instance_keys(InstanceIdentity(silent.url), hasty), StorageLoginError)
 
 
 def test_a_machine_that_answers_the_second_time(metadata: InstanceMetadata, asking: RequestContext) -> None:
@@ -388,13 +388,13 @@ def test_a_machine_that_answers_the_second_time(metadata: InstanceMetadata, aski
     def recover(_seconds: float) -> None:
         metadata.override = None
 
-    assert by_instance(InstanceIdentity(metadata.url), asking._replace(wait=recover)).keys == OURS
+    assert fetch_instance_keys(InstanceIdentity(metadata.url), asking._replace(wait=recover)).keys == OURS
 
 
 def test_keys_of_a_machine_that_expire_soon(asking: RequestContext) -> None:
     """They are not used for longer, although botocore would by default."""
     with InstanceMetadata(lambda: replace(GIVEN, seconds=400)) as service:
-        issued = by_instance(InstanceIdentity(service.url), asking)
+        issued = fetch_instance_keys(InstanceIdentity(service.url), asking)
     assert issued.expires.timestamp() <= time.time() + 400
 
 
@@ -405,8 +405,8 @@ def test_a_profile_changes_nothing(
     variables = {"AWS_PROFILE": "nobody", "AWS_ENDPOINT_URL": NOWHERE, "AWS_USE_FIPS_ENDPOINT": "true"}
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
-    token_services._session.cache_clear()
-    assert by_web_identity(web(sts.url, token_file), asking).keys == OURS
+    token_services._isolated_session.cache_clear()
+    assert fetch_web_identity_keys(web(sts.url, token_file), asking).keys == OURS
 
 
 def _json(given: Temporary) -> bytes:
@@ -426,7 +426,7 @@ def test_a_token_service_is_asked_through_the_targets_proxy(
     """It is outside of the machine, so the proxy is used."""
     monkeypatch.setenv("no_proxy", "")
     with ForwardProxy(sts.url) as proxy:
-        issued = by_web_identity(web(sts.url, token_file), asking._replace(proxy=proxy.url))
+        issued = fetch_web_identity_keys(web(sts.url, token_file), asking._replace(proxy=proxy.url))
         assert issued.keys == OURS
         assert proxy.asked == [("CONNECT", sts.url.removeprefix("https://"))]
 
@@ -436,5 +436,5 @@ def test_the_machines_own_services_are_asked_directly(
 ) -> None:
     """A proxy could not reach them."""
     nowhere = asking._replace(proxy=NOWHERE)
-    assert by_container(pod(agent, token_file), nowhere).keys == OURS
-    assert by_instance(InstanceIdentity(metadata.url), nowhere).keys == OURS
+    assert fetch_container_keys(pod(agent, token_file), nowhere).keys == OURS
+    assert fetch_instance_keys(InstanceIdentity(metadata.url), nowhere).keys == OURS

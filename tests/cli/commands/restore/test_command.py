@@ -16,13 +16,13 @@ from tests.cli.commands.restore.world import NEW, OLD, RestoreWorld
 from tests.cli.conftest import QUICK, move_to_closed_port
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
-from bao_backup.adapters.local.clusters import Clusters
-from bao_backup.adapters.local.database import DATABASE, Database
-from bao_backup.adapters.local.locks import hold
-from bao_backup.cli.commands.restore.messages import TO_CHECK
+from bao_backup.adapters.local.clusters import ClusterTable
+from bao_backup.adapters.local.database import DATABASE_FILE, Database
+from bao_backup.adapters.local.locks import lock_state_directory
+from bao_backup.cli.commands.restore.messages import CHECK_PREFIX
 from bao_backup.cli.selection.cluster import ClusterSelection, load_settings
-from bao_backup.cli.selection.restore import RestoreChoice, settings_of
-from bao_backup.core.catalog.names import short_name
+from bao_backup.cli.selection.restore import RestoreChoice, build_restore_settings
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock
 from bao_backup.core.documents.target import Target
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings, to_environment
@@ -62,7 +62,7 @@ def test_the_old_data_is_back_and_the_new_is_gone(site: RestoreWorld, how: str) 
     restored = str(site.file()) if how == "file" else site.key
     assert lines[-1] == f"{restored} is restored to default/prod"
     back = lines[-2].removeprefix("To undo this restore, run: ")
-    assert shlex.split(back)[:4] == ["bao-backup", "restore", "--key", short_name(safety)]
+    assert shlex.split(back)[:4] == ["bao-backup", "restore", "--key", display_id(safety)]
 
 
 @pytest.mark.parametrize("deadline", ["9s", "soon", "169h"])
@@ -79,7 +79,10 @@ def test_a_deadline_is_chosen(site: RestoreWorld) -> None:
     assert "--deadline 12h" in answer.out.splitlines()[-2]
     choice = RestoreChoice(latest=True, deadline="1h30m", to=(site.server.address,), token_file=Path("token"))
     assert (
-        settings_of(ClusterSelection(target=f"file://{site.world.target}"), choice).deadline_seconds == 5400
+        build_restore_settings(
+            ClusterSelection(target=f"file://{site.world.target}"), choice
+        ).deadline_seconds
+        == 5400
     )
 
 
@@ -276,10 +279,10 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
         (safety,) = site.safety_keys()
         *_, complaint, following, before, back, asks = answer.err.splitlines()
         assert complaint == answer.complaint
-        assert asks.startswith(f"{TO_CHECK}bao-backup restore --find-out --key default/prod/")
+        assert asks.startswith(f"{CHECK_PREFIX}bao-backup restore --find-out --key default/prod/")
         assert f"--former {safety} --config " in asks
         assert before == f"the old data of the cluster {site.cluster.name} is in the safety backup {safety}"
-        assert back.startswith(f"To undo this restore, run: bao-backup restore --key {short_name(safety)} ")
+        assert back.startswith(f"To undo this restore, run: bao-backup restore --key {display_id(safety)} ")
         assert following.startswith("next: "), "what to do now follows what happened"
         assert answer.err.count(following.removeprefix("next: ")) == 1, "under stress, once is enough"
     elif reason == "RestoreRefused":
@@ -330,7 +333,7 @@ def test_without_any_document(site: RestoreWorld, named: str) -> None:
     (safety,) = site.safety_keys()
     back = shlex.split(answer.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
     assert back == [
-        *["bao-backup", "restore", "--key", short_name(safety), "--target", f"file://{site.world.target}"],
+        *["bao-backup", "restore", "--key", display_id(safety), "--target", f"file://{site.world.target}"],
         *["--cluster", "default/prod", "--to", site.server.address, "--token-file", str(site.token())],
     ]
     needed = f"a token that is valid after the restore: put it in {site.token()}"
@@ -458,8 +461,8 @@ def test_the_documents_role_for_restores(site: RestoreWorld) -> None:
 
 def lock_of(site: RestoreWorld, state: Path, *, take: OperationLock | None = None) -> OperationLock | None:
     """The cluster's lock in the manager's memory; with `take`, after it was written there."""
-    with closing(Database(state / DATABASE)) as database:
-        clusters = Clusters(database)
+    with closing(Database(state / DATABASE_FILE)) as database:
+        clusters = ClusterTable(database)
         if clusters.get("default/prod") is None:
             clusters.put_document("default/prod", "default", "prod", json.dumps(site.world.document()))
         row = clusters.get("default/prod")
@@ -473,7 +476,7 @@ def lock_of(site: RestoreWorld, state: Path, *, take: OperationLock | None = Non
 def test_a_backup_of_the_manager_is_waited_for(site: RestoreWorld, tmp_path: Path, named: bool) -> None:
     """The restore is refused at once, also with the default folder."""
     state = tmp_path / ("of-serve" if named else "state")
-    held = hold(state)
+    held = lock_state_directory(state)
     lock_of(site, state, take=OperationLock(operation="Backup", holder=LOCK_HOLDER, message="backup-1"))
     options = ["--state", str(state)] if named else []
     answer = site.command("restore", "--latest", "--yes", *options)
@@ -486,7 +489,7 @@ def test_a_backup_of_the_manager_is_waited_for(site: RestoreWorld, tmp_path: Pat
 def test_beside_a_manager_the_lock_is_held_and_given_back(site: RestoreWorld, tmp_path: Path) -> None:
     """The way back names the folder, too."""
     state = tmp_path / "of-serve"
-    os.close(hold(state))
+    os.close(lock_state_directory(state))
     lock_of(site, state)
     answer = site.command("restore", "--latest", "--yes", "--state", str(state))
     assert (answer.code, lock_of(site, state)) == (0, None)

@@ -19,7 +19,7 @@ from tests.cli.commands.restore.world import NEW, OLD, RestoreWorld
 from tests.cli.world import TIMEOUT, plain_environment
 
 from bao_backup.adapters.devserver import DevelopmentCluster
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 
 QUESTION = "Type default/prod to continue"
 #: The program, with a restore that asks a development server again at once.
@@ -110,7 +110,7 @@ def test_the_clusters_name_is_a_yes(site: RestoreWorld, terminal: Terminal, answ
     assert site.data == {"x": OLD}
     for phase in ("backing up the old data", "sending the backup", "waiting for the server"):
         assert phase in terminal.shown
-    safety = short_name(site.safety_keys()[0])
+    safety = display_id(site.safety_keys()[0])
     assert f"To undo this restore, run: bao-backup restore --key {safety}" in terminal.out
 
 

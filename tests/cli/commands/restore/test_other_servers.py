@@ -12,7 +12,7 @@ from bao_backup.core.snapshot.contents import Server
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.compare import StoredSnapshot
-from bao_backup.flows.restore.find_out import _find_undone
+from bao_backup.flows.restore.find_out import _read_restore_changes
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
 
@@ -36,5 +36,5 @@ def test_standbys_are_judged_by_the_safety_backup_of_their_own_servers(world):
     context = RunContext(SystemClock(), Cancellation(SystemClock()), LogReporter())
     backup = StoredSnapshot(store, store.head(key))
     for members, policy in ((["own:8201"], "of-own"), (["trial:8201"], "of-trial"), (None, "of-trial")):
-        assert _find_undone(backup, None, store, key, members, context).policies == {policy}
-    assert _find_undone(backup, None, store, key, ["third:8201"], context) is None
+        assert _read_restore_changes(backup, None, store, key, members, context).policies == {policy}
+    assert _read_restore_changes(backup, None, store, key, ["third:8201"], context) is None

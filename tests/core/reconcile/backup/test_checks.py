@@ -9,7 +9,7 @@ import pytest
 from tests.core.reconcile.backup.world import MINUTE, World, at
 
 from bao_backup.core.documents.status import Condition
-from bao_backup.core.reconcile.backup.config_check import CONDITION
+from bao_backup.core.reconcile.backup.config_check import CONFIGURATION_PROVEN
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.run.outcome import Outcome, Result
 
@@ -23,7 +23,7 @@ def checking(**changes: Any) -> World:
 
 def condition(world: World) -> Condition:
     """The condition about the configuration."""
-    found = world.status.condition(CONDITION)
+    found = world.status.condition(CONFIGURATION_PROVEN)
     assert found is not None
     return found
 
@@ -52,7 +52,11 @@ def test_nobody_asks() -> None:
     """Without checkOnCreate there is neither a check nor a condition."""
     world = World()
     world.settle()
-    assert (world.checks, world.status.check, world.status.condition(CONDITION)) == ({}, None, None)
+    assert (world.checks, world.status.check, world.status.condition(CONFIGURATION_PROVEN)) == (
+        {},
+        None,
+        None,
+    )
 
 
 def test_a_new_document_is_checked_once() -> None:
@@ -145,7 +149,7 @@ def test_switched_off_and_on() -> None:
     end(world)
     world.edit(checkOnCreate=False)
     world.settle()
-    assert (world.status.condition(CONDITION), world.status.check) == (None, None)
+    assert (world.status.condition(CONFIGURATION_PROVEN), world.status.check) == (None, None)
     world.edit(checkOnCreate=True)
     world.settle()
     assert len(world.checks) == 2
@@ -160,7 +164,7 @@ def test_an_end_after_it_was_switched_off() -> None:
     world.checks[name] = Run(name=name, state=RunState.FINISHED)
     world.settle()
     assert name in world.forgotten
-    assert world.status.condition(CONDITION) is None
+    assert world.status.condition(CONFIGURATION_PROVEN) is None
 
 
 @pytest.mark.parametrize("changes", [{"spec__paused": True}, {"schedule": "nonsense"}])

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import Attempt, BackupStatus, WaitingSlot
-from bao_backup.core.reconcile.backup.concurrency_limit import TURN, ConcurrencyLimit
+from bao_backup.core.reconcile.backup.concurrency_limit import TURN_TIMEOUT_SECONDS, ConcurrencyLimit
 from bao_backup.core.reconcile.backup.preflight import TOO_MANY_RUNS
 
 NOW = datetime(2026, 11, 22, 2, tzinfo=UTC)
@@ -28,9 +28,9 @@ def full(most: int, *waiting: str) -> ConcurrencyLimit:
     """A limit that is reached, by clusters called 0, 1 and so on; others wait, in this order."""
     limit = ConcurrencyLimit(most)
     for number in range(most):
-        assert limit.update(str(number), RUNS)
+        assert limit.try_track(str(number), RUNS)
     for uid in waiting:
-        assert limit.update(uid, WAITS)
+        assert limit.try_track(uid, WAITS)
     return limit
 
 
@@ -39,7 +39,7 @@ def test_without_a_limit_every_run_may_start() -> None:
     limit = ConcurrencyLimit(0)
     for number in range(1000):
         assert limit.admits("new")
-        assert limit.update(str(number), RUNS)
+        assert limit.try_track(str(number), RUNS)
 
 
 @pytest.mark.parametrize("end", [NOTHING, OVER, TO_RETRY, WAITS_ELSE])
@@ -47,53 +47,53 @@ def test_a_run_counts_until_its_end_is_written(end: BackupStatus) -> None:
     """It continues although the limit is reached; another cluster's run is refused until then."""
     limit = full(1)
     assert limit.admits("0")
-    assert limit.update("0", RUNS)
+    assert limit.try_track("0", RUNS)
     assert not limit.admits("b")
-    assert not limit.update("b", RUNS)
-    assert limit.update("0", end)
-    assert limit.update("b", RUNS)
+    assert not limit.try_track("b", RUNS)
+    assert limit.try_track("0", end)
+    assert limit.try_track("b", RUNS)
 
 
 def test_first_come_first_served() -> None:
     """The cluster that has waited longest is next, and no other cluster passes it."""
     limit = full(1, "z", "m", "a")
-    assert limit.call_next(0.0) == set()
-    limit.update("0", OVER)
+    assert limit.wake_next(0.0) == set()
+    limit.try_track("0", OVER)
     assert not limit.admits("newcomer")
-    assert not limit.update("newcomer", RUNS)
+    assert not limit.try_track("newcomer", RUNS)
     assert not limit.admits("m")
-    assert limit.call_next(1.0) == {"z"}
-    assert limit.call_next(2.0) == set()
-    assert limit.update("z", RUNS)
-    assert limit.call_next(3.0) == set()
-    limit.update("z", OVER)
-    assert limit.call_next(4.0) == {"m"}
+    assert limit.wake_next(1.0) == {"z"}
+    assert limit.wake_next(2.0) == set()
+    assert limit.try_track("z", RUNS)
+    assert limit.wake_next(3.0) == set()
+    limit.try_track("z", OVER)
+    assert limit.wake_next(4.0) == {"m"}
 
 
 def test_a_slow_cluster_passes_its_place_on() -> None:
     """One decision records the end of its run and finds its next slot due."""
     limit = full(1, "waits")
     assert not limit.admits("0")
-    assert limit.update("0", RUNS)
-    limit.update("0", WAITS)
-    assert limit.call_next(0.0) == {"waits"}
+    assert limit.try_track("0", RUNS)
+    limit.try_track("0", WAITS)
+    assert limit.wake_next(0.0) == {"waits"}
 
 
 def test_waiting_on_changes_no_place_in_the_queue() -> None:
     """A cluster writes its status again and again while it waits."""
     limit = full(2, "a", "b", "c", "a")
     for uid in ("0", "1"):
-        limit.update(uid, OVER)
-    assert limit.call_next(0.0) == {"a", "b"}
+        limit.try_track(uid, OVER)
+    assert limit.wake_next(0.0) == {"a", "b"}
 
 
 def test_a_cluster_that_does_not_start_delays_the_others_for_a_moment_only() -> None:
     """It goes to the end of the queue."""
     limit = full(1, "broken", "well")
-    limit.update("0", OVER)
-    assert limit.call_next(0.0) == {"broken"}
-    assert limit.call_next(TURN - 1) == set()
-    assert limit.call_next(TURN + 1) == {"well"}
+    limit.try_track("0", OVER)
+    assert limit.wake_next(0.0) == {"broken"}
+    assert limit.wake_next(TURN_TIMEOUT_SECONDS - 1) == set()
+    assert limit.wake_next(TURN_TIMEOUT_SECONDS + 1) == {"well"}
     assert limit.admits("well")
     assert not limit.admits("broken")
 
@@ -104,19 +104,19 @@ def test_a_removed_cluster_needs_nothing() -> None:
     limit.remove("b")
     limit.remove("0")
     limit.remove("0")
-    assert limit.call_next(0.0) == {"c"}
+    assert limit.wake_next(0.0) == {"c"}
 
 
 def test_a_lower_limit_ends_no_run() -> None:
     """Both running runs continue, and their statuses can be written; a third one waits for both."""
     limit = ConcurrencyLimit(1)
     limit.running |= {"a", "b"}
-    assert limit.update("a", RUNS)
-    assert limit.update("b", RUNS)
-    assert not limit.update("c", RUNS)
-    limit.update("a", OVER)
+    assert limit.try_track("a", RUNS)
+    assert limit.try_track("b", RUNS)
+    assert not limit.try_track("c", RUNS)
+    limit.try_track("a", OVER)
     assert not limit.admits("c")
-    limit.update("b", OVER)
+    limit.try_track("b", OVER)
     assert limit.admits("c")
 
 
@@ -136,7 +136,7 @@ def test_never_more_than_the_limit(most: int, steps: list[tuple[str, BackupStatu
         if status is None:
             limit.remove(uid)
         else:
-            saved = limit.update(uid, status)
+            saved = limit.try_track(uid, status)
             assert saved is (status is not RUNS or may or uid in running)
             if not saved:
                 continue

@@ -147,7 +147,7 @@ class Life(RuleBasedStateMachine):
 
     def unfinished(self) -> bool:
         """Whether one of our runs is unfinished."""
-        return any(r.ours and r.state is RunState.UNFINISHED for r in self.world.runs.values())
+        return any(r.is_managed and r.state is RunState.UNFINISHED for r in self.world.runs.values())
 
     @invariant()
     def it_settles_into_what_must_hold(self) -> None:

@@ -8,7 +8,7 @@ from tests.core.reconcile.backup.world import MINUTE, SECOND, World, at
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.run.request import RequestState, check_class, follow_request, trigger_of_class
+from bao_backup.core.run.request import RequestState, check_requested_class, track_request, trigger_for_class
 
 BEFORE_UPGRADE = "pre-upgrade-1"
 
@@ -23,7 +23,7 @@ class Author:
 
     def look(self):
         self.world.settle()
-        state, self.run = follow_request(self.request, self.run, self.world.status, self.world.trigger)
+        state, self.run = track_request(self.request, self.run, self.world.status, self.world.trigger)
         return state
 
 
@@ -106,13 +106,13 @@ def test_the_next_run_starts_in_the_same_round(reason, state) -> None:
 
 def test_a_manager_that_knows_no_classes() -> None:
     """Its ordinary backup does not answer the request: retention would delete it like any other."""
-    check_class(BEFORE_UPGRADE, Trigger.PRE_UPGRADE)
+    check_requested_class(BEFORE_UPGRADE, Trigger.PRE_UPGRADE)
     with pytest.raises(ConfigurationError, match="the manager is too old"):
-        check_class(BEFORE_UPGRADE, Trigger.MANUAL)
+        check_requested_class(BEFORE_UPGRADE, Trigger.MANUAL)
 
 
 @pytest.mark.parametrize("name", ["", "pre-restore", "break-glass", "pre-upgrade-2"])
 def test_other_classes_cannot_be_requested(name) -> None:
     """The error names those that can."""
     with pytest.raises(ConfigurationError, match="expected ordinary or pre-upgrade"):
-        trigger_of_class(name)
+        trigger_for_class(name)

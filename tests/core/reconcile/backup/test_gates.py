@@ -7,9 +7,9 @@ from tests.core.reconcile.backup.world import World, at
 from bao_backup.core.documents.status import OperationLock
 from bao_backup.core.reconcile.backup.decide import decide
 from bao_backup.core.reconcile.backup.observed import ClearTrigger, Gate
-from bao_backup.core.run.request import WITH_GATE, has_gate
+from bao_backup.core.run.request import GATE_SUFFIX, is_gate_request
 
-REQUEST = f"pre-upgrade-1{WITH_GATE}"
+REQUEST = f"pre-upgrade-1{GATE_SUFFIX}"
 
 
 def after_the_upgrade(**seen):
@@ -32,7 +32,7 @@ def test_a_silent_gate_is_looked_at_again():
     """Nothing starts, and nothing is cleared yet."""
     decision, now = after_the_upgrade(gate=Gate.SILENT)
     assert (decision.status.attempt, decision.actions) == (None, ())
-    assert 0 < (decision.wake - now).total_seconds() <= 5
+    assert 0 < (decision.requeue_at - now).total_seconds() <= 5
 
 
 @pytest.mark.parametrize("seen", [{"gate": Gate.ENDED}, {"trigger": ""}], ids=["killed", "withdrawn"])
@@ -47,4 +47,8 @@ def test_an_ended_request_leaves_nothing(seen):
 
 def test_a_request_by_hand_has_no_gate():
     """People may choose any value that begins with the class."""
-    assert [has_gate(each) for each in (REQUEST, "pre-upgrade-gate-1", WITH_GATE)] == [True, False, False]
+    assert [is_gate_request(each) for each in (REQUEST, "pre-upgrade-gate-1", GATE_SUFFIX)] == [
+        True,
+        False,
+        False,
+    ]

@@ -2,7 +2,7 @@
 
 from tests.core.reconcile.backup.world import World, at
 
-from bao_backup.core.documents.slot_history import read_history
+from bao_backup.core.documents.slot_history import parse_slot_history
 
 
 def test_done_failed_and_missed() -> None:
@@ -11,14 +11,14 @@ def test_done_failed_and_missed() -> None:
     world.until(at("01:00"))
     world.finish(reason="LeaderLost")
     world.until(at("01:02"))
-    assert [each.state for each in read_history(world.status.history)] == ["failed"]
+    assert [each.state for each in parse_slot_history(world.status.history)] == ["failed"]
     world.finish()
     world.settle()
     world.now = at("05:00")  # no manager ran meanwhile
     world.settle()
     world.finish(reason="StorageDenied")
     world.settle()
-    history = read_history(world.status.history)
+    history = parse_slot_history(world.status.history)
     assert [each[:3] for each in history] == [
         (at("01:00"), "done", 1),
         (at("04:00"), "missed", 3),

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from tests.core.reconcile.backup.world import MINUTE, World, at
 
-from bao_backup.core.documents.status import UpkeepStatus
+from bao_backup.core.documents.status import MaintenanceStatus
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.run.outcome import Outcome, Result
 
@@ -23,7 +23,7 @@ def scrubbing(**changes: Any) -> World:
     return world
 
 
-def status(world: World) -> UpkeepStatus:
+def status(world: World) -> MaintenanceStatus:
     """The status of scrubs."""
     assert world.status.scrub is not None
     return world.status.scrub

@@ -22,7 +22,7 @@ OURS = OperationLock(operation="Backup", holder=LOCK_HOLDER)
 UPGRADE = OperationLock(operation="Upgrade", holder="openbaocluster/upgrade")
 UNFINISHED = Run(name="backup-prod-x", state=RunState.UNFINISHED)
 FINISHED = Run(name="backup-prod-x", state=RunState.FINISHED)
-THEIRS = Run(name="backup-prod-y", state=RunState.UNFINISHED, ours=False)
+THEIRS = Run(name="backup-prod-y", state=RunState.UNFINISHED, is_managed=False)
 HALTED = {"active": True, "nonce": "n"}
 SEALED = Health(ready=False, reason="Sealed", message="every node is sealed")
 
@@ -65,7 +65,7 @@ BLOCKED: dict[str, Observed] = {
     "OperationLocked": observed(lock=UPGRADE),
     "BackupRunning": observed(runs=(FINISHED, UNFINISHED)),
     "AnotherManager": observed(runs=(THEIRS,)),
-    "TooManyRuns": observed(room=False),
+    "TooManyRuns": observed(has_capacity=False),
     "ManagerStopping": observed(stopping=True),
     "Sealed": observed(can_probe_health=True, health=SEALED),
     "HealthUnknown": observed(can_probe_health=True),
@@ -168,7 +168,9 @@ def test_the_first_reason_is_the_one_to_act_on() -> None:
     )
     assert blocked is not None
     assert blocked.reason == "Suspended"
-    blocked = preflight(observed({"status.phase": "Failed"}, lock=UPGRADE, room=False), Trigger.SCHEDULED)
+    blocked = preflight(
+        observed({"status.phase": "Failed"}, lock=UPGRADE, has_capacity=False), Trigger.SCHEDULED
+    )
     assert blocked is not None
     assert blocked.reason == "ClusterNotRunning"
 

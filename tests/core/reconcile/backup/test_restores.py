@@ -112,11 +112,11 @@ def test_another_managers_restore_is_not_touched() -> None:
     """Its lock has the same form: it stays while its run exists, and its run is not forgotten."""
     world = World()
     world.restores = ()
-    world.restore_runs = (Run(name="restore-back", state=RunState.UNFINISHED, ours=False),)
+    world.restore_runs = (Run(name="restore-back", state=RunState.UNFINISHED, is_managed=False),)
     world.lock = LOCK
     world.settle()
     assert [world.lock] == [LOCK]
-    world.restore_runs = (Run(name="restore-back", state=RunState.FINISHED, ours=False),)
+    world.restore_runs = (Run(name="restore-back", state=RunState.FINISHED, is_managed=False),)
     world.settle()
     assert [world.lock] == [None]
     assert world.forgotten == set()

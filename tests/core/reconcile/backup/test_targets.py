@@ -7,7 +7,7 @@ from tests.core.reconcile.backup.world import MINUTE, World, at
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.core.run.request import RequestState, follow_request
+from bao_backup.core.run.request import RequestState, track_request
 
 NEAR = {"name": "near", "fallback": True, "target": {"bucket": "near"}}
 FAR = {"name": "far", "fallback": True, "target": {"bucket": "far"}}
@@ -130,12 +130,12 @@ def test_a_request_waits_for_the_fallback():
     world = World(secondaryTargets=[NEAR])
     world.now, world.trigger = at("00:10"), "now"
     world.settle()
-    state, run = follow_request("now", None, world.status, "")
+    state, run = track_request("now", None, world.status, "")
     finish(world, "StorageUnreachable")
-    state, run = follow_request("now", run, world.status, "")
+    state, run = track_request("now", run, world.status, "")
     assert state is RequestState.OPEN
     finish(world)
-    assert follow_request("now", run, world.status, "")[0] is RequestState.SUCCEEDED
+    assert track_request("now", run, world.status, "")[0] is RequestState.SUCCEEDED
 
 
 def test_a_fallback_with_a_schedule_hands_over_at_once():

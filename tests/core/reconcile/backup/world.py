@@ -33,7 +33,7 @@ from bao_backup.core.reconcile.backup.observed import (
     StartTask,
     UnfinishedRestore,
 )
-from bao_backup.core.reconcile.backup.preflight import lock_in_force
+from bao_backup.core.reconcile.backup.preflight import effective_lock
 from bao_backup.flows.manager.reconcile import reconcile
 
 T = TypeVar("T")
@@ -127,14 +127,16 @@ class World:
 
     def theirs(self, name: str, state: RunState = RunState.UNFINISHED) -> None:
         """A run of another manager."""
-        self.runs[name] = Run(name=name, state=state, ours=False)
+        self.runs[name] = Run(name=name, state=state, is_managed=False)
 
     # --- what tests look at --------------------------------------------------------------------
 
     @property
     def unfinished(self) -> str:
         """The name of the one unfinished run of ours."""
-        (name,) = (run.name for run in self.runs.values() if run.ours and run.state is RunState.UNFINISHED)
+        (name,) = (
+            run.name for run in self.runs.values() if run.is_managed and run.state is RunState.UNFINISHED
+        )
         return name
 
     @property
@@ -192,14 +194,14 @@ class World:
 
     def check(self) -> None:
         """The invariants after the manager has done all its work."""
-        mine = [run for run in self.runs.values() if run.ours and run.name not in self.forgotten]
+        mine = [run for run in self.runs.values() if run.is_managed and run.name not in self.forgotten]
         assert sum(run.state is RunState.UNFINISHED for run in mine) <= 1, "two runs at once"
         assert len(set(self.names)) == len(self.started), "a run began twice"
         attempt = self.status.attempt
         held = self.lock is not None and self.lock.holder == LOCK_HOLDER
         others = self.lock is not None and not held
         under_way = attempt is not None and attempt.under_way
-        foreign = any(not r.ours and r.state is RunState.UNFINISHED for r in self.runs.values())
+        foreign = any(not r.is_managed and r.state is RunState.UNFINISHED for r in self.runs.values())
         assert held == under_way or others or foreign, "the lock is held just while an attempt is under way"
         if self.health is None:
             again = decide(self._observe(), self.now)
@@ -226,7 +228,7 @@ class World:
         if version != str(self.version):
             return False
         if self.lock is not None and self.lock.holder != LOCK_HOLDER:
-            assert lock == lock_in_force(self._observe()), "another holder's lock was touched"
+            assert lock == effective_lock(self._observe()), "another holder's lock was touched"
         self.status, self.lock, self.version = status, lock, self.version + 1
         return True
 
@@ -289,8 +291,8 @@ class World:
             task_runs=tuple(run for run in self.checks.values() if run.name not in self.forgotten),
             trigger=self.trigger,
             can_probe_health=self.health is not None,
-            room=self.room,
-            upkeep_room=self.upkeep_room,
+            has_capacity=self.room,
+            has_maintenance_capacity=self.upkeep_room,
             terminating=self.terminating,
             start_error=self.start_error,
         )

@@ -7,12 +7,12 @@ from tests.core.reconcile.restore.world import BACK, KEY, SAFETY, RestoreWorld
 
 from bao_backup.cli.commands.restore.command import restore_command
 from bao_backup.core.documents.target_url import parse_target_url
-from bao_backup.core.reconcile.restore.next_steps import TO_FIND_OUT
+from bao_backup.core.reconcile.restore.next_steps import FIND_OUT_PREFIX
 
 
 def options_of(world):
     """The options of the printed command, as the program parses them."""
-    _, _, *words = shlex.split(world.status().message.partition(TO_FIND_OUT)[2])
+    _, _, *words = shlex.split(world.status().message.partition(FIND_OUT_PREFIX)[2])
     return restore_command.make_context("restore", words).params
 
 

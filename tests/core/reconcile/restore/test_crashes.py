@@ -201,7 +201,7 @@ class Life(RuleBasedStateMachine):
         if world.holder == UPGRADE.holder:
             world.lock(None)
         for uid in world.restores.uids():
-            if world.seen(uid).leaving:
+            if world.seen(uid).is_deleting:
                 world.restores.remove_document(uid)
         for _ in range(12):
             world.settle()

@@ -11,7 +11,7 @@ from bao_backup.core.documents.status import OperationLock
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.reconcile.restore.decide import decide_restore
 from bao_backup.core.reconcile.restore.observed import StartRestore
-from bao_backup.core.run.result import LARGEST_RESULT, decode_result, encode_result
+from bao_backup.core.run.result import MAX_RESULT_BYTES, decode_result, encode_result
 from bao_backup.core.server.nodes import StaleStandbys, Standby
 
 UPGRADE = OperationLock(operation="Upgrade", holder="openbaocluster/upgrade")
@@ -421,7 +421,7 @@ def test_stale_standbys_are_told_once(count: int) -> None:
     stale = StaleStandbys(nodes=nodes, unseal_with="the current unseal keys", namespace="default")
     world = RestoreWorld()
     sent = encode_result(replace(world.good(), message="long " * 900, stale_standbys=stale))
-    assert len(sent) <= LARGEST_RESULT
+    assert len(sent) <= MAX_RESULT_BYTES
     world.ask({"spec.source": {"key": KEY}})
     world.look()
     world.look()
@@ -444,5 +444,5 @@ def test_a_short_result_keeps_the_restart_of_the_leader() -> None:
     """However long its name is: restarting only the standbys would cut it off."""
     stale = StaleStandbys(nodes=(Standby(name="b"),), leader=Standby(name="a" * 4000))
     sent = encode_result(replace(RestoreWorld().good(), stale_standbys=stale))
-    assert len(sent) <= LARGEST_RESULT
+    assert len(sent) <= MAX_RESULT_BYTES
     assert decode_result(sent).stale_standbys.leader == Standby(name="the leader")

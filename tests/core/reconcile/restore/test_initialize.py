@@ -79,7 +79,7 @@ def test_a_server_that_waits_for_its_keys(product, program):
     assert "\n" not in status.message
     assert world.told()[-2:] == ["RestoreCompleted", "UnsealRequired"]
     counts = RestoreCounts()
-    counts.see(RestorePhase.RUNNING, status)
+    counts.record(RestorePhase.RUNNING, status)
     assert counts == RestoreCounts(succeeded=1, sealed=1)
 
 

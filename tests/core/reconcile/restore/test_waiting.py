@@ -18,7 +18,7 @@ from bao_backup.core.reconcile.backup.observed import Blocked, Run, RunState
 from bao_backup.core.reconcile.restore import preflight as restore_preflight_module
 from bao_backup.core.reconcile.restore.decide import decide_restore
 from bao_backup.core.reconcile.restore.observed import DiscardRun, StartRestore
-from bao_backup.core.reconcile.restore.preflight import LOCKED, restore_preflight
+from bao_backup.core.reconcile.restore.preflight import OPERATION_LOCKED, restore_preflight
 
 PAGE = Path(__file__).parents[4] / "docs/reference/errors.md"
 DAY = 24 * 60 * MINUTE
@@ -186,7 +186,7 @@ def test_each_reason_is_explained() -> None:
     section = PAGE.read_text().partition("## A restore's status")[2]
     told = set(re.findall(r"^\| `(\w+)` \|", section, re.MULTILINE))
     source = Path(str(restore_preflight_module.__file__)).read_text()
-    reasons = set(re.findall(r'reason="(\w+)"', source)) | {LOCKED}
+    reasons = set(re.findall(r'reason="(\w+)"', source)) | {OPERATION_LOCKED}
     assert len(reasons) > 9
     assert reasons <= told
 
@@ -365,7 +365,7 @@ def test_another_managers_run_of_that_name(state: RunState) -> None:
     """It is left alone, and so is a restore that it carries out."""
     world = RestoreWorld()
     world.ask()
-    theirs = replace(world.seen(), namesake=Run(name="restore-back", state=state, ours=False))
+    theirs = replace(world.seen(), conflicting_run=Run(name="restore-back", state=state, is_managed=False))
     decision = decide_restore(theirs, NOON)
     assert decision.status.reason == "AnotherManager"
     assert (decision.actions, [event.reason for event in decision.events]) == (
@@ -415,7 +415,7 @@ def test_a_document_that_is_deleted_while_it_waits_is_not_a_changed_one() -> Non
     world.lock(UPGRADE)
     world.ask()
     world.settle()
-    leaving = replace(world.seen(), generation=2, leaving=True)
+    leaving = replace(world.seen(), generation=2, is_deleting=True)
     assert decide_restore(leaving, NOON).status.reason == "BeingDeleted"
 
 

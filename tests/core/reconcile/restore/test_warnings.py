@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.restore.world import KEY, SAFETY, RestoreWorld
 
-from bao_backup.core.health.run_warnings import findings_of_restore
-from bao_backup.core.reconcile.restore.warnings import warnings_of
-from bao_backup.core.run.outcome import NOT_CHECKED
+from bao_backup.core.health.run_warnings import restore_findings
+from bao_backup.core.reconcile.restore.warnings import status_warnings
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 from bao_backup.core.run.result import decode_result, encode_result
 
 
@@ -23,20 +23,20 @@ def ended(source=None, **result):
 @pytest.mark.parametrize("reason", ["", "RestoreSealed"])
 def test_each_warning_reaches_status_events_and_receivers(reason):
     """Also of a run that failed. What was only not checked alerts nobody."""
-    lacks, unchecked = f"{KEY} lacks 88 records", f"{NOT_CHECKED}the standbys"
+    lacks, unchecked = f"{KEY} lacks 88 records", f"{NOT_CHECKED_PREFIX}the standbys"
     world = ended(reason=reason, warnings=(lacks, "use force: true (--force)", unchecked))
     status = world.status()
-    assert warnings_of(status) == [lacks, "use spec.force: true", unchecked]
+    assert status_warnings(status) == [lacks, "use spec.force: true", unchecked]
     assert "the condition RunWarning" in status.message
     assert world.told().count("RunWarning") == 3
-    *_, told = findings_of_restore("default", "back", status)
+    *_, told = restore_findings("default", "back", status)
     assert told.message == f"the restore back warned: {lacks}; use spec.force: true"
 
 
 def test_without_warnings_nothing_is_told():
     """No condition, no event."""
     world = ended()
-    assert ([*findings_of_restore("default", "back", world.status())], "RunWarning" in world.told()) == (
+    assert ([*restore_findings("default", "back", world.status())], "RunWarning" in world.told()) == (
         [],
         False,
     )
@@ -46,7 +46,7 @@ def test_warnings_beyond_the_termination_message_lead_to_the_log():
     """The first ones are whole."""
     warnings = tuple(f"warning {number} {'w' * 200}" for number in range(30))
     short = decode_result(encode_result(replace(RestoreWorld().good(), warnings=warnings)))
-    *kept, more, log = warnings_of(ended(warnings=short.warnings).status())
+    *kept, more, log = status_warnings(ended(warnings=short.warnings).status())
     assert (tuple(kept), more) == (warnings[: len(kept)], f"and {30 - len(kept)} more")
     assert log.endswith("kubectl -n default logs job/restore-back")
 

@@ -20,7 +20,7 @@ import aiohttp
 import msgspec
 from kubernetes_asyncio.client import ApiClient, ApiException
 
-from bao_backup.adapters.kubernetes.api.credentials import check_size
+from bao_backup.adapters.kubernetes.api.credentials import check_response_size
 from bao_backup.core.documents.api_groups import API_VERSIONS
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.kubernetes import (
@@ -36,20 +36,20 @@ from bao_backup.core.errors.kubernetes import (
 Json = dict[str, Any]
 
 #: The timeout of one request. The API server's own is 60 seconds.
-TIMEOUT = 30.0
-PAGE = 500
+REQUEST_TIMEOUT_SECONDS = 30.0
+PAGE_SIZE = 500
 #: The API server closes a watch after this time.
-WATCH_SECONDS = 300
+WATCH_TIMEOUT_SECONDS = 300
 #: A watch that is idle for this long is dead, since bookmarks arrive every minute.
-SILENT_SECONDS = 90
+WATCH_IDLE_SECONDS = 90
 #: A watch that closes sooner than this without any event has failed.
-SHORTEST_WATCH = 5.0
-LONGEST_ANSWER = 400
+MIN_WATCH_SECONDS = 5.0
+MAX_MESSAGE_LENGTH = 400
 _WATCH_HINT = "check the API server, and that any proxy in front of it supports streaming responses"
-_METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
+_ACCEPT_METADATA_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
 #: The API server accepts JSON nested 10,000 deep. Python's default recursion limit is 1,000, and one such
 #: document would make the whole list unreadable.
-DEEPEST = 12_000
+RECURSION_LIMIT = 12_000
 
 #: Each kind is a pair of API version and plural resource name.
 CLUSTER_KINDS = tuple((version, "openbaoclusters") for version in API_VERSIONS)
@@ -64,12 +64,12 @@ SERVICE_ACCOUNTS = ("v1", "serviceaccounts")
 NETWORK_POLICIES = ("networking.k8s.io/v1", "networkpolicies")
 LEASES = ("coordination.k8s.io/v1", "leases")
 DEPLOYMENTS = ("apps/v1", "deployments")
-DEFINITIONS = ("apiextensions.k8s.io/v1", "customresourcedefinitions")
+CUSTOM_RESOURCE_DEFINITIONS = ("apiextensions.k8s.io/v1", "customresourcedefinitions")
 
 Kind = tuple[str, str]
 
 EXPIRED_HINT = "the credentials are invalid or have expired: log in again, or renew them"
-_ERRORS: Mapping[int, type[KubernetesError]] = {
+_ERRORS_BY_STATUS: Mapping[int, type[KubernetesError]] = {
     401: KubernetesDeniedError,
     403: KubernetesDeniedError,
     404: KubernetesMissingError,
@@ -85,28 +85,30 @@ class KubernetesApi:
     longer than `timeout` seconds for its response.
     """
 
-    def __init__(self, client: ApiClient, *, timeout: float = TIMEOUT, namespace: str = "") -> None:
+    def __init__(
+        self, client: ApiClient, *, timeout: float = REQUEST_TIMEOUT_SECONDS, namespace: str = ""
+    ) -> None:
         #: The namespace that kubectl would use. Empty if none is set.
         self.namespace = namespace
         self._client = client
         self._timeout = timeout
-        sys.setrecursionlimit(max(DEEPEST, sys.getrecursionlimit()))
+        sys.setrecursionlimit(max(RECURSION_LIMIT, sys.getrecursionlimit()))
 
     async def get(self, kind: Kind, namespace: str, name: str) -> Json:
         """Fetch one object."""
-        return await self._call("GET", path_of(kind, namespace, name))
+        return await self._request_json("GET", resource_path(kind, namespace, name))
 
     async def list(self, kind: Kind, namespace: str = "", **selectors: str) -> AsyncIterator[Json]:
         """Yield all objects in the namespace ("" for all namespaces). `selectors` are query parameters."""
-        async for page in self.pages(kind, namespace, **selectors):
+        async for page in self.list_pages(kind, namespace, **selectors):
             for item in page.get("items") or ():
                 yield item
 
-    async def pages(self, kind: Kind, namespace: str = "", **selectors: str) -> AsyncIterator[Json]:
+    async def list_pages(self, kind: Kind, namespace: str = "", **selectors: str) -> AsyncIterator[Json]:
         """Yield the pages of a list. All are consistent with the resourceVersion in their metadata."""
-        query = {name: value for name, value in selectors.items() if value} | {"limit": str(PAGE)}
+        query = {name: value for name, value in selectors.items() if value} | {"limit": str(PAGE_SIZE)}
         while True:
-            page = await self._call("GET", path_of(kind, namespace), query=query)
+            page = await self._request_json("GET", resource_path(kind, namespace), query=query)
             yield page
             token = (page.get("metadata") or {}).get("continue")
             if not token:
@@ -114,7 +116,7 @@ class KubernetesApi:
             query["continue"] = token
 
     async def watch(
-        self, kind: Kind, namespace: str, since: str, **selectors: str
+        self, kind: Kind, namespace: str, resource_version: str, **selectors: str
     ) -> AsyncGenerator[tuple[str, Json]]:
         """Yield the type and object of each event after `resource_version`, until the connection closes.
 
@@ -122,71 +124,77 @@ class KubernetesApi:
         KubernetesRefusedError if the watch cannot resume from that version, for example because it has
         expired.
         """
-        path = path_of(kind, namespace)
+        path = resource_path(kind, namespace)
         doing = f"watch {path} in the Kubernetes API"
         query = {name: value for name, value in selectors.items() if value} | {
             "watch": "true",
-            "resourceVersion": since,
+            "resourceVersion": resource_version,
             # With "0", bookmarks request a streamed list, which older releases of etcd cannot serve.
-            "allowWatchBookmarks": "false" if since == "0" else "true",
-            "timeoutSeconds": str(WATCH_SECONDS),
+            "allowWatchBookmarks": "false" if resource_version == "0" else "true",
+            "timeoutSeconds": str(WATCH_TIMEOUT_SECONDS),
         }
-        with self._translated(doing):
+        with self._translate_errors(doing):
             async with asyncio.timeout(self._timeout):
                 response = await self._send("GET", path, query, _preload_content=False)
                 if response.status != HTTPStatus.OK:
                     async with response:
-                        error = translate(doing, response.status, await response.read())
-                    raise _lost(doing, error.why) if isinstance(error, KubernetesRefusedError) else error
+                        error = error_from_response(doing, response.status, await response.read())
+                    raise (
+                        _watch_lost_error(doing, error.why)
+                        if isinstance(error, KubernetesRefusedError)
+                        else error
+                    )
         async with response:
             buffer = bytearray()
-            healthy_after = time.monotonic() + SHORTEST_WATCH
-            while chunk := await _next_piece(response):
+            healthy_after = time.monotonic() + MIN_WATCH_SECONDS
+            while chunk := await _read_watch_chunk(response):
                 buffer += chunk
-                with self._translated(doing):
-                    check_size(len(buffer))
+                with self._translate_errors(doing):
+                    check_response_size(len(buffer))
                 if b"\n" not in chunk:
                     continue
                 *lines, buffer = buffer.split(b"\n")
                 for line in filter(bytearray.strip, lines):
                     healthy_after = -inf
-                    yield _event(doing, line)
+                    yield _parse_watch_event(doing, line)
         if time.monotonic() < healthy_after:
             raise KubernetesUnreachableError(doing, "the watch closed immediately", hint=_WATCH_HINT)
 
-    async def versions(self, kind: Kind, namespace: str, selector: str) -> tuple[str, dict[str, str]]:
+    async def list_versions(self, kind: Kind, namespace: str, selector: str) -> tuple[str, dict[str, str]]:
         """Return the list's resourceVersion, and each object's by uid, with one metadata-only request."""
-        path = path_of(kind, namespace)
+        path = resource_path(kind, namespace)
         query = {"labelSelector": selector} if selector else {}
-        with self._translated(f"GET {path} in the Kubernetes API"):
-            response = await self._send("GET", path, query, accept=_METADATA, _request_timeout=self._timeout)
-            listing = msgspec.json.decode(response.data, type=_Versions)
+        with self._translate_errors(f"GET {path} in the Kubernetes API"):
+            response = await self._send(
+                "GET", path, query, accept=_ACCEPT_METADATA_ONLY, _request_timeout=self._timeout
+            )
+            listing = msgspec.json.decode(response.data, type=_VersionedObject)
         by_uid = {item.metadata.uid: item.metadata.version for item in listing.items or ()}
         return listing.metadata.version, by_uid
 
     async def last_log_line(self, namespace: str, pod: str) -> str:
         """Return the last line of the pod's log, truncated if it is long."""
-        path = f"{path_of(PODS, namespace, pod)}/log"
+        path = f"{resource_path(PODS, namespace, pod)}/log"
         query = {"tailLines": "1", "limitBytes": "2000"}
-        with self._translated(f"GET {path} in the Kubernetes API"):
+        with self._translate_errors(f"GET {path} in the Kubernetes API"):
             response = await self._send("GET", path, query, _request_timeout=self._timeout)
             return str(response.data.decode(errors="replace"))
 
-    async def data_version(self, kind: Kind, namespace: str = "") -> str:
+    async def current_resource_version(self, kind: Kind, namespace: str = "") -> str:
         """Return the current resourceVersion. It only increases, unless the server's data is restored."""
-        page = await self._call("GET", path_of(kind, namespace), query={"limit": "1"})
+        page = await self._request_json("GET", resource_path(kind, namespace), query={"limit": "1"})
         return str(page["metadata"]["resourceVersion"])
 
     async def serves(self, kind: Kind) -> bool:
         """Return whether the API server serves this kind. Discovery needs no permissions."""
         try:
-            group = await self._call("GET", f"/apis/{kind[0]}")
+            group = await self._request_json("GET", f"/apis/{kind[0]}")
         except KubernetesMissingError:
             return False
         return any(resource.get("name") == kind[1] for resource in group.get("resources") or ())
 
     @asynccontextmanager
-    async def if_served(self, kind: Kind) -> AsyncIterator[None]:
+    async def detect_missing_crd(self, kind: Kind) -> AsyncIterator[None]:
         """Turn a denial into KubernetesMissingError if the CRD is not installed.
 
         The API server checks permissions first, so a missing CRD may look like a denial.
@@ -201,24 +209,26 @@ class KubernetesApi:
 
     async def create(self, kind: Kind, namespace: str, body: Json) -> Json:
         """Create an object. Raises KubernetesConflictError if the name is taken."""
-        return await self._call("POST", path_of(kind, namespace), body=body)
+        return await self._request_json("POST", resource_path(kind, namespace), body=body)
 
     async def dry_run(self, kind: Kind, namespace: str, body: Json) -> None:
         """Raise what `create` would, and KubernetesRefusedError for fields that the CRD would drop."""
         query = {"dryRun": "All", "fieldValidation": "Strict"}
-        await self._call("POST", path_of(kind, namespace), body=body, query=query)
+        await self._request_json("POST", resource_path(kind, namespace), body=body, query=query)
 
-    async def patch(self, kind: Kind, namespace: str, name: str, body: Json, *, part: str = "") -> Json:
+    async def patch(
+        self, kind: Kind, namespace: str, name: str, body: Json, *, subresource: str = ""
+    ) -> Json:
         """Apply `body` as a merge patch to the object or its subresource. Return the updated object.
 
         If `body` has `metadata.resourceVersion`, raises KubernetesConflictError for any other version.
         """
-        path = path_of(kind, namespace, name) + (f"/{part}" if part else "")
-        return await self._call("PATCH", path, body=body, form="application/merge-patch+json")
+        path = resource_path(kind, namespace, name) + (f"/{subresource}" if subresource else "")
+        return await self._request_json("PATCH", path, body=body, content_type="application/merge-patch+json")
 
     async def replace(self, kind: Kind, namespace: str, name: str, body: Json) -> Json:
         """Replace the object, provided that its resourceVersion matches the one in `body`."""
-        return await self._call("PUT", path_of(kind, namespace, name), body=body)
+        return await self._request_json("PUT", resource_path(kind, namespace, name), body=body)
 
     async def delete(self, kind: Kind, namespace: str, name: str, uid: str, version: str) -> None:
         """Delete the object, and then the objects that it owns.
@@ -227,53 +237,53 @@ class KubernetesApi:
         """
         preconditions = {"uid": uid, "resourceVersion": version}
         body = {"propagationPolicy": "Background", "preconditions": preconditions}
-        await self._call("DELETE", path_of(kind, namespace, name), body=body)
+        await self._request_json("DELETE", resource_path(kind, namespace, name), body=body)
 
-    async def _call(
+    async def _request_json(
         self,
         method: str,
         path: str,
         *,
         body: Json | None = None,
         query: Mapping[str, str] | None = None,
-        form: str = "application/json",
+        content_type: str = "application/json",
     ) -> Json:
         doing = f"{method} {path} in the Kubernetes API"
-        with self._translated(doing):
+        with self._translate_errors(doing):
             response = await self._send(
-                method, path, query or {}, form, body=body, _request_timeout=self._timeout
+                method, path, query or {}, content_type, body=body, _request_timeout=self._timeout
             )
-            return _decoded(response.data)
+            return _decode_json(response.data)
 
     async def _send(
         self,
         method: str,
         path: str,
         query: Mapping[str, str],
-        form: str = "application/json",
+        content_type: str = "application/json",
         accept: str = "application/json",
         **options: Any,
     ) -> Any:
-        headers = {"Accept": accept, "Content-Type": form, "User-Agent": "bao-backup"}
+        headers = {"Accept": accept, "Content-Type": content_type, "User-Agent": "bao-backup"}
         await self._client.update_params_for_auth(headers, [], ["BearerToken"])
         url = f"{self._client.configuration.host}{path}"
         return await self._client.rest_client.request(method, url, dict(query), headers, **options)
 
     @contextmanager
-    def _translated(self, doing: str) -> Iterator[None]:
+    def _translate_errors(self, doing: str) -> Iterator[None]:
         try:
             yield
         except ApiException as error:
-            raise translate(doing, error.status or 0, error.body) from None
+            raise error_from_response(doing, error.status or 0, error.body) from None
         except aiohttp.ClientResponseError as error:
             # Do not chain the library's error: it contains the request headers, including the token.
-            raise KubernetesUnreachableError(doing, self._why(error)) from None
+            raise KubernetesUnreachableError(doing, self._describe_error(error)) from None
         except RecursionError:
             raise KubernetesUnreachableError(doing, "the response is nested too deeply") from None
         except (TimeoutError, aiohttp.ClientError, OSError, msgspec.DecodeError) as error:
-            raise KubernetesUnreachableError(doing, self._why(error)) from error
+            raise KubernetesUnreachableError(doing, self._describe_error(error)) from error
 
-    def _why(self, error: BaseException) -> str:
+    def _describe_error(self, error: BaseException) -> str:
         if isinstance(error, TimeoutError):
             return f"no response within {self._timeout:g} s"
         if isinstance(error, OSError) and error.strerror:
@@ -281,7 +291,7 @@ class KubernetesApi:
         return type(error).__name__
 
 
-def path_of(kind: Kind, namespace: str = "", name: str = "") -> str:
+def resource_path(kind: Kind, namespace: str = "", name: str = "") -> str:
     """Return the URL path of a kind's collection, or of one object if `name` is given."""
     version, plural = kind
     parts = ["", "apis" if "/" in version else "api", version]
@@ -293,12 +303,14 @@ def path_of(kind: Kind, namespace: str = "", name: str = "") -> str:
     return "/".join(parts)
 
 
-def translate(doing: str, status: int, body: bytes | str | None) -> KubernetesError:
+def error_from_response(doing: str, status: int, body: bytes | str | None) -> KubernetesError:
     """Build the `KubernetesError` for an error response, with the API server's message."""
     failure = _Status()
     with suppress(msgspec.DecodeError):  # not JSON, such as an error page of a proxy
         failure = msgspec.json.decode(body or b"{}", type=_Status)
-    error_type = _ERRORS.get(status, KubernetesRefusedError if 400 <= status < 500 else KubernetesError)
+    error_type = _ERRORS_BY_STATUS.get(
+        status, KubernetesRefusedError if 400 <= status < 500 else KubernetesError
+    )
     causes = failure.details.causes
     if any(cause.reason == "NamespaceTerminating" for cause in causes):
         error_type = KubernetesTerminatingError
@@ -306,11 +318,11 @@ def translate(doing: str, status: int, body: bytes | str | None) -> KubernetesEr
     message = one_line(failure.message)
     if fields:
         message = f"{message} ({fields})" if message else f"({fields})"
-    why = (message or f"the API server returned {status}")[:LONGEST_ANSWER]
-    return error_type(doing, why, hint=_hint_for(status, failure.message))
+    why = (message or f"the API server returned {status}")[:MAX_MESSAGE_LENGTH]
+    return error_type(doing, why, hint=_error_hint(status, failure.message))
 
 
-def _hint_for(status: int, message: str) -> str | None:
+def _error_hint(status: int, message: str) -> str | None:
     """Return a specific hint if the error type's default one would mislead, else None."""
     if status == HTTPStatus.UNAUTHORIZED:
         return EXPIRED_HINT
@@ -335,47 +347,49 @@ class _Status(msgspec.Struct):
     details: _Details = msgspec.field(default_factory=_Details)
 
 
-class _Version(msgspec.Struct):
+class _VersionMetadata(msgspec.Struct):
     version: str = msgspec.field(name="resourceVersion")
     uid: str = ""
 
 
-class _Versions(msgspec.Struct):
+class _VersionedObject(msgspec.Struct):
     """A list or one of its items, reduced to uid and resourceVersion to save time and memory."""
 
-    metadata: _Version
-    items: list[_Versions] | None = None
+    metadata: _VersionMetadata
+    items: list[_VersionedObject] | None = None
 
 
-def _decoded(data: bytes) -> Json:
+def _decode_json(data: bytes) -> Json:
     return msgspec.json.decode(data, type=dict[str, Any])
 
 
-async def _next_piece(answer: aiohttp.ClientResponse) -> bytes:
+async def _read_watch_chunk(response: aiohttp.ClientResponse) -> bytes:
     """Read the next chunk of a watch. Return no bytes if it has closed, broken or timed out."""
     with suppress(TimeoutError, aiohttp.ClientError, OSError):
-        async with asyncio.timeout(SILENT_SECONDS):
-            return await answer.content.readany()
+        async with asyncio.timeout(WATCH_IDLE_SECONDS):
+            return await response.content.readany()
     return b""
 
 
-class _Event(msgspec.Struct):
+class _WatchEvent(msgspec.Struct):
     type: str
     object: Json
 
 
-def _event(doing: str, line: bytearray) -> tuple[str, Json]:
+def _parse_watch_event(doing: str, line: bytearray) -> tuple[str, Json]:
     try:
-        event = msgspec.json.decode(line, type=_Event)
+        event = msgspec.json.decode(line, type=_WatchEvent)
     except (msgspec.DecodeError, RecursionError):
-        raise _lost(doing, "an event could not be parsed") from None
+        raise _watch_lost_error(doing, "an event could not be parsed") from None
     if event.type == "ERROR":
-        raise _lost(
+        raise _watch_lost_error(
             doing,
-            one_line(str(event.object.get("message", "the API server sent an error event")))[:LONGEST_ANSWER],
+            one_line(str(event.object.get("message", "the API server sent an error event")))[
+                :MAX_MESSAGE_LENGTH
+            ],
         )
     return event.type, event.object
 
 
-def _lost(doing: str, why: str) -> KubernetesRefusedError:
+def _watch_lost_error(doing: str, why: str) -> KubernetesRefusedError:
     return KubernetesRefusedError(doing, why, hint=_WATCH_HINT)

@@ -10,22 +10,22 @@ from pathlib import Path
 from kubernetes_asyncio.client import ApiClient, Configuration
 from kubernetes_asyncio.config import load_incluster_config
 
-from bao_backup.adapters.kubernetes.api.credentials import RenewingTransport, use_own_session
+from bao_backup.adapters.kubernetes.api.credentials import RenewingTransport, replace_session
 from bao_backup.adapters.kubernetes.api.kubeconfigs import (
-    UNREADABLE,
+    KUBECONFIG_ERRORS,
     Kubeconfig,
-    Login,
-    existing_files,
-    usual_kubeconfig,
-    why_unread,
+    KubeconfigLogin,
+    default_kubeconfig,
+    describe_kubeconfig_error,
+    find_kubeconfig_files,
 )
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import shown_name
-from bao_backup.net.proxy import proxy_for, read_proxy
+from bao_backup.file_names import redact_path
+from bao_backup.net.proxy import parse_proxy, proxy_for
 
 #: An environment variable that is set in every pod.
-IN_POD = "KUBERNETES_SERVICE_HOST"
-ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
+IN_POD_VARIABLE = "KUBERNETES_SERVICE_HOST"
+SERVICE_ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
@@ -34,70 +34,74 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
     Raises ConfigurationError when there is no configuration, or it cannot be read.
     """
     configuration = Configuration()
-    paths = [kubeconfig] if kubeconfig else usual_kubeconfig().split(os.pathsep)
-    doing = f"read the kubeconfig {os.pathsep.join(dict.fromkeys(map(shown_name, paths)))}"
-    files = existing_files(kubeconfig)
-    if not files and (kubeconfig or context or IN_POD not in os.environ):
+    paths = [kubeconfig] if kubeconfig else default_kubeconfig().split(os.pathsep)
+    doing = f"read the kubeconfig {os.pathsep.join(dict.fromkeys(map(redact_path, paths)))}"
+    files = find_kubeconfig_files(kubeconfig)
+    if not files and (kubeconfig or context or IN_POD_VARIABLE not in os.environ):
         raise ConfigurationError(doing, "the file does not exist", hint="pass another file with --kubeconfig")
     try:
         if files:
             configuration = await Kubeconfig(files, context).load()
         else:
             load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
-    except UNREADABLE as error:
+    except KUBECONFIG_ERRORS as error:
         hint = (
             "check the kubeconfig, or select another file with --kubeconfig or another context with --context"
         )
-        raise ConfigurationError(doing, why_unread(error), hint=hint) from error
+        raise ConfigurationError(doing, describe_kubeconfig_error(error), hint=hint) from error
     # No limit: each watch holds a connection, and callers limit their own concurrency.
     configuration.connection_pool_maxsize = 0
-    configuration.proxy = _proxy(str(configuration.host), configuration.proxy)
+    configuration.proxy = _select_proxy(str(configuration.host), configuration.proxy)
     return configuration
 
 
 def open_client(configuration: Configuration) -> ApiClient:
     """Create a client for use in `async with`. Requires a running event loop."""
     client = ApiClient(configuration)
-    use_own_session(client.rest_client, configuration)
-    if isinstance(configuration, Login):
+    replace_session(client.rest_client, configuration)
+    if isinstance(configuration, KubeconfigLogin):
         client.rest_client = RenewingTransport(configuration, client.rest_client)  # type: ignore[assignment]
     return client
 
 
-def login_by_program(client: ApiClient) -> Login | None:
+def find_exec_plugin_login(client: ApiClient) -> KubeconfigLogin | None:
     """Return the client's current configuration if its credentials came from an exec plugin."""
     transport: object = client.rest_client
-    if isinstance(transport, RenewingTransport) and transport.login.by_program:
+    if isinstance(transport, RenewingTransport) and transport.login.from_exec_plugin:
         return transport.login
     return None
 
 
 def context_namespace(configuration: Configuration) -> str:
     """Return the namespace that kubectl would use: the kubeconfig context's, or else this pod's."""
-    return configuration.namespace if isinstance(configuration, Login) else own_namespace()
+    return configuration.namespace if isinstance(configuration, KubeconfigLogin) else pod_namespace()
 
 
-def _proxy(url: str, of_kubeconfig: str | None) -> str | None:
+def _select_proxy(url: str, kubeconfig_proxy: str | None) -> str | None:
     """Return the proxy URL, if any. As in kubectl, NO_PROXY does not apply to a kubeconfig's proxy."""
-    proxy = read_proxy("the kubeconfig", of_kubeconfig) if of_kubeconfig else proxy_for(url, all_proxy=False)
-    if proxy and proxy.socks:  # the library would speak HTTP to it
+    proxy = (
+        parse_proxy("the kubeconfig", kubeconfig_proxy)
+        if kubeconfig_proxy
+        else proxy_for(url, all_proxy=False)
+    )
+    if proxy and proxy.is_socks:  # the library would speak HTTP to it
         why = "the Kubernetes client does not support SOCKS proxies"
         hint = "use an HTTP proxy, or add the API server to NO_PROXY"
         raise ConfigurationError(f"use the proxy {proxy} from {proxy.source}", why, hint=hint)
     return proxy.url if proxy else None
 
 
-def own_namespace() -> str:
+def pod_namespace() -> str:
     """Return the namespace of this process's pod, or "default" outside a pod."""
     if namespace := os.environ.get("POD_NAMESPACE"):
         return namespace
     try:
-        return (ACCOUNT_FOLDER / "namespace").read_text(encoding="utf-8").strip()
+        return (SERVICE_ACCOUNT_FOLDER / "namespace").read_text(encoding="utf-8").strip()
     except OSError:
         return "default"
 
 
-def api_audiences(folder: Path = ACCOUNT_FOLDER) -> tuple[str, ...]:
+def api_audiences(folder: Path = SERVICE_ACCOUNT_FOLDER) -> tuple[str, ...]:
     """Read the API server's audiences from this pod's token. Empty outside a pod.
 
     The token's signature is not verified. The audiences are only used to reject them in documents.

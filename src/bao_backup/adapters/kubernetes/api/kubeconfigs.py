@@ -27,12 +27,12 @@ from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigLoader
 
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.base import one_line
-from bao_backup.file_names import may_be_secret, shown_name
-from bao_backup.user_input import DOCUMENTS, load_yaml, read_text
+from bao_backup.file_names import may_be_secret, redact_path
+from bao_backup.user_input import MAX_DOCUMENT_BYTES, load_yaml, read_text
 
 #: The errors that loading a kubeconfig or running its exec plugin can raise. Format them with
 #: `describe_kubeconfig_error`.
-UNREADABLE = (
+KUBECONFIG_ERRORS = (
     ConfigException,
     OSError,
     ValueError,
@@ -43,10 +43,16 @@ UNREADABLE = (
     LimitError,
 )
 #: If the user has one of these fields, kubectl does not run the exec plugin.
-_STATIC = ("token", "tokenFile", "username", "client-certificate", "client-certificate-data")
+_STATIC_CREDENTIAL_FIELDS = (
+    "token",
+    "tokenFile",
+    "username",
+    "client-certificate",
+    "client-certificate-data",
+)
 
 
-class Login(Configuration):
+class KubeconfigLogin(Configuration):
     """The client configuration for a kubeconfig's context, with its credentials at load time."""
 
     def __init__(self, source: Kubeconfig) -> None:
@@ -57,7 +63,7 @@ class Login(Configuration):
         #: The headers for `as`, `as-groups`, `as-uid` and `as-user-extra`.
         self.impersonation: list[tuple[str, str]] = []
         #: Whether an exec plugin provided the credentials.
-        self.by_program = False
+        self.from_exec_plugin = False
 
 
 class Kubeconfig:
@@ -70,16 +76,16 @@ class Kubeconfig:
         self._files = files
         self._context = context
         #: The cached contents of pipes, which can be read only once.
-        self._piped: dict[str, str] = {}
+        self._pipe_contents: dict[str, str] = {}
 
-    async def load(self) -> Login:
+    async def load(self) -> KubeconfigLogin:
         """Read the files and credentials. Later calls reload them, but keep the first call's context.
 
         Raises ConfigurationError, or one of `KUBECONFIG_ERRORS`.
         """
         # Prefer libyaml, which is many times faster: the files are reloaded every minute in the event loop.
         loader = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
-        loaded = {file: load_yaml(self._read(file, "the kubeconfig"), loader) for file in self._files}
+        loaded = {file: load_yaml(self._read_file(file, "the kubeconfig"), loader) for file in self._files}
         contents = {file: documents[0] for file, documents in loaded.items() if documents and documents[0]}
         if not contents:
             raise ConfigException("the kubeconfig is empty")
@@ -87,10 +93,10 @@ class Kubeconfig:
         self._context = self._context or next(filter(None, current_contexts), "")
         if not self._context:
             raise ConfigException("current-context is not set")
-        context, _ = _entry(contents, "context", self._context)
-        cluster, cluster_file = _entry(contents, "cluster", context.get("cluster"))
-        user, user_file = _entry(contents, "user", context.get("user"), needed=False)
-        user = self._credentials(user, user_file)
+        context, _ = _find_entry(contents, "context", self._context)
+        cluster, cluster_file = _find_entry(contents, "cluster", context.get("cluster"))
+        user, user_file = _find_entry(contents, "user", context.get("user"), required=False)
+        user = self._resolve_credentials(user, user_file)
         original = deepcopy(contents)
 
         def save(_: object) -> None:
@@ -98,15 +104,15 @@ class Kubeconfig:
 
             The library's default persister fails, and only after the old token is spent.
             """
-            if contents[user_file] != original[user_file] and user_file not in self._piped:
+            if contents[user_file] != original[user_file] and user_file not in self._pipe_contents:
                 Path(user_file).write_text(yaml.safe_dump(contents[user_file]), encoding="utf-8")
 
-        login = Login(self)
+        login = KubeconfigLogin(self)
         login.namespace = str(context.get("namespace") or "")
-        login.impersonation = _impersonation(user)
+        login.impersonation = _impersonation_headers(user)
         if plugin := user.pop("exec", None):
-            login.by_program = True
-            user |= await run_login_program(plugin)
+            login.from_exec_plugin = True
+            user |= await run_exec_plugin(plugin)
         config = {
             "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
             "clusters": [ConfigNode(cluster_file, {"name": "it", "cluster": cluster}, cluster_file)],
@@ -115,11 +121,11 @@ class Kubeconfig:
         await KubeConfigLoader(config, "it", config_base_path=None, config_persister=save).load_and_set(login)
         return login
 
-    def _credentials(self, user: dict[str, Any], of_file: str) -> dict[str, Any]:
+    def _resolve_credentials(self, user: dict[str, Any], user_file: str) -> dict[str, Any]:
         """Return a copy of `user`, adjusted so that the library picks the same credentials as kubectl."""
-        folder = Path(of_file).absolute().parent
+        folder = Path(user_file).absolute().parent
         user = {name: value for name, value in user.items() if value}
-        if any(name in user for name in _STATIC):
+        if any(name in user for name in _STATIC_CREDENTIAL_FIELDS):
             user.pop("exec", None)
         if "exec" in user and os.sep in user["exec"]["command"]:
             user["exec"] = user["exec"] | {"command": str(folder / user["exec"]["command"])}
@@ -129,25 +135,25 @@ class Kubeconfig:
                 continue
             # The value may be a pasted secret. Joined to the folder, it would be shown as a path.
             if not os.path.exists(folder / user[field]) and may_be_secret(user[field]):
-                raise ConfigException(f"{field} {shown_name(user[field])} does not exist in {folder}")
+                raise ConfigException(f"{field} {redact_path(user[field])} does not exist in {folder}")
         if "tokenFile" in user:
             file = folder / user.pop("tokenFile")
             if "token" not in user or os.path.exists(file):
-                user["token"] = self._read(str(file), "the token file").strip() or user.get("token")
+                user["token"] = self._read_file(str(file), "the token file").strip() or user.get("token")
             if not user["token"]:
                 raise ConfigException(f"the token file {file} is empty")
         return user
 
-    def _read(self, file: str, what: str) -> str:
-        if file in self._piped:
-            return self._piped[file]
-        text = read_text(file, f"read {what} {file}", limit=DOCUMENTS)
+    def _read_file(self, file: str, description: str) -> str:
+        if file in self._pipe_contents:
+            return self._pipe_contents[file]
+        text = read_text(file, f"read {description} {file}", limit=MAX_DOCUMENT_BYTES)
         if not Path(file).is_file():
-            self._piped[file] = text
+            self._pipe_contents[file] = text
         return text
 
 
-def usual_kubeconfig() -> str:
+def default_kubeconfig() -> str:
     """Return the path list in KUBECONFIG, or else the default path."""
     return os.environ.get("KUBECONFIG") or "~/.kube/config"
 
@@ -164,15 +170,15 @@ def _may_exist(file: str) -> bool:
     return True
 
 
-def existing_files(kubeconfig: str) -> list[str]:
+def find_kubeconfig_files(kubeconfig: str) -> list[str]:
     """Return the --kubeconfig file, or else the default files, omitting those that do not exist."""
     if kubeconfig:
         return [kubeconfig] if _may_exist(kubeconfig) else []
-    paths = (os.path.expanduser(path) for path in usual_kubeconfig().split(os.pathsep))
+    paths = (os.path.expanduser(path) for path in default_kubeconfig().split(os.pathsep))
     return [path for path in paths if os.path.exists(path)]
 
 
-def why_unread(error: Exception) -> str:
+def describe_kubeconfig_error(error: Exception) -> str:
     """Describe one of `KUBECONFIG_ERRORS` without leaking a secret."""
     if isinstance(error, OSError) and error.strerror:
         # It may be a file or a program that the kubeconfig names.
@@ -183,20 +189,20 @@ def why_unread(error: Exception) -> str:
     return type(error).__name__
 
 
-def _entry(
-    contents: dict[str, Any], kind: str, name: str | None, *, needed: bool = True
+def _find_entry(
+    contents: dict[str, Any], kind: str, name: str | None, *, required: bool = True
 ) -> tuple[dict[str, Any], str]:
     """Return the first cluster, user or context with this name, and the file that defines it."""
     for file, content in contents.items():
         for entry in content.get(f"{kind}s") or ():
             if entry["name"] == name:
                 return entry.get(kind) or {}, file
-    if needed:
+    if required:
         raise ConfigException(f"the kubeconfig has no {kind} {name!r}")
     return {}, next(iter(contents))
 
 
-def _impersonation(user: dict[str, Any]) -> list[tuple[str, str]]:
+def _impersonation_headers(user: dict[str, Any]) -> list[tuple[str, str]]:
     headers = [("Impersonate-Uid", str(user["as-uid"]))] if "as-uid" in user else []
     extras = {f"Extra-{quote(key, safe='')}": values for key, values in user.get("as-user-extra", {}).items()}
     for name, values in {"Group": user.get("as-groups", []), **extras}.items():
@@ -208,7 +214,7 @@ def _impersonation(user: dict[str, Any]) -> list[tuple[str, str]]:
     return [("Impersonate-User", str(user["as"])), *headers] if "as" in user else []
 
 
-async def run_login_program(program: Mapping[str, Any]) -> dict[str, str]:
+async def run_exec_plugin(program: Mapping[str, Any]) -> dict[str, str]:
     """Run the exec plugin, and return its credentials as the fields of a kubeconfig user.
 
     Args:

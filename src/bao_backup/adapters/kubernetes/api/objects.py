@@ -18,15 +18,15 @@ import msgspec
 
 JsonObject = Mapping[str, Any]
 #: Replaces a missing time in comparisons. It is older than any object.
-LONG_AGO = datetime(1970, 1, 1, tzinfo=UTC)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 MANAGED_BY = "app.kubernetes.io/managed-by"
 #: The value of MANAGED_BY on all objects of this program.
-OURS = "bao-backup"
+MANAGER_NAME = "bao-backup"
 APP_NAME = "app.kubernetes.io/name"
 INSTANCE = "app.kubernetes.io/instance"
 #: Name of the cluster, shortened to the length of a label (`label_value`).
-CLUSTER = "openbao.org/cluster"
+CLUSTER_LABEL = "openbao.org/cluster"
 #: What a Job is for: "backup", "restore" or "upgrade-snapshot".
 COMPONENT = "openbao.org/component"
 BACKUP_COMPONENT = "backup"
@@ -36,49 +36,49 @@ UPGRADE_COMPONENT = "upgrade-snapshot"
 BACKUP_TYPE = "openbao.org/backup-type"
 
 #: Annotation of a cluster: any value requests a manual run.
-TRIGGER = "openbao.org/trigger-backup"
+TRIGGER_ANNOTATION = "openbao.org/trigger-backup"
 #: Annotation of a cluster: a gate's request, a space, and a heartbeat counter that it increments.
-GATE = "openbao.org/trigger-gate"
+GATE_ANNOTATION = "openbao.org/trigger-gate"
 #: Replaces that counter once the gate has stopped waiting.
 GATE_ENDED = "ended"
 #: Annotation with the manager's saved state, used if the installed CRD lacks status fields for it. It is set
 #: on a Lease, with a copy on the cluster.
-MEMORY = "openbao.org/bao-backup-memory"
+STATE_ANNOTATION = "openbao.org/bao-backup-memory"
 #: Annotation of that Lease: the digest of the cluster's copy when the Lease was written.
-MEMORY_REPLACES = "openbao.org/bao-backup-replaces"
+STATE_REPLACES_ANNOTATION = "openbao.org/bao-backup-replaces"
 #: The value of MANAGED_BY on that Lease. With MANAGER_NAME, `health` would mistake it for a leader Lease.
-OUR_MEMORY = "bao-backup-memory"
+STATE_MANAGER_NAME = "bao-backup-memory"
 #: Annotations of a Job: the backup's key, the cluster's full name and uid, the slot, the attempt number.
-KEY = "openbao.org/backup-key"
+KEY_ANNOTATION = "openbao.org/backup-key"
 CLUSTER_NAME = "openbao.org/cluster-name"
 CLUSTER_UID = "openbao.org/cluster-uid"
-SLOT = "openbao.org/slot"
-TRY = "openbao.org/try"
+SLOT_ANNOTATION = "openbao.org/slot"
+ATTEMPT_ANNOTATION = "openbao.org/try"
 #: Annotation of a backup's Job: the target that takes the backup if this Job fails.
-FALLBACK = "openbao.org/fallback"
+FALLBACK_ANNOTATION = "openbao.org/fallback"
 #: Annotations of a restore Job: the restore's name and uid.
 RESTORE_NAME = "openbao.org/restore-name"
 RESTORE_UID = "openbao.org/restore-uid"
 #: Annotation of a restore Job that was released. The manager never suspends it afterwards.
-RELEASED = "openbao.org/restore-released"
+RELEASED_ANNOTATION = "openbao.org/restore-released"
 #: Annotation of a finished Job whose result is in the status.
-RECORDED = "openbao.org/result-recorded"
+RECORDED_ANNOTATION = "openbao.org/result-recorded"
 #: Annotation of a Job that the manager terminated: "REASON: MESSAGE".
-ENDED_BECAUSE = "openbao.org/ended-because"
+ENDED_BECAUSE_ANNOTATION = "openbao.org/ended-because"
 #: Annotation of the leader Lease: the space-separated namespaces that its holder manages; empty for all.
 MANAGED_NAMESPACES = "openbao.org/managed-namespaces"
 #: Annotation of the leader Lease: its holder's findings about itself.
-FINDINGS = "openbao.org/findings"
+FINDINGS_ANNOTATION = "openbao.org/findings"
 
-LONGEST_LABEL = 63
-LONGEST_NAME = 253
+MAX_LABEL_LENGTH = 63
+MAX_NAME_LENGTH = 253
 
 
 class ObjectPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A part of an object. Fields that are absent or null have their defaults."""
 
 
-class Owner(ObjectPart, frozen=True, kw_only=True):
+class OwnerReference(ObjectPart, frozen=True, kw_only=True):
     """`metadata.ownerReferences[]`."""
 
     uid: str = ""
@@ -92,7 +92,7 @@ class ObjectMetadata(ObjectPart, frozen=True, kw_only=True):
     uid: str = ""
     labels: dict[str, str] | None = None
     annotations: dict[str, str] | None = None
-    owner_references: tuple[Owner, ...] | None = None
+    owner_references: tuple[OwnerReference, ...] | None = None
     creation_timestamp: datetime | None = None
     deletion_timestamp: datetime | None = None
     deletion_grace_period_seconds: int | None = None
@@ -110,7 +110,7 @@ class ObjectMetadata(ObjectPart, frozen=True, kw_only=True):
         return any(owner.uid == uid for owner in self.owner_references or ())
 
 
-class ConditionFact(ObjectPart, frozen=True, kw_only=True):
+class ObjectCondition(ObjectPart, frozen=True, kw_only=True):
     """A condition of a Job or a Pod."""
 
     type: str = ""
@@ -120,12 +120,12 @@ class ConditionFact(ObjectPart, frozen=True, kw_only=True):
     last_transition_time: datetime | None = None
 
 
-def find_condition(conditions: Iterable[ConditionFact] | None, kind: str) -> ConditionFact | None:
+def find_condition(conditions: Iterable[ObjectCondition] | None, type_: str) -> ObjectCondition | None:
     """Return the condition of this type, regardless of its status."""
-    return next((condition for condition in conditions or () if condition.type == kind), None)
+    return next((condition for condition in conditions or () if condition.type == type_), None)
 
 
-def is_ours(key: str) -> bool:
+def is_reserved_key(key: str) -> bool:
     """Return whether the manager sets this label or annotation, so that a template must not."""
     return key.startswith("openbao.org/") or key in {MANAGED_BY, APP_NAME, INSTANCE}
 
@@ -135,26 +135,26 @@ def service_account_name(cluster: str, component: str) -> str:
 
     `component` is BACKUP_COMPONENT or RESTORE_COMPONENT: each has its own, and so its own role.
     """
-    return _ending(cluster, f"-{component}-serviceaccount")
+    return _name_with_suffix(cluster, f"-{component}-serviceaccount")
 
 
 def network_policy_name(cluster: str, component: str) -> str:
     """Return the NetworkPolicy name for a cluster's runs; never the operator's `-jobs-network-policy`."""
-    return _ending(cluster, f"-bao-{component}")
+    return _name_with_suffix(cluster, f"-bao-{component}")
 
 
 def label_value(name: str) -> str:
     """Return the name as a label value, truncated with a digest if it exceeds 63 characters."""
-    return shortened(name, LONGEST_LABEL)
+    return truncate_name(name, MAX_LABEL_LENGTH)
 
 
-def shortened(name: str, longest: int) -> str:
+def truncate_name(name: str, max_length: int) -> str:
     """Truncate a name that is too long, and end it with 8 hex digits of its SHA-256."""
-    if len(name) <= longest:
+    if len(name) <= max_length:
         return name
     digest = sha256(name.encode()).hexdigest()[:8]
-    return f"{name[: longest - 9].rstrip('-.')}-{digest}"
+    return f"{name[: max_length - 9].rstrip('-.')}-{digest}"
 
 
-def _ending(cluster: str, ending: str) -> str:
-    return shortened(cluster, LONGEST_NAME - len(ending)) + ending
+def _name_with_suffix(cluster: str, suffix: str) -> str:
+    return truncate_name(cluster, MAX_NAME_LENGTH - len(suffix)) + suffix

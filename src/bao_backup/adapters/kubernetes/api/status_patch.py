@@ -13,14 +13,14 @@ from bao_backup.adapters.kubernetes.api.client import Json
 from bao_backup.core.catalog.names import Task, task_of_run
 from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock
-from bao_backup.core.health.state import MARK, READY
+from bao_backup.core.health.state import READY, READY_MESSAGE_PREFIX
 
 #: The JSON names of the fields of `status.backup` that the manager owns.
-OUR_FIELDS = frozenset(field.encode_name for field in msgspec.structs.fields(BackupStatus))
-_FIELDS_OF_RESTORES = frozenset(field.encode_name for field in msgspec.structs.fields(RestoreStatus))
+BACKUP_STATUS_FIELDS = frozenset(field.encode_name for field in msgspec.structs.fields(BackupStatus))
+_RESTORE_STATUS_FIELDS = frozenset(field.encode_name for field in msgspec.structs.fields(RestoreStatus))
 _ABSENT = object()
 #: The OpenBao operator writes this field of `status.backup`, too.
-_DRILLS = "restoreTest"
+_DRILL_FIELD = "restoreTest"
 
 
 def status_as_json(status: BackupStatus) -> Json:
@@ -28,20 +28,20 @@ def status_as_json(status: BackupStatus) -> Json:
 
     `consecutiveFailures` is always included, so that tables show a 0.
     """
-    fields = _plain(status)
+    fields = _to_json(status)
     assert isinstance(fields, dict)  # noqa: S101 - a struct is always an object
     return {"consecutiveFailures": 0} | fields
 
 
-def memory_of(uid: str, status: BackupStatus) -> str:
+def encode_saved_state(uid: str, status: BackupStatus) -> str:
     """Encode the whole status for an annotation, used if the installed CRD lacks fields for it.
 
     It includes the cluster's uid, because users copy documents along with their annotations.
     """
-    return msgspec.json.encode({"uid": uid, "status": _plain(status)}).decode()
+    return msgspec.json.encode({"uid": uid, "status": _to_json(status)}).decode()
 
 
-def backup_patch(raw: Mapping[str, Any], status: BackupStatus, lacking: AbstractSet[str]) -> Json:
+def backup_patch(raw: Mapping[str, Any], status: BackupStatus, unsupported: AbstractSet[str]) -> Json:
     """Return the merge patch for `status.backup`; empty if nothing changes.
 
     Args:
@@ -51,17 +51,17 @@ def backup_patch(raw: Mapping[str, Any], status: BackupStatus, lacking: Abstract
     """
     stored = raw.get("backup")
     stored = stored if isinstance(stored, Mapping) else {}
-    desired = {name: value for name, value in status_as_json(status).items() if name not in lacking}
-    owned = {name: value for name, value in stored.items() if name in OUR_FIELDS}
-    patch = _difference(owned, desired)
+    desired = {name: value for name, value in status_as_json(status).items() if name not in unsupported}
+    owned = {name: value for name, value in stored.items() if name in BACKUP_STATUS_FIELDS}
+    patch = _merge_patch(owned, desired)
     # Drills replace the OpenBao operator's value only with our CRD: its CRD has no field to request them.
-    may_overwrite = _DRILLS in desired and "observedGeneration" in stored
-    if _is_of_other_operator(stored.get(_DRILLS)) and not may_overwrite:
-        patch.pop(_DRILLS, None)
+    may_overwrite = _DRILL_FIELD in desired and "observedGeneration" in stored
+    if _is_foreign_restore_test(stored.get(_DRILL_FIELD)) and not may_overwrite:
+        patch.pop(_DRILL_FIELD, None)
     return patch
 
 
-def _is_of_other_operator(restore_test: object) -> bool:
+def _is_foreign_restore_test(restore_test: object) -> bool:
     """Return whether another operator wrote this `restoreTest` status.
 
     Our drills are recognised by their schedule, or by the name of a run.
@@ -76,22 +76,24 @@ def _is_of_other_operator(restore_test: object) -> bool:
     return True
 
 
-def restore_patch(raw: Mapping[str, Any], status: RestoreStatus, lacking: AbstractSet[str]) -> Json:
+def restore_patch(raw: Mapping[str, Any], status: RestoreStatus, unsupported: AbstractSet[str]) -> Json:
     """Return the merge patch for a restore's status; empty if nothing changes.
 
     The patched status always has a `phase`, even the default one.
     """
-    desired = {name: value for name, value in _restore_as_json(status).items() if name not in lacking}
-    return _difference({name: value for name, value in raw.items() if name in _FIELDS_OF_RESTORES}, desired)
+    desired = {name: value for name, value in _restore_as_json(status).items() if name not in unsupported}
+    return _merge_patch(
+        {name: value for name, value in raw.items() if name in _RESTORE_STATUS_FIELDS}, desired
+    )
 
 
-def restore_lacks(raw: Mapping[str, Any], status: RestoreStatus) -> frozenset[str]:
+def pruned_restore_fields(raw: Mapping[str, Any], status: RestoreStatus) -> frozenset[str]:
     """Return the fields of a restore's status that the API server pruned from the last patch."""
     return frozenset(name for name in _restore_as_json(status) if name not in raw)
 
 
 def _restore_as_json(status: RestoreStatus) -> Json:
-    fields = _plain(status)
+    fields = _to_json(status)
     assert isinstance(fields, dict)  # noqa: S101 - a struct is always an object
     return {"phase": str(status.phase)} | fields
 
@@ -101,7 +103,7 @@ def lock_patch(raw: Mapping[str, Any], lock: OperationLock | None) -> Json | Non
     if lock is None:
         return None
     stored = raw.get("operationLock")
-    return _difference(stored if isinstance(stored, Mapping) else {}, _plain(lock))
+    return _merge_patch(stored if isinstance(stored, Mapping) else {}, _to_json(lock))
 
 
 def conditions_patch(raw: Mapping[str, Any], ready: Condition | None) -> list[Any] | None:
@@ -113,9 +115,9 @@ def conditions_patch(raw: Mapping[str, Any], ready: Condition | None) -> list[An
     if not isinstance(conditions, list):
         return None
     old = next((item for item in conditions if isinstance(item, dict) and item.get("type") == READY), None)
-    if old is not None and not str(old.get("message")).startswith(MARK):
+    if old is not None and not str(old.get("message")).startswith(READY_MESSAGE_PREFIX):
         return None
-    new = _plain(ready)
+    new = _to_json(ready)
     if old and new and old.get("status") == new["status"] and "lastTransitionTime" in old:
         new["lastTransitionTime"] = old["lastTransitionTime"]
     if new == old:
@@ -126,38 +128,38 @@ def conditions_patch(raw: Mapping[str, Any], ready: Condition | None) -> list[An
     return updated
 
 
-def lacks(raw: Mapping[str, Any], status: BackupStatus) -> frozenset[str]:
+def pruned_backup_fields(raw: Mapping[str, Any], status: BackupStatus) -> frozenset[str]:
     """Return the fields of `status.backup` that the API server pruned from the last patch."""
     stored = raw.get("backup")
     stored = stored if isinstance(stored, Mapping) else {}
     return frozenset(name for name in status_as_json(status) if name not in stored)
 
 
-def _difference(old: Mapping[str, Any], new: Mapping[str, Any]) -> Json:
+def _merge_patch(old: Mapping[str, Any], new: Mapping[str, Any]) -> Json:
     """Return the merge patch that turns `old` into `new`."""
     patch: Json = {name: None for name in old if name not in new}
     for name, value in new.items():
         old_value = old.get(name, _ABSENT)
         if isinstance(value, Mapping) and isinstance(old_value, Mapping):
-            if nested_patch := _difference(old_value, value):
+            if nested_patch := _merge_patch(old_value, value):
                 patch[name] = nested_patch
         elif value != old_value:
             patch[name] = value
     return patch
 
 
-def _plain(value: object) -> Any:
+def _to_json(value: object) -> Any:
     """Convert the value to JSON types, with timestamps in whole seconds."""
-    return _seconds(msgspec.to_builtins(value, builtin_types=(datetime,)))
+    return _format_times(msgspec.to_builtins(value, builtin_types=(datetime,)))
 
 
-def _seconds(value: Any) -> Any:
+def _format_times(value: Any) -> Any:
     match value:
         case datetime():
             return value.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         case dict():
-            return {name: _seconds(item) for name, item in value.items()}
+            return {name: _format_times(item) for name, item in value.items()}
         case list() | tuple():
-            return [_seconds(item) for item in value]
+            return [_format_times(item) for item in value]
         case _:
             return value

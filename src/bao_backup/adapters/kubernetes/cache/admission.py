@@ -8,14 +8,14 @@ from contextlib import suppress
 from functools import lru_cache
 from itertools import islice
 
-from bao_backup.adapters.kubernetes.cache.cluster import DECODED, CachedCluster
+from bao_backup.adapters.kubernetes.cache.cluster import DECODE_CACHE_SIZE, CachedCluster
 from bao_backup.core.admission.allowlist import Allowlist
 from bao_backup.core.admission.violations import cluster_violations
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.errors.configuration import Problem
 
 #: How often to poll for clusters that a list in progress has added.
-LOOK_EVERY = 0.02
+POLL_INTERVAL_SECONDS = 0.02
 
 
 class AllowedDocuments:
@@ -26,16 +26,16 @@ class AllowedDocuments:
         #: By uid: the last spec that was checked, and its violations.
         self._checked: dict[str, tuple[bytes, tuple[Problem, ...]]] = {}
         #: Returns a cluster's document, or its problems.
-        self.read = lru_cache(maxsize=DECODED)(self._read)
+        self.read = lru_cache(maxsize=DECODE_CACHE_SIZE)(self._parse_and_check)
 
-    async def read_ahead(self, clusters: Mapping[str, CachedCluster]) -> None:
+    async def preload(self, clusters: Mapping[str, CachedCluster]) -> None:
         """Parse clusters as a list in progress adds them, until cancelled.
 
         This uses the time that the API server takes for each page.
         """
         parsed_count = len(clusters)
         while True:
-            await asyncio.sleep(LOOK_EVERY)
+            await asyncio.sleep(POLL_INTERVAL_SECONDS)
             for cached in list(islice(clusters.values(), parsed_count, None)):
                 with suppress(Exception):  # its reconcile hits the error again, and reports it
                     self.read(cached)
@@ -46,12 +46,12 @@ class AllowedDocuments:
         """Forget a deleted cluster."""
         self._checked.pop(uid, None)
 
-    def ignored(self, document: OpenBaoCluster | None) -> tuple[str, ...]:
+    def disallowed_fields(self, document: OpenBaoCluster | None) -> tuple[str, ...]:
         """Return the fields that have no effect because the installer does not allow them."""
         rules = document.spec.network.egress_rules if document else ()
         return ("spec.network.egressRules",) if rules and not self._allowlist.egress_rules else ()
 
-    def _read(self, cached: CachedCluster) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
+    def _parse_and_check(self, cached: CachedCluster) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
         document, problems = cached.read_document()
         if document is None:
             return None, problems

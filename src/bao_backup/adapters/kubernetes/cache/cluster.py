@@ -15,36 +15,36 @@ from typing import Any, NamedTuple, Self
 import msgspec
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind
-from bao_backup.adapters.kubernetes.api.objects import GATE, MEMORY
-from bao_backup.adapters.kubernetes.api.status_patch import memory_of
+from bao_backup.adapters.kubernetes.api.objects import GATE_ANNOTATION, STATE_ANNOTATION
+from bao_backup.adapters.kubernetes.api.status_patch import encode_saved_state
 from bao_backup.core.admission.allowlist import with_plain_http
 from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.api_groups import API_VERSIONS, annotation_key
-from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster, read_lock, with_status
+from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster, parse_operation_lock, with_status
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, OperationLock
 from bao_backup.core.errors.configuration import DocumentError, Problem
-from bao_backup.core.reconcile.backup.preflight import RESTORE_HOLD, restore_holding
+from bao_backup.core.reconcile.backup.preflight import RESTORE_HOLD, restore_name_from_lock
 from bao_backup.core.resolve.job import job_problems
-from bao_backup.core.resolve.restore_job import read_for_restore
+from bao_backup.core.resolve.restore_job import parse_cluster_for_restore
 from bao_backup.core.values import Value
 
 #: How many decoded statuses, and specs of any size, are cached.
-DECODED = 128
+DECODE_CACHE_SIZE = 128
 #: Small specs get a larger cache, because the reconcile loop and the health board both read all specs.
-_SMALL_SPECS = 16_384
-_SMALL = 2048
+_SMALL_SPEC_CACHE_SIZE = 16_384
+_MAX_SMALL_SPEC_BYTES = 2048
 #: A field of `status.backup` that is set whenever there is a schedule, and that only our CRD has.
-_ONLY_OURS = "schedule"
+_SCHEDULE_FIELD = "schedule"
 #: Only our CRD has these fields. One of them is set once a manager has reconciled the document.
-_OURS_ALONE = frozenset({_ONLY_OURS, "observedGeneration"})
+_OWN_CRD_FIELDS = frozenset({_SCHEDULE_FIELD, "observedGeneration"})
 _TRIGGER = "trigger-backup"
-_FIELDS = msgspec.structs.fields(BackupStatus)
+_STATUS_FIELDS = msgspec.structs.fields(BackupStatus)
 #: API version, namespace, name, uid, generation, the annotations that matter, and the hosts with plain HTTP.
-_Head = tuple[str, str, str, str, int, tuple[tuple[str, str], ...], tuple[str, ...]]
+_Header = tuple[str, str, str, str, int, tuple[tuple[str, str], ...], tuple[str, ...]]
 
 
-class _Memory(Value, frozen=True, kw_only=True):
+class _SavedState(Value, frozen=True, kw_only=True):
     """The content of `STATE_ANNOTATION`."""
 
     uid: str
@@ -58,20 +58,20 @@ class CachedCluster(NamedTuple):
     name: str
     uid: str
     generation: int
-    version: str
+    resource_version: str
     spec: bytes
     status: bytes
     #: The value of the annotation that requests a manual run; empty if there is none.
     trigger: str
     #: The annotation with the saved state, if the installed CRD lacks status fields; else empty.
-    memory: str
+    state_annotation: str
     api_version: str
     #: The key of the annotation that requests a manual run.
     trigger_key: str
     #: The key and value of the restore hold annotation; empty if there is none.
     hold: tuple[tuple[str, str], ...]
     #: Saved state that takes precedence over the annotation: from the state Lease, or from the twin.
-    newer_memory: str | None = None
+    state_override: str | None = None
     #: The API version of the ignored twin; empty if there is none.
     twin: str = ""
     #: The request in the second API group's annotation, if both groups have one.
@@ -82,7 +82,7 @@ class CachedCluster(NamedTuple):
     plain_http: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, body: Mapping[str, Any]) -> Self:
+    def from_json(cls, body: Mapping[str, Any]) -> Self:
         """Create the entry from the API server's object."""
         metadata = body["metadata"]
         annotations = metadata.get("annotations") or {}
@@ -94,16 +94,16 @@ class CachedCluster(NamedTuple):
             name=metadata["name"],
             uid=metadata["uid"],
             generation=metadata.get("generation", 0),
-            version=metadata["resourceVersion"],
+            resource_version=metadata["resourceVersion"],
             spec=msgspec.json.encode(body.get("spec")),
             status=msgspec.json.encode(body.get("status")),
             trigger=annotations.get(trigger_key, ""),
-            memory=annotations.get(MEMORY, ""),
+            state_annotation=annotations.get(STATE_ANNOTATION, ""),
             api_version=sys.intern(body.get("apiVersion") or CLUSTERS[0]),
             trigger_key=trigger_key,
             hold=((hold_key, annotations[hold_key]),) if hold_key else (),
             second_trigger=annotations.get(second_trigger_key, ""),
-            gate=annotations.get(GATE, ""),
+            gate=annotations.get(GATE_ANNOTATION, ""),
         )
 
     @property
@@ -112,27 +112,27 @@ class CachedCluster(NamedTuple):
         return self.api_version, CLUSTERS[1]
 
     @property
-    def newest_memory(self) -> str:
+    def saved_state(self) -> str:
         """The saved state in effect; empty if there is none."""
-        return self.memory if self.newer_memory is None else self.newer_memory
+        return self.state_annotation if self.state_override is None else self.state_override
 
     @property
-    def needs_memory(self) -> bool:
+    def needs_saved_state(self) -> bool:
         """Whether `status.backup` may be incomplete, as with another operator's CRD."""
-        backup = self._backup()
-        return bool(backup) and not backup.keys() & _OURS_ALONE
+        backup = self._raw_backup_status()
+        return bool(backup) and not backup.keys() & _OWN_CRD_FIELDS
 
     @property
-    def is_remembered(self) -> bool:
+    def has_manager_status(self) -> bool:
         """Whether a manager has written its status."""
-        return self.uid in self.newest_memory or bool(self._backup().keys() & _OURS_ALONE)
+        return self.uid in self.saved_state or bool(self._raw_backup_status().keys() & _OWN_CRD_FIELDS)
 
-    def annotation_lacks_run(self, before: datetime) -> bool:
+    def is_state_annotation_stale(self, before: datetime) -> bool:
         """Return whether `status.backup` shows an attempt earlier than `before` that the annotation lacks."""
-        last_attempt = read_backup_status(self._backup()).last_attempt_time
+        last_attempt = read_backup_status(self._raw_backup_status()).last_attempt_time
         if last_attempt is None or last_attempt >= before:
             return False
-        return self.uid not in self.memory or self.read_status().last_attempt_time != last_attempt
+        return self.uid not in self.state_annotation or self.read_status().last_attempt_time != last_attempt
 
     def raw_status(self) -> dict[str, Any]:
         """Decode `status`; empty if it is missing."""
@@ -141,8 +141,8 @@ class CachedCluster(NamedTuple):
     def read_document(self) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
         """Parse the document. Return it, or None and its problems, including Kubernetes-specific ones."""
         size = len(self.spec) + sum(len(value) for _, value in self.hold)
-        parse = _read_small_spec if size <= _SMALL else _read_spec
-        document, problems = parse(self._head(), self.spec)
+        parse = _parse_small_spec_cached if size <= _MAX_SMALL_SPEC_BYTES else _parse_spec_cached
+        document, problems = parse(self._header(), self.spec)
         if document is None:
             return None, problems
         return with_status(document, self.raw_status()), problems
@@ -152,22 +152,22 @@ class CachedCluster(NamedTuple):
         document, problems = self.read_document()
         if document is not None:
             return document, problems
-        raw_document = _document(self._head(), self.spec)
+        raw_document = _build_document(self._header(), self.spec)
         try:
-            return with_status(read_for_restore(raw_document, restore), self.raw_status()), ()
+            return with_status(parse_cluster_for_restore(raw_document, restore), self.raw_status()), ()
         except DocumentError as error:
             return None, error.problems
 
-    @lru_cache(maxsize=DECODED)  # noqa: B019 - bounded, and a reconcile reads it several times
+    @lru_cache(maxsize=DECODE_CACHE_SIZE)  # noqa: B019 - bounded, and a reconcile reads it several times
     def read_status(self) -> BackupStatus:
         """Return the status as the manager wrote it. The saved state supplies fields that the CRD prunes."""
-        backup = self._backup()
-        if self.newest_memory:
+        backup = self._raw_backup_status()
+        if self.saved_state:
             try:
-                state = msgspec.json.decode(self.newest_memory, type=_Memory)
+                state = msgspec.json.decode(self.saved_state, type=_SavedState)
                 if state.uid == self.uid:
                     # With our CRD the real status wins, so that an annotation cannot override it.
-                    return read_backup_status(state.status | (backup if _ONLY_OURS in backup else {}))
+                    return read_backup_status(state.status | (backup if _SCHEDULE_FIELD in backup else {}))
             except (msgspec.MsgspecError, RecursionError):
                 pass  # the annotation was edited: fall back to the status, which has most fields
         return read_backup_status(backup)
@@ -175,13 +175,13 @@ class CachedCluster(NamedTuple):
     def read_lock(self) -> OperationLock | None:
         """Return the operation lock, if any. An unparsable lock still counts, with an unknown holder."""
         lock = self.raw_status().get("operationLock")
-        return read_lock(lock) if lock else None
+        return parse_operation_lock(lock) if lock else None
 
-    def _backup(self) -> dict[str, Any]:
+    def _raw_backup_status(self) -> dict[str, Any]:
         backup = self.raw_status().get("backup")
         return backup if isinstance(backup, dict) else {}
 
-    def _head(self) -> _Head:
+    def _header(self) -> _Header:
         return (
             self.api_version,
             self.namespace,
@@ -193,22 +193,22 @@ class CachedCluster(NamedTuple):
         )
 
 
-def _parse_spec(head: _Head, spec: bytes) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
+def _parse_spec(header: _Header, spec: bytes) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
     """Parse the document without its status. Return it, or None and its problems."""
     try:
-        document = parse_cluster(_document(head, spec), strict=False)
+        document = parse_cluster(_build_document(header, spec), strict=False)
     except DocumentError as error:
         return None, error.problems
     problems = job_problems(document)
     return (None, problems) if problems else (document, ())
 
 
-_read_spec = lru_cache(maxsize=DECODED)(_parse_spec)
-_read_small_spec = lru_cache(maxsize=_SMALL_SPECS)(_parse_spec)
+_parse_spec_cached = lru_cache(maxsize=DECODE_CACHE_SIZE)(_parse_spec)
+_parse_small_spec_cached = lru_cache(maxsize=_SMALL_SPEC_CACHE_SIZE)(_parse_spec)
 
 
-def _document(head: _Head, spec: bytes) -> dict[str, Any]:
-    api_version, namespace, name, uid, generation, annotations, plain_http = head
+def _build_document(header: _Header, spec: bytes) -> dict[str, Any]:
+    api_version, namespace, name, uid, generation, annotations, plain_http = header
     metadata = {"name": name, "namespace": namespace, "uid": uid, "generation": generation}
     return {
         "apiVersion": api_version,
@@ -224,7 +224,7 @@ def decode_object(encoded: bytes) -> dict[str, Any]:
     return value if isinstance(value, dict) else {}
 
 
-def is_newer(version: str, cached: str) -> bool:
+def is_newer_version(version: str, cached: str) -> bool:
     """Return whether a resourceVersion is newer than the cached one.
 
     Watch events may be older than the responses to our own writes. Versions are compared as numbers, which
@@ -242,14 +242,14 @@ def read_backup_status(backup: Mapping[str, Any]) -> BackupStatus:
         return msgspec.convert(present, BackupStatus)
     except msgspec.ValidationError:
         valid = {}
-        for field in _FIELDS:
+        for field in _STATUS_FIELDS:
             name = field.encode_name
-            if name in present and _fits(name, present[name]):
+            if name in present and _is_valid_field(name, present[name]):
                 valid[name] = present[name]
         return msgspec.convert(valid, BackupStatus)
 
 
-def _fits(name: str, value: object) -> bool:
+def _is_valid_field(name: str, value: object) -> bool:
     try:
         msgspec.convert({name: value}, BackupStatus)
     except msgspec.ValidationError:
@@ -257,7 +257,7 @@ def _fits(name: str, value: object) -> bool:
     return True
 
 
-def in_force(documents: Collection[CachedCluster]) -> CachedCluster:
+def merge_twins(documents: Collection[CachedCluster]) -> CachedCluster:
     """Return the document that takes effect among same-named documents of both API groups.
 
     It inherits its twin's restore hold. Until the manager has written its status, it also inherits the twin's
@@ -265,18 +265,18 @@ def in_force(documents: Collection[CachedCluster]) -> CachedCluster:
     """
     if len(documents) == 1:
         return next(iter(documents))
-    twin, chosen = sorted(documents, key=_rank)
+    twin, chosen = sorted(documents, key=_twin_priority)
     chosen = chosen._replace(twin=twin.api_version, hold=chosen.hold or twin.hold)
-    if twin.is_remembered and not chosen.is_remembered:
-        return chosen._replace(newer_memory=memory_of(chosen.uid, twin.read_status()))
+    if twin.has_manager_status and not chosen.has_manager_status:
+        return chosen._replace(state_override=encode_saved_state(chosen.uid, twin.read_status()))
     return chosen
 
 
-def _rank(cached: CachedCluster) -> tuple[bool, bool, bool, int]:
+def _twin_priority(cached: CachedCluster) -> tuple[bool, bool, bool, int]:
     """Return the sort key for twins. The document with the greater key takes effect."""
     spec = decode_object(cached.spec)
     lock = cached.read_lock()
-    has_active_run = lock is not None and (lock.holder == LOCK_HOLDER or bool(restore_holding(lock)))
+    has_active_run = lock is not None and (lock.holder == LOCK_HOLDER or bool(restore_name_from_lock(lock)))
     has_backup_spec = bool(spec.get("backup"))
     has_known_servers = bool(spec.get("connection") or cached.raw_status().get("phase"))
     group_index = API_VERSIONS.index(cached.api_version)  # the newer group is last

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from bao_backup.adapters.kubernetes.api.client import (
     CLUSTER_KINDS,
-    DEFINITIONS,
+    CUSTOM_RESOURCE_DEFINITIONS,
     DEPLOYMENTS,
     JOBS,
     LEASES,
@@ -20,48 +20,53 @@ from bao_backup.adapters.kubernetes.api.client import (
     Kind,
     KubernetesApi,
 )
-from bao_backup.adapters.kubernetes.api.objects import APP_NAME, OURS
-from bao_backup.adapters.kubernetes.crds.crds import crds
-from bao_backup.adapters.kubernetes.crds.schema import KEPT
-from bao_backup.core.check.installation import Definition, ForeignPolicy
+from bao_backup.adapters.kubernetes.api.objects import APP_NAME, MANAGER_NAME
+from bao_backup.adapters.kubernetes.crds.crds import build_crds
+from bao_backup.adapters.kubernetes.crds.schema import PRESERVE_UNKNOWN_FIELDS
+from bao_backup.core.check.installation import InstalledCrd, ThirdPartyPolicy
 
-_ADMISSION = "admissionregistration.k8s.io/v1"
-_POLICIES = (_ADMISSION, "validatingadmissionpolicies")
-_BINDINGS = (_ADMISSION, "validatingadmissionpolicybindings")
-_WEBHOOKS = ((_ADMISSION, "validatingwebhookconfigurations"), (_ADMISSION, "mutatingwebhookconfigurations"))
+_ADMISSION_API_VERSION = "admissionregistration.k8s.io/v1"
+_POLICIES = (_ADMISSION_API_VERSION, "validatingadmissionpolicies")
+_BINDINGS = (_ADMISSION_API_VERSION, "validatingadmissionpolicybindings")
+_WEBHOOKS = (
+    (_ADMISSION_API_VERSION, "validatingwebhookconfigurations"),
+    (_ADMISSION_API_VERSION, "mutatingwebhookconfigurations"),
+)
 #: Excludes the operator's provisioner, which takes no backups.
-_CONTROLLERS = f"{APP_NAME}=openbao-operator,app.kubernetes.io/component!=provisioner"
+_OPERATOR_SELECTOR = f"{APP_NAME}=openbao-operator,app.kubernetes.io/component!=provisioner"
 #: The kinds that a manager writes.
-_WRITTEN = (*CLUSTER_KINDS, *RESTORE_KINDS, JOBS, SERVICE_ACCOUNTS, NETWORK_POLICIES, LEASES)
+_WRITTEN_KINDS = (*CLUSTER_KINDS, *RESTORE_KINDS, JOBS, SERVICE_ACCOUNTS, NETWORK_POLICIES, LEASES)
 
 
-async def read_definition(api: KubernetesApi, kind: Kind) -> Definition:
+async def inspect_crd(api: KubernetesApi, kind: Kind) -> InstalledCrd:
     """Fetch the installed CRD of a served kind, and list the spec fields of ours that it would prune."""
     api_version, plural = kind
     group, _, version = api_version.partition("/")
-    installed = await api.get(DEFINITIONS, "", f"{plural}.{group}")
-    dropped = _dropped(_spec_of(crds()[plural], version), _spec_of(installed, version), "spec")
-    return Definition(name=f"{plural}.{group}", dropped=tuple(dropped))
+    installed = await api.get(CUSTOM_RESOURCE_DEFINITIONS, "", f"{plural}.{group}")
+    dropped = _pruned_paths(
+        _spec_schema(build_crds()[plural], version), _spec_schema(installed, version), "spec"
+    )
+    return InstalledCrd(name=f"{plural}.{group}", dropped=tuple(dropped))
 
 
-def _spec_of(crd: Json, version: str) -> Json:
+def _spec_schema(crd: Json, version: str) -> Json:
     schema = next(entry for entry in crd["spec"]["versions"] if entry["name"] == version)["schema"]
     root = schema["openAPIV3Schema"]
     spec: Json = root.get("properties", {}).get("spec", root)
     return spec
 
 
-def _dropped(ours: Json, installed: Json, path: str) -> Iterator[str]:
+def _pruned_paths(expected: Json, installed: Json, path: str) -> Iterator[str]:
     """Yield the path of each field in the `expected` schema that the `installed` schema would prune."""
     installed_fields = installed.get("properties", {})
-    for name, schema in ours.get("properties", {}).items():
+    for name, schema in expected.get("properties", {}).items():
         if name in installed_fields:
-            yield from _dropped(schema, installed_fields[name], f"{path}.{name}")
-        elif not installed.get(KEPT):
+            yield from _pruned_paths(schema, installed_fields[name], f"{path}.{name}")
+        elif not installed.get(PRESERVE_UNKNOWN_FIELDS):
             yield f"{path}.{name}"
 
 
-async def foreign_policies(api: KubernetesApi) -> list[ForeignPolicy]:
+async def list_foreign_policies(api: KubernetesApi) -> list[ThirdPartyPolicy]:
     """List the third-party webhooks and bound admission policies that match what a manager writes.
 
     Their selectors are not evaluated.
@@ -69,10 +74,10 @@ async def foreign_policies(api: KubernetesApi) -> list[ForeignPolicy]:
     policies = []
     if await api.serves(_POLICIES):
         bound_names = {binding["spec"].get("policyName") async for binding in api.list(_BINDINGS)}
-        async for policy in api.list(_POLICIES, labelSelector=f"{APP_NAME}!={OURS}"):
+        async for policy in api.list(_POLICIES, labelSelector=f"{APP_NAME}!={MANAGER_NAME}"):
             name = policy["metadata"]["name"]
             spec = policy["spec"]
-            resources = _seen_by(spec["matchConstraints"].get("resourceRules") or ())
+            resources = _matched_resources(spec["matchConstraints"].get("resourceRules") or ())
             if resources and name in bound_names:
                 expressions = (
                     entry["expression"]
@@ -83,24 +88,24 @@ async def foreign_policies(api: KubernetesApi) -> list[ForeignPolicy]:
                     "authorizer." in text for text in expressions
                 )
                 policies.append(
-                    ForeignPolicy(name=name, resources=resources, asks_for_rights=uses_authorizer)
+                    ThirdPartyPolicy(name=name, resources=resources, checks_permissions=uses_authorizer)
                 )
     for kind in _WEBHOOKS:
         async for webhooks in api.list(kind):
             rules = [rule for hook in webhooks.get("webhooks") or () for rule in hook.get("rules") or ()]
-            if resources := _seen_by(rules):
+            if resources := _matched_resources(rules):
                 policies.append(
-                    ForeignPolicy(name=f"the webhook {webhooks['metadata']['name']}", resources=resources)
+                    ThirdPartyPolicy(name=f"the webhook {webhooks['metadata']['name']}", resources=resources)
                 )
     return policies
 
 
-def _seen_by(rules: Iterable[Json]) -> tuple[str, ...]:
+def _matched_resources(rules: Iterable[Json]) -> tuple[str, ...]:
     """Return the plural names of the resources that a manager writes and that any of the rules match."""
     matched: set[str] = set()
     for rule in rules:
         groups = set(rule.get("apiGroups", ()))
-        for api_version, plural in _WRITTEN:
+        for api_version, plural in _WRITTEN_KINDS:
             group = api_version.rpartition("/")[0]
             if "*" not in groups and group not in groups:
                 continue
@@ -110,10 +115,10 @@ def _seen_by(rules: Iterable[Json]) -> tuple[str, ...]:
     return tuple(sorted(matched))
 
 
-async def running_operators(api: KubernetesApi) -> list[str]:
+async def list_running_operators(api: KubernetesApi) -> list[str]:
     """List the OpenBao operator's Deployments that have replicas, as "NAMESPACE/NAME"."""
     return [
         f"{deployment['metadata']['namespace']}/{deployment['metadata']['name']}"
-        async for deployment in api.list(DEPLOYMENTS, labelSelector=_CONTROLLERS)
+        async for deployment in api.list(DEPLOYMENTS, labelSelector=_OPERATOR_SELECTOR)
         if deployment["spec"].get("replicas", 1)
     ]

@@ -9,21 +9,21 @@ from bao_backup.adapters.kubernetes.api.client import Json
 from bao_backup.adapters.kubernetes.api.objects import (
     BACKUP_COMPONENT,
     BACKUP_TYPE,
-    CLUSTER,
+    CLUSTER_LABEL,
     CLUSTER_UID,
     COMPONENT,
-    RECORDED,
+    RECORDED_ANNOTATION,
     RESTORE_COMPONENT,
     RESTORE_UID,
     UPGRADE_COMPONENT,
     label_value,
 )
-from bao_backup.adapters.kubernetes.cache.cluster import is_newer
-from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_ours
+from bao_backup.adapters.kubernetes.cache.cluster import is_newer_version
+from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_managed
 from bao_backup.core.catalog.names import Task
 
 #: Selects the Jobs of backups and restores of any manager.
-SELECTOR = f"{COMPONENT} in ({BACKUP_COMPONENT},{RESTORE_COMPONENT},{UPGRADE_COMPONENT})"
+JOB_SELECTOR = f"{COMPONENT} in ({BACKUP_COMPONENT},{RESTORE_COMPONENT},{UPGRADE_COMPONENT})"
 
 
 class JobCache:
@@ -32,36 +32,36 @@ class JobCache:
     def __init__(self) -> None:
         self._jobs: dict[tuple[str, str], dict[str, Json]] = {}
         #: Maps each Job's namespace and name to its cluster's key in `_jobs`.
-        self._places: dict[tuple[str, str], tuple[str, str]] = {}
+        self._cluster_keys: dict[tuple[str, str], tuple[str, str]] = {}
 
-    def take(self, body: Mapping[str, Any]) -> bool:
+    def store(self, body: Mapping[str, Any]) -> bool:
         """Store the Job if it is newer than the cached version. Return whether it was stored."""
         metadata = body["metadata"]
-        cluster_key = _place(metadata)
+        cluster_key = _cluster_key(metadata)
         jobs = self._jobs.setdefault(cluster_key, {})
         cached = jobs.get(metadata["name"])
         # Versions increase across all objects of a kind: a Job that was created again is newer.
-        if cached is not None and not is_newer(
+        if cached is not None and not is_newer_version(
             metadata["resourceVersion"], cached["metadata"]["resourceVersion"]
         ):
             return False
-        jobs[metadata["name"]] = _small(body)
-        self._places[metadata["namespace"], metadata["name"]] = cluster_key
+        jobs[metadata["name"]] = _trim_job(body)
+        self._cluster_keys[metadata["namespace"], metadata["name"]] = cluster_key
         return True
 
-    def drop(self, body: Mapping[str, Any]) -> None:
+    def remove(self, body: Mapping[str, Any]) -> None:
         """Remove a deleted Job."""
         metadata = body["metadata"]
-        cluster_key = _place(metadata)
+        cluster_key = _cluster_key(metadata)
         jobs = self._jobs.get(cluster_key, {})
         cached = jobs.get(metadata["name"])
         if cached is not None and cached["metadata"]["uid"] == metadata["uid"]:
             del jobs[metadata["name"]]
-            self._places.pop((metadata["namespace"], metadata["name"]), None)
+            self._cluster_keys.pop((metadata["namespace"], metadata["name"]), None)
             if not jobs:
                 del self._jobs[cluster_key]
 
-    def of(self, namespace: str, cluster: str) -> list[Json]:
+    def for_cluster(self, namespace: str, cluster: str) -> list[Json]:
         """Return the Jobs of the named cluster."""
         return list(self._jobs.get((namespace, label_value(cluster)), {}).values())
 
@@ -69,9 +69,9 @@ class JobCache:
         """Return the named Job if it belongs to this cluster."""
         return self._jobs.get((namespace, label_value(cluster)), {}).get(name)
 
-    def named(self, namespace: str, name: str) -> Json | None:
+    def find_by_name(self, namespace: str, name: str) -> Json | None:
         """Return the named Job, whichever cluster it belongs to."""
-        cluster_key = self._places.get((namespace, name))
+        cluster_key = self._cluster_keys.get((namespace, name))
         return self._jobs.get(cluster_key, {}).get(name) if cluster_key is not None else None
 
     def all(self) -> Iterator[Json]:
@@ -83,7 +83,7 @@ class JobCache:
 def cluster_uid(job: Mapping[str, Any]) -> str:
     """Return the uid of the Job's cluster; empty for Jobs of other managers."""
     uid: str = (job["metadata"].get("annotations") or {}).get(CLUSTER_UID, "")
-    return uid if is_ours(job) else ""
+    return uid if is_managed(job) else ""
 
 
 def is_watched(job: Mapping[str, Any]) -> bool:
@@ -92,33 +92,37 @@ def is_watched(job: Mapping[str, Any]) -> bool:
     return component in {BACKUP_COMPONENT, RESTORE_COMPONENT, UPGRADE_COMPONENT}
 
 
-def restores(job: Mapping[str, Any]) -> bool:
+def is_restore_job(job: Mapping[str, Any]) -> bool:
     """Return whether the Job is a restore, of any manager."""
     return (job["metadata"].get("labels") or {}).get(COMPONENT) == RESTORE_COMPONENT
 
 
-def is_task(job: Mapping[str, Any]) -> bool:
+def is_task_job(job: Mapping[str, Any]) -> bool:
     """Return whether the Job is one of our tasks, such as a check. Its component is that of a backup."""
-    return is_ours(job) and (job["metadata"].get("labels") or {}).get(BACKUP_TYPE) in set(Task)
+    return is_managed(job) and (job["metadata"].get("labels") or {}).get(BACKUP_TYPE) in set(Task)
 
 
-def backs_up(job: Mapping[str, Any]) -> bool:
+def is_backup_job(job: Mapping[str, Any]) -> bool:
     """Return whether the Job is a backup, of any manager."""
-    return not restores(job) and not is_task(job)
+    return not is_restore_job(job) and not is_task_job(job)
 
 
 def restore_uid(job: Mapping[str, Any]) -> str:
     """Return the uid of the Job's restore; empty unless it is one of our restore Jobs."""
     uid: str = (job["metadata"].get("annotations") or {}).get(RESTORE_UID, "")
-    return uid if is_ours(job) and restores(job) else ""
+    return uid if is_managed(job) and is_restore_job(job) else ""
 
 
-def is_forgotten(job: Mapping[str, Any]) -> bool:
+def is_recorded(job: Mapping[str, Any]) -> bool:
     """Return whether the Job's result is recorded in the status.
 
     Only the annotation shows this. A TTL does not, since others may have set one.
     """
-    return is_ours(job) and is_finished(job) and RECORDED in (job["metadata"].get("annotations") or {})
+    return (
+        is_managed(job)
+        and is_finished(job)
+        and RECORDED_ANNOTATION in (job["metadata"].get("annotations") or {})
+    )
 
 
 def finished_at(job: Mapping[str, Any]) -> str:
@@ -127,13 +131,13 @@ def finished_at(job: Mapping[str, Any]) -> str:
     return max((condition.get("lastTransitionTime") or "" for condition in conditions), default="")
 
 
-def _place(metadata: Mapping[str, Any]) -> tuple[str, str]:
-    return metadata["namespace"], (metadata.get("labels") or {}).get(CLUSTER, "")
+def _cluster_key(metadata: Mapping[str, Any]) -> tuple[str, str]:
+    return metadata["namespace"], (metadata.get("labels") or {}).get(CLUSTER_LABEL, "")
 
 
-def _small(body: Mapping[str, Any]) -> Json:
+def _trim_job(body: Mapping[str, Any]) -> Json:
     """Return the Job without the fields that are never read. A recorded Job keeps little but metadata."""
-    if is_forgotten(body):
+    if is_recorded(body):
         kept_fields = ("name", "namespace", "uid", "resourceVersion", "labels", "annotations")
         spec = {"ttlSecondsAfterFinished": body["spec"].get("ttlSecondsAfterFinished")}
         metadata = {name: body["metadata"][name] for name in kept_fields if name in body["metadata"]}

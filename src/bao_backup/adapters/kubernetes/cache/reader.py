@@ -16,15 +16,20 @@ from bao_backup.adapters.kubernetes.api.client import (
     Kind,
     KubernetesApi,
 )
-from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, in_force
+from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, merge_twins
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
-from bao_backup.adapters.kubernetes.cache.state_lease import MEMORY_SELECTOR, Memory, lease_name, with_memory
-from bao_backup.adapters.kubernetes.job_outcome.reasons import quoted
+from bao_backup.adapters.kubernetes.cache.state_lease import (
+    STATE_LEASE_SELECTOR,
+    StateLease,
+    state_lease_name,
+    with_lease_state,
+)
+from bao_backup.adapters.kubernetes.job_outcome.reasons import sanitize_message
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
 from bao_backup.core.reconcile.backup.conditions import STORE_VERIFIED
 
 #: The manager writes the annotation after the status, within this time.
-ANNOTATED_WITHIN = timedelta(minutes=1)
+MAX_ANNOTATION_DELAY = timedelta(minutes=1)
 
 
 async def served_groups(api: KubernetesApi) -> tuple[str, ...]:
@@ -39,21 +44,21 @@ async def find_cluster(api: KubernetesApi, namespace: str, name: str) -> CachedC
         yield await api.get(kind, namespace, name)
 
     documents = []
-    for body in await _of_both_groups(api, CLUSTER_KINDS, get):
-        cached = CachedCluster.of(body)
+    for body in await _read_all_groups(api, CLUSTER_KINDS, get):
+        cached = CachedCluster.from_json(body)
         lease = None
-        if cached.needs_memory:
+        if cached.needs_saved_state:
             try:
-                lease = Memory.of(await api.get(LEASES, namespace, lease_name(cached.uid)))
+                lease = StateLease.from_json(await api.get(LEASES, namespace, state_lease_name(cached.uid)))
             except KubernetesMissingError:
                 pass  # no manager has written it yet
             except KubernetesDeniedError as error:
-                _require_annotations([cached], error)
-        documents.append(with_memory(cached, lease))
-    return _as_managed(documents)
+                _require_fresh_annotations([cached], error)
+        documents.append(with_lease_state(cached, lease))
+    return _effective_cluster(documents)
 
 
-async def find_named(api: KubernetesApi, cluster: str, warn: Callable[[str], None]) -> CachedCluster:
+async def resolve_cluster(api: KubernetesApi, cluster: str, warn: Callable[[str], None]) -> CachedCluster:
     """Fetch the cluster [NAMESPACE/]NAME.
 
     A bare name is looked up in `default`, then in the context's namespace; `warn` is called if it exists in
@@ -74,33 +79,35 @@ async def find_named(api: KubernetesApi, cluster: str, warn: Callable[[str], Non
 
 async def list_clusters(api: KubernetesApi, namespace: str = "") -> list[CachedCluster]:
     """List the clusters in the namespace ("" for all namespaces), with twins merged."""
-    return [cached for cached, _ in await list_with_creation(api, namespace)]
+    return [cached for cached, _ in await list_clusters_with_creation_time(api, namespace)]
 
 
-async def list_with_creation(api: KubernetesApi, namespace: str) -> list[tuple[CachedCluster, datetime]]:
+async def list_clusters_with_creation_time(
+    api: KubernetesApi, namespace: str
+) -> list[tuple[CachedCluster, datetime]]:
     """Like `list_clusters`, but pair each cluster with its creation time."""
-    bodies = await _of_both_groups(api, CLUSTER_KINDS, lambda kind: api.list(kind, namespace))
+    bodies = await _read_all_groups(api, CLUSTER_KINDS, lambda kind: api.list(kind, namespace))
     created = {body["metadata"]["uid"]: body["metadata"]["creationTimestamp"] for body in bodies}
-    documents = [CachedCluster.of(body) for body in bodies]
-    leases: dict[str, Memory] = {}
-    if incomplete := [cached for cached in documents if cached.needs_memory]:
+    documents = [CachedCluster.from_json(body) for body in bodies]
+    leases: dict[str, StateLease] = {}
+    if incomplete := [cached for cached in documents if cached.needs_saved_state]:
         try:
-            async for body in api.list(LEASES, namespace, labelSelector=MEMORY_SELECTOR):
-                lease = Memory.of(body)
-                leases[lease.uid] = lease
+            async for body in api.list(LEASES, namespace, labelSelector=STATE_LEASE_SELECTOR):
+                lease = StateLease.from_json(body)
+                leases[lease.cluster_uid] = lease
         except KubernetesDeniedError as error:
-            _require_annotations(incomplete, error)
+            _require_fresh_annotations(incomplete, error)
     by_name: defaultdict[tuple[str, str], list[CachedCluster]] = defaultdict(list)
     for cached in documents:
-        by_name[cached.namespace, cached.name].append(with_memory(cached, leases.get(cached.uid)))
-    clusters = (_as_managed(twins) for twins in by_name.values())
+        by_name[cached.namespace, cached.name].append(with_lease_state(cached, leases.get(cached.uid)))
+    clusters = (_effective_cluster(twins) for twins in by_name.values())
     return [(cluster, datetime.fromisoformat(created[cluster.uid])) for cluster in clusters]
 
 
 async def list_restores(api: KubernetesApi, namespace: str = "") -> list[CachedRestore]:
     """List the restores in the namespace ("" for all namespaces)."""
-    bodies = await _of_both_groups(api, RESTORE_KINDS, lambda kind: api.list(kind, namespace))
-    return [CachedRestore.of(body) for body in bodies]
+    bodies = await _read_all_groups(api, RESTORE_KINDS, lambda kind: api.list(kind, namespace))
+    return [CachedRestore.from_json(body) for body in bodies]
 
 
 async def describe_run(api: KubernetesApi, namespace: str, job: str) -> str:
@@ -117,7 +124,9 @@ async def describe_run(api: KubernetesApi, namespace: str, job: str) -> str:
             conditions = pod["status"].get("conditions", ())
             reasons = (entry.get("reason") for entry in (*waiting_states, *conditions))
             return f"its pod has not started ({next(filter(None, reasons), 'Pending')})"
-        return quoted(await api.last_log_line(namespace, pod["metadata"]["name"])) or "it has started"
+        return (
+            sanitize_message(await api.last_log_line(namespace, pod["metadata"]["name"])) or "it has started"
+        )
     except KubernetesError:
         return (
             "it is running, or waiting for a leader (for example, at a sealed server); to see which, run "
@@ -125,16 +134,16 @@ async def describe_run(api: KubernetesApi, namespace: str, job: str) -> str:
         )
 
 
-def _as_managed(documents: list[CachedCluster]) -> CachedCluster:
+def _effective_cluster(documents: list[CachedCluster]) -> CachedCluster:
     """Merge the twins, and allow plain HTTP if the manager did.
 
     Commands do not have the allowlist, but the manager's `StoreVerified` warning shows what it accepted.
     """
-    cached = in_force(documents)
+    cached = merge_twins(documents)
     return cached._replace(plain_http=("*",)) if cached.read_status().condition(STORE_VERIFIED) else cached
 
 
-async def _of_both_groups(
+async def _read_all_groups(
     api: KubernetesApi, kinds: Sequence[Kind], read: Callable[[Kind], AsyncIterator[Json]]
 ) -> list[Json]:
     """Read the objects of all installed kinds. A denial is ignored if another API group has objects."""
@@ -143,7 +152,7 @@ async def _of_both_groups(
     missing: list[KubernetesError] = []
     for kind in kinds:
         try:
-            async with api.if_served(kind):
+            async with api.detect_missing_crd(kind):
                 objects += [body async for body in read(kind)]
         except KubernetesDeniedError as error:
             denied.append(error)
@@ -154,14 +163,14 @@ async def _of_both_groups(
     return objects
 
 
-def _require_annotations(clusters: Iterable[CachedCluster], denied: KubernetesDeniedError) -> None:
+def _require_fresh_annotations(clusters: Iterable[CachedCluster], denied: KubernetesDeniedError) -> None:
     """Raise KubernetesDeniedError if any cluster's state annotation is stale.
 
     Without permission to read Leases the annotation is used instead, but a policy may have blocked its
     update.
     """
     for cached in clusters:
-        if cached.annotation_lacks_run(datetime.now(UTC) - ANNOTATED_WITHIN):
+        if cached.is_state_annotation_stale(datetime.now(UTC) - MAX_ANNOTATION_DELAY):
             raise KubernetesDeniedError(
                 f"read the status of {cached.namespace}/{cached.name}",
                 f"part of the status is stored in a Lease: {denied.why}",

@@ -9,8 +9,8 @@ from typing import Any, NamedTuple, Self
 import msgspec
 
 from bao_backup.adapters.kubernetes.api.client import RESTORES, Kind
-from bao_backup.adapters.kubernetes.api.objects import LONG_AGO
-from bao_backup.adapters.kubernetes.cache.cluster import decode_object, is_newer
+from bao_backup.adapters.kubernetes.api.objects import EPOCH
+from bao_backup.adapters.kubernetes.cache.cluster import decode_object, is_newer_version
 from bao_backup.core.admission.allowlist import with_plain_http
 from bao_backup.core.documents.api_groups import API_VERSIONS
 from bao_backup.core.documents.restore import (
@@ -18,13 +18,13 @@ from bao_backup.core.documents.restore import (
     RestoreStatus,
     cluster_under_restore,
     parse_restore,
-    read_restore_status,
+    parse_restore_status,
 )
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.reconcile.backup.observed import UnfinishedRestore
 
 #: Namespace and name of a cluster.
-Place = tuple[str, str]
+ClusterKey = tuple[str, str]
 
 #: Velero sets this label on each object that it restores.
 RESTORED_BY_VELERO = "velero.io/restore-name"
@@ -41,14 +41,14 @@ class CachedRestore(NamedTuple):
     name: str
     uid: str
     generation: int
-    version: str
+    resource_version: str
     created: datetime
     #: Whether it is being deleted.
-    leaving: bool
+    is_deleting: bool
     #: Whether it was restored from a Kubernetes backup, or migrated from the other API group.
-    copied: bool
+    is_copy: bool
     #: The cluster that it may write to. The name is empty if it is finished or will never begin.
-    place: Place
+    cluster_key: ClusterKey
     spec: bytes
     status: bytes
     api_version: str
@@ -58,7 +58,7 @@ class CachedRestore(NamedTuple):
     initialize_pruned: bool = False
 
     @classmethod
-    def of(cls, body: Mapping[str, Any]) -> Self:
+    def from_json(cls, body: Mapping[str, Any]) -> Self:
         """Create the entry from the API server's object."""
         metadata = body["metadata"]
         created = metadata.get("creationTimestamp")
@@ -67,16 +67,16 @@ class CachedRestore(NamedTuple):
             name=metadata["name"],
             uid=metadata["uid"],
             generation=metadata.get("generation", 0),
-            version=metadata["resourceVersion"],
-            created=datetime.fromisoformat(created) if created else LONG_AGO,
-            leaving=bool(metadata.get("deletionTimestamp")),
-            copied=RESTORED_BY_VELERO in (metadata.get("labels") or {})
+            resource_version=metadata["resourceVersion"],
+            created=datetime.fromisoformat(created) if created else EPOCH,
+            is_deleting=bool(metadata.get("deletionTimestamp")),
+            is_copy=RESTORED_BY_VELERO in (metadata.get("labels") or {})
             or MOVED_BY_OPERATOR in (metadata.get("annotations") or {}),
-            place=(metadata["namespace"], cluster_under_restore(body)),
+            cluster_key=(metadata["namespace"], cluster_under_restore(body)),
             spec=msgspec.json.encode(body.get("spec")),
             status=msgspec.json.encode(body.get("status")),
             api_version=body.get("apiVersion") or RESTORES[0],
-            initialize_pruned=_initializes(_last_applied(metadata)) and not _initializes(body),
+            initialize_pruned=_has_initialize(_decode_last_applied(metadata)) and not _has_initialize(body),
         )
 
     @property
@@ -96,12 +96,12 @@ class CachedRestore(NamedTuple):
 
     def read_status(self) -> RestoreStatus:
         """Parse `status`, ignoring invalid fields."""
-        return read_restore_status(self.raw_status())
+        return parse_restore_status(self.raw_status())
 
     def read_document(self) -> tuple[OpenBaoRestore | None, tuple[Problem, ...]]:
         """Parse the document. Return it, or None and its problems."""
         metadata: dict[str, Any] = {"name": self.name, "namespace": self.namespace, "uid": self.uid}
-        if self.created != LONG_AGO:
+        if self.created != EPOCH:
             metadata["creationTimestamp"] = self.created.isoformat()
         document = {
             "apiVersion": self.api_version,
@@ -116,14 +116,14 @@ class CachedRestore(NamedTuple):
             return None, error.problems
 
 
-def _last_applied(metadata: Mapping[str, Any]) -> object:
+def _decode_last_applied(metadata: Mapping[str, Any]) -> object:
     try:
         return msgspec.json.decode((metadata.get("annotations") or {}).get(LAST_APPLIED, "null"))
     except (msgspec.DecodeError, RecursionError):
         return None  # anybody may write the annotation
 
 
-def _initializes(document: object) -> bool:
+def _has_initialize(document: object) -> bool:
     spec = document.get("spec") if isinstance(document, Mapping) else None
     return isinstance(spec, Mapping) and spec.get("initialize") is True
 
@@ -135,38 +135,38 @@ class RestoreCache:
         self._plain_http = plain_http
         self._restores: dict[str, CachedRestore] = {}
         #: cluster -> its unfinished restores, by uid
-        self._unfinished: dict[Place, dict[str, UnfinishedRestore]] = {}
+        self._unfinished: dict[ClusterKey, dict[str, UnfinishedRestore]] = {}
         #: API version, namespace and name -> uid
         self._uids: dict[tuple[str, str, str], str] = {}
 
-    def take(self, body: Mapping[str, Any]) -> bool:
+    def store(self, body: Mapping[str, Any]) -> bool:
         """Store the object if it is newer than the cached version. Return whether it was stored."""
-        new = CachedRestore.of(body)._replace(plain_http=self._plain_http)
+        new = CachedRestore.from_json(body)._replace(plain_http=self._plain_http)
         old = self._restores.get(new.uid)
-        if old is not None and not is_newer(new.version, old.version):
+        if old is not None and not is_newer_version(new.resource_version, old.resource_version):
             return False
         self._restores[new.uid] = new
         self._uids[new.api_version, new.namespace, new.name] = new.uid
-        if old is None or old.place != new.place:
+        if old is None or old.cluster_key != new.cluster_key:
             if old is not None:
-                self._end(old)
-            _, cluster_name = new.place
+                self._remove_from_unfinished(old)
+            _, cluster_name = new.cluster_key
             if cluster_name:
                 unfinished = UnfinishedRestore(name=new.name, created=new.created)
-                self._unfinished.setdefault(new.place, {})[new.uid] = unfinished
+                self._unfinished.setdefault(new.cluster_key, {})[new.uid] = unfinished
         return True
 
-    def drop(self, uid: str) -> CachedRestore | None:
+    def remove(self, uid: str) -> CachedRestore | None:
         """Remove a deleted restore, and return it."""
         old = self._restores.pop(uid, None)
         if old is not None:
-            self._end(old)
+            self._remove_from_unfinished(old)
             key = (old.api_version, old.namespace, old.name)
             if self._uids.get(key) == uid:
                 del self._uids[key]
         return old
 
-    def repeats_another(self, restore: CachedRestore) -> bool:
+    def is_duplicate(self, restore: CachedRestore) -> bool:
         """Return whether the other API group has an earlier restore of this name.
 
         The older group wins ties.
@@ -180,13 +180,13 @@ class RestoreCache:
         """Return the restore with this uid, or None."""
         return self._restores.get(uid)
 
-    def of(self, place: Place) -> tuple[UnfinishedRestore, ...]:
+    def unfinished(self, cluster_key: ClusterKey) -> tuple[UnfinishedRestore, ...]:
         """Return the cluster's unfinished restores."""
-        return tuple(self._unfinished.get(place, {}).values())
+        return tuple(self._unfinished.get(cluster_key, {}).values())
 
-    def uids_of(self, place: Place) -> tuple[str, ...]:
+    def unfinished_uids(self, cluster_key: ClusterKey) -> tuple[str, ...]:
         """Return the uids of the cluster's unfinished restores."""
-        return tuple(self._unfinished.get(place, {}))
+        return tuple(self._unfinished.get(cluster_key, {}))
 
     def uids(self) -> set[str]:
         """Return the uids of all restores."""
@@ -196,8 +196,8 @@ class RestoreCache:
         """Return all restores, including finished ones."""
         return list(self._restores.values())
 
-    def _end(self, old: CachedRestore) -> None:
-        unfinished = self._unfinished.get(old.place, {})
-        unfinished.pop(old.uid, None)
+    def _remove_from_unfinished(self, restore: CachedRestore) -> None:
+        unfinished = self._unfinished.get(restore.cluster_key, {})
+        unfinished.pop(restore.uid, None)
         if not unfinished:
-            self._unfinished.pop(old.place, None)
+            self._unfinished.pop(restore.cluster_key, None)

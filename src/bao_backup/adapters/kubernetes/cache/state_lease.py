@@ -11,71 +11,78 @@ from typing import Any, NamedTuple, Self
 
 from bao_backup.adapters.kubernetes.api.client import Json
 from bao_backup.adapters.kubernetes.api.objects import (
-    CLUSTER,
+    CLUSTER_LABEL,
     MANAGED_BY,
-    MEMORY,
-    MEMORY_REPLACES,
-    OUR_MEMORY,
+    STATE_ANNOTATION,
+    STATE_MANAGER_NAME,
+    STATE_REPLACES_ANNOTATION,
     label_value,
 )
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 
 #: Selects state Leases, but not leader election Leases.
-MEMORY_SELECTOR = f"{MANAGED_BY}={OUR_MEMORY}"
+STATE_LEASE_SELECTOR = f"{MANAGED_BY}={STATE_MANAGER_NAME}"
 
 
-class Memory(NamedTuple):
+class StateLease(NamedTuple):
     """The cache entry for one cluster's state Lease."""
 
-    uid: str
-    version: str
-    text: str
+    cluster_uid: str
+    resource_version: str
+    state: str
     #: The digest of the document's annotation when the Lease was written.
-    replaces: str
+    replaced_digest: str
 
     @classmethod
-    def of(cls, body: Mapping[str, Any]) -> Self:
+    def from_json(cls, body: Mapping[str, Any]) -> Self:
         """Create the entry from the API server's object."""
         metadata = body["metadata"]
         annotations = metadata.get("annotations") or {}
-        uid = metadata["name"].removeprefix(lease_name(""))
+        uid = metadata["name"].removeprefix(state_lease_name(""))
         return cls(
             uid,
             metadata["resourceVersion"],
-            annotations.get(MEMORY, ""),
-            annotations.get(MEMORY_REPLACES, ""),
+            annotations.get(STATE_ANNOTATION, ""),
+            annotations.get(STATE_REPLACES_ANNOTATION, ""),
         )
 
 
-def lease_name(uid: str) -> str:
+def state_lease_name(uid: str) -> str:
     """Return the name of the state Lease for the cluster with this uid."""
-    return f"{OUR_MEMORY}-{uid}"
+    return f"{STATE_MANAGER_NAME}-{uid}"
 
 
-def lease_of(cached: CachedCluster, text: str) -> Json:
+def build_state_lease(cached: CachedCluster, state: str) -> Json:
     """Build the manifest of the cluster's state Lease, which is garbage-collected with the cluster."""
     owner = {"apiVersion": cached.api_version, "kind": "OpenBaoCluster", "name": cached.name}
     return {
         "apiVersion": "coordination.k8s.io/v1",
         "kind": "Lease",
         "metadata": {
-            "name": lease_name(cached.uid),
+            "name": state_lease_name(cached.uid),
             "namespace": cached.namespace,
-            "labels": {MANAGED_BY: OUR_MEMORY, CLUSTER: label_value(cached.name)},
-            "annotations": {MEMORY: text, MEMORY_REPLACES: _digest(cached.memory)},
+            "labels": {MANAGED_BY: STATE_MANAGER_NAME, CLUSTER_LABEL: label_value(cached.name)},
+            "annotations": {
+                STATE_ANNOTATION: state,
+                STATE_REPLACES_ANNOTATION: _digest(cached.state_annotation),
+            },
             "ownerReferences": [owner | {"uid": cached.uid}],
         },
     }
 
 
-def with_memory(cached: CachedCluster, memory: Memory | None) -> CachedCluster:
+def with_lease_state(cached: CachedCluster, lease: StateLease | None) -> CachedCluster:
     """Return the cluster with the state from its Lease, unless its own annotation is newer.
 
     An older release, or a manager without permission to write Leases, writes only the annotation.
     """
-    if memory is None or (cached.uid in cached.memory and _digest(cached.memory) != memory.replaces):
-        return cached._replace(newer_memory=None)
-    return cached._replace(newer_memory=cached.memory if memory.text == cached.memory else memory.text)
+    if lease is None or (
+        cached.uid in cached.state_annotation and _digest(cached.state_annotation) != lease.replaced_digest
+    ):
+        return cached._replace(state_override=None)
+    return cached._replace(
+        state_override=cached.state_annotation if lease.state == cached.state_annotation else lease.state
+    )
 
 
 def _digest(text: str) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from bao_backup.adapters.kubernetes.crds.schema import Schema, first_words, schema_of
+from bao_backup.adapters.kubernetes.crds.schema import Schema, build_schema, docstring_summary
 from bao_backup.core.documents.cluster import (
     API_VERSION,
     CLUSTER_KIND,
@@ -22,62 +22,66 @@ from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.values import Value
 
 GROUP, VERSION = API_VERSION.split("/")
-_HEAD = "# Generated from the structs that parse the document, by `make manifests`: do not edit.\n"
+_YAML_HEADER = "# Generated from the structs that parse the document, by `make manifests`: do not edit.\n"
 
 
-def crds() -> dict[str, dict[str, Any]]:
+def build_crds() -> dict[str, dict[str, Any]]:
     """Build both CRDs, keyed by their plural name."""
     return {"openbaoclusters": cluster_crd(), "openbaorestores": restore_crd()}
 
 
 def cluster_crd() -> dict[str, Any]:
     """Build the CRD `OpenBaoCluster`."""
-    status = schema_of(ClusterStatus, of_status=True)
-    status["properties"]["backup"] = schema_of(BackupStatus, of_status=True)
+    status = build_schema(ClusterStatus, is_status=True)
+    status["properties"]["backup"] = build_schema(BackupStatus, is_status=True)
     status["properties"]["conditions"] = status["properties"]["backup"]["properties"]["conditions"]
     columns = [
-        _column("Phase", "string", ".status.phase"),
-        _column("Schedule", "string", ".spec.backup.schedule"),
-        _column("Last Backup", "date", ".status.backup.lastBackupTime"),
-        _column("Failures", "integer", ".status.backup.consecutiveFailures"),
+        _printer_column("Phase", "string", ".status.phase"),
+        _printer_column("Schedule", "string", ".spec.backup.schedule"),
+        _printer_column("Last Backup", "date", ".status.backup.lastBackupTime"),
+        _printer_column("Failures", "integer", ".status.backup.consecutiveFailures"),
         # Not of type "date": kubectl cannot show a date in the future.
-        _column("Next", "string", ".status.backup.nextScheduledBackup"),
-        _column("Age", "date", ".metadata.creationTimestamp"),
+        _printer_column("Next", "string", ".status.backup.nextScheduledBackup"),
+        _printer_column("Age", "date", ".metadata.creationTimestamp"),
         # These follow Age, because scripts may read the columns above by position.
-        _column("Ready", "string", f"{_READY}.status"),
-        _column("Reason", "string", f"{_READY}.reason"),
-        _column("Backup Ready", "string", _REASON, wide=True),
-        _column("Last Key", "string", ".status.backup.lastBackupName", wide=True),
+        _printer_column("Ready", "string", f"{_READY_PATH}.status"),
+        _printer_column("Reason", "string", f"{_READY_PATH}.reason"),
+        _printer_column("Backup Ready", "string", _BACKUP_READY_REASON_PATH, wide=True),
+        _printer_column("Last Key", "string", ".status.backup.lastBackupName", wide=True),
     ]
-    spec = schema_of(ClusterSpec)
-    return _crd(CLUSTER_KIND, ["bao", "baoc"], _document(OpenBaoCluster, spec, status), columns)
+    spec = build_schema(ClusterSpec)
+    return _build_crd(CLUSTER_KIND, ["bao", "baoc"], _root_schema(OpenBaoCluster, spec, status), columns)
 
 
 def restore_crd() -> dict[str, Any]:
     """Build the CRD `OpenBaoRestore`."""
     columns = [
-        _column("Cluster", "string", ".spec.cluster"),
-        _column("Phase", "string", ".status.phase"),
-        _column("Age", "date", ".metadata.creationTimestamp"),
-        _column("Message", "string", ".status.message", wide=True),
+        _printer_column("Cluster", "string", ".spec.cluster"),
+        _printer_column("Phase", "string", ".status.phase"),
+        _printer_column("Age", "date", ".metadata.creationTimestamp"),
+        _printer_column("Message", "string", ".status.message", wide=True),
     ]
-    schema = _document(OpenBaoRestore, schema_of(RestoreSpec), schema_of(RestoreStatus, of_status=True))
+    schema = _root_schema(
+        OpenBaoRestore, build_schema(RestoreSpec), build_schema(RestoreStatus, is_status=True)
+    )
     schema["required"] = ["spec"]
-    return _crd(RESTORE_KIND, ["obrestore"], schema, columns)
+    return _build_crd(RESTORE_KIND, ["obrestore"], schema, columns)
 
 
 def to_yaml(crd: dict[str, Any]) -> str:
     """Render the CRD as YAML, deterministically."""
-    return _HEAD + yaml.dump(
-        crd, Dumper=_Indented, sort_keys=False, allow_unicode=True, width=100, default_flow_style=False
+    return _YAML_HEADER + yaml.dump(
+        crd, Dumper=_IndentingDumper, sort_keys=False, allow_unicode=True, width=100, default_flow_style=False
     )
 
 
-_READY = '.status.conditions[?(@.type=="Ready")]'
-_REASON = '.status.backup.conditions[?(@.type=="BackupReady")].reason'
+_READY_PATH = '.status.conditions[?(@.type=="Ready")]'
+_BACKUP_READY_REASON_PATH = '.status.backup.conditions[?(@.type=="BackupReady")].reason'
 
 
-def _crd(kind: str, short_names: list[str], schema: Schema, columns: list[dict[str, Any]]) -> dict[str, Any]:
+def _build_crd(
+    kind: str, short_names: list[str], schema: Schema, columns: list[dict[str, Any]]
+) -> dict[str, Any]:
     singular = kind.lower()
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
@@ -107,9 +111,9 @@ def _crd(kind: str, short_names: list[str], schema: Schema, columns: list[dict[s
     }
 
 
-def _document(struct: type[Value], spec: Schema, status: Schema) -> Schema:
+def _root_schema(struct: type[Value], spec: Schema, status: Schema) -> Schema:
     return {
-        "description": first_words(struct),
+        "description": docstring_summary(struct),
         "type": "object",
         "properties": {
             "apiVersion": {"type": "string"},
@@ -121,11 +125,11 @@ def _document(struct: type[Value], spec: Schema, status: Schema) -> Schema:
     }
 
 
-def _column(name: str, kind: str, path: str, *, wide: bool = False) -> dict[str, Any]:
+def _printer_column(name: str, kind: str, path: str, *, wide: bool = False) -> dict[str, Any]:
     return {"name": name, "type": kind, "jsonPath": path} | ({"priority": 1} if wide else {})
 
 
-class _Indented(yaml.SafeDumper):
+class _IndentingDumper(yaml.SafeDumper):
     """Indents the items of lists, and writes no aliases."""
 
     def increase_indent(self, flow: bool = False, indentless: bool = False) -> None:  # noqa: ARG002 - pyyaml's signature

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from bao_backup.adapters.kubernetes.crds.crds import crds
+from bao_backup.adapters.kubernetes.crds.crds import build_crds
 from bao_backup.core.documents.api_groups import API_VERSIONS
 
 Schema = dict[str, Any]
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
-_ANY_FIELDS = "x-kubernetes-preserve-unknown-fields"
+_PRESERVE_UNKNOWN_FIELDS = "x-kubernetes-preserve-unknown-fields"
 
 
 def document_schema() -> Schema:
@@ -22,13 +22,13 @@ def document_schema() -> Schema:
     return {
         "$schema": DIALECT,
         "title": "bao-backup documents",
-        "oneOf": [_document(crd) for crd in crds().values()],
+        "oneOf": [_schema_from_crd(crd) for crd in build_crds().values()],
     }
 
 
-def _document(crd: Schema) -> Schema:
+def _schema_from_crd(crd: Schema) -> Schema:
     (version,) = crd["spec"]["versions"]
-    schema = _plain(version["schema"]["openAPIV3Schema"])
+    schema = _to_json_schema(version["schema"]["openAPIV3Schema"])
     schema["title"] = crd["spec"]["names"]["kind"]
     schema["required"] = ["apiVersion", "kind", "metadata", "spec"]
     schema["properties"] |= {
@@ -39,15 +39,17 @@ def _document(crd: Schema) -> Schema:
     return schema
 
 
-def _plain(schema: Schema) -> Schema:
+def _to_json_schema(schema: Schema) -> Schema:
     """Strip the `x-kubernetes-` keywords, and forbid unknown fields unless the CRD preserves them."""
     converted = {name: value for name, value in schema.items() if not name.startswith("x-kubernetes-")}
     if "properties" in schema:
-        converted["properties"] = {name: _plain(value) for name, value in schema["properties"].items()}
-        if not schema.get(_ANY_FIELDS):
+        converted["properties"] = {
+            name: _to_json_schema(value) for name, value in schema["properties"].items()
+        }
+        if not schema.get(_PRESERVE_UNKNOWN_FIELDS):
             converted["additionalProperties"] = False
     if isinstance(schema.get("items"), dict):
-        converted["items"] = _plain(schema["items"])
+        converted["items"] = _to_json_schema(schema["items"])
     if isinstance(schema.get("additionalProperties"), dict):
-        converted["additionalProperties"] = _plain(schema["additionalProperties"])
+        converted["additionalProperties"] = _to_json_schema(schema["additionalProperties"])
     return converted

@@ -8,9 +8,9 @@ from datetime import datetime
 import msgspec
 
 from bao_backup.adapters.kubernetes.api.objects import (
-    LONG_AGO,
-    ConditionFact,
+    EPOCH,
     JsonObject,
+    ObjectCondition,
     ObjectMetadata,
     ObjectPart,
     find_condition,
@@ -39,7 +39,7 @@ class JobStatus(ObjectPart, frozen=True, kw_only=True):
     terminating: int | None = None
     start_time: datetime | None = None
     completion_time: datetime | None = None
-    conditions: tuple[ConditionFact, ...] | None = None
+    conditions: tuple[ObjectCondition, ...] | None = None
 
 
 class Job(ObjectPart, frozen=True, kw_only=True):
@@ -55,18 +55,18 @@ class Job(ObjectPart, frozen=True, kw_only=True):
         return next(iter(self.spec.template.spec.containers), Container())
 
     @property
-    def started(self) -> datetime | None:
+    def started_at(self) -> datetime | None:
         """The Job's start time, or its creation time if the Job controller has not set one."""
         return self.status.start_time or self.metadata.creation_timestamp
 
     @property
-    def finished(self) -> ConditionFact | None:
+    def terminal_condition(self) -> ObjectCondition | None:
         """The condition that marks the Job as finished. None if it is unfinished."""
-        return self.condition("Complete") or self.condition("Failed")
+        return self.true_condition("Complete") or self.true_condition("Failed")
 
-    def condition(self, kind: str) -> ConditionFact | None:
+    def true_condition(self, type_: str) -> ObjectCondition | None:
         """Return the condition of this type if its status is True."""
-        condition = find_condition(self.status.conditions, kind)
+        condition = find_condition(self.status.conditions, type_)
         return condition if condition is not None and condition.status == "True" else None
 
 
@@ -98,38 +98,38 @@ class Event(ObjectPart, frozen=True, kw_only=True):
     series: EventSeries | None = None
 
     @property
-    def first(self) -> datetime:
+    def first_seen(self) -> datetime:
         """The time of the first occurrence."""
-        return self.first_timestamp or self.event_time or self.metadata.creation_timestamp or self.last
+        return self.first_timestamp or self.event_time or self.metadata.creation_timestamp or self.last_seen
 
     @property
-    def last(self) -> datetime:
+    def last_seen(self) -> datetime:
         """The time of the most recent occurrence."""
         series_time = self.series.last_observed_time if self.series else None
         times = (series_time, self.last_timestamp, self.event_time, self.first_timestamp)
-        return max((time for time in times if time is not None), default=LONG_AGO)
+        return max((time for time in times if time is not None), default=EPOCH)
 
 
-def read_job(job: JsonObject) -> Job:
+def parse_job(job: JsonObject) -> Job:
     """Parse a Job from its JSON."""
     return msgspec.convert(job, Job)
 
 
-def read_pods(job: Job, pods: Iterable[JsonObject]) -> tuple[Pod, ...]:
+def parse_owned_pods(job: Job, pods: Iterable[JsonObject]) -> tuple[Pod, ...]:
     """Parse the Pods, and return those that the Job owns, oldest first."""
     parsed = (msgspec.convert(pod, Pod) for pod in pods)
     owned = (pod for pod in parsed if pod.metadata.is_owned_by(job.metadata.uid))
-    return tuple(sorted(owned, key=lambda pod: pod.metadata.creation_timestamp or LONG_AGO))
+    return tuple(sorted(owned, key=lambda pod: pod.metadata.creation_timestamp or EPOCH))
 
 
-def read_events(job: Job, pods: Iterable[Pod], events: Iterable[JsonObject]) -> tuple[Event, ...]:
+def parse_related_events(job: Job, pods: Iterable[Pod], events: Iterable[JsonObject]) -> tuple[Event, ...]:
     """Parse the Events, and return those about the Job and its Pods, oldest first.
 
     Deleted Pods are recognised by their names. An earlier Job may have had the same shortened name, so Events
     from before this Job are ignored.
     """
     uids = {job.metadata.uid, *(pod.metadata.uid for pod in pods)}
-    job_created = job.metadata.creation_timestamp or LONG_AGO
+    job_created = job.metadata.creation_timestamp or EPOCH
     has_no_pods = len(uids) == 1
     related: list[Event] = []
     for body in events:
@@ -138,9 +138,9 @@ def read_events(job: Job, pods: Iterable[Pod], events: Iterable[JsonObject]) -> 
         is_deleted_pod = (
             has_no_pods and subject.kind == "Pod" and _is_pod_name(subject.name, job.metadata.name)
         )
-        if subject.uid in uids or (is_deleted_pod and event.last >= job_created):
+        if subject.uid in uids or (is_deleted_pod and event.last_seen >= job_created):
             related.append(event)
-    return tuple(sorted(related, key=lambda event: event.last))
+    return tuple(sorted(related, key=lambda event: event.last_seen))
 
 
 def _is_pod_name(pod: str, job: str) -> bool:

@@ -11,22 +11,32 @@ from datetime import datetime, timedelta
 from msgspec.structs import replace
 
 from bao_backup.adapters.kubernetes.api import objects
-from bao_backup.adapters.kubernetes.api.objects import LONG_AGO, JsonObject
+from bao_backup.adapters.kubernetes.api.objects import EPOCH, JsonObject
 from bao_backup.adapters.kubernetes.job_outcome import event_messages
-from bao_backup.adapters.kubernetes.job_outcome.job import Event, Job, read_events, read_job, read_pods
-from bao_backup.adapters.kubernetes.job_outcome.not_started import StartFailure, find_start_failure, has_run
+from bao_backup.adapters.kubernetes.job_outcome.job import (
+    Event,
+    Job,
+    parse_job,
+    parse_owned_pods,
+    parse_related_events,
+)
+from bao_backup.adapters.kubernetes.job_outcome.not_started import (
+    StartFailure,
+    find_start_failure,
+    has_executor_started,
+)
 from bao_backup.adapters.kubernetes.job_outcome.pod import ContainerStatus, Pod
 from bao_backup.adapters.kubernetes.job_outcome.reasons import (
     RunExplanation,
-    exit_code_of_restore,
     parse_ended_because,
+    restore_exit_code,
 )
 from bao_backup.adapters.kubernetes.job_outcome.without_result import (
-    LOST_AFTER,
-    NOT_BEGUN,
-    end_of,
+    NEVER_EXECUTED_REASONS,
+    NODE_LOST_AFTER,
     explain_end,
-    is_stuck,
+    is_stuck_terminating,
+    last_termination,
 )
 from bao_backup.adapters.kubernetes.manifests.work import BACKUP_TYPES
 from bao_backup.core.catalog.backups import Trigger
@@ -39,18 +49,18 @@ from bao_backup.core.errors.restore import (
     RestoreUnknownError,
 )
 from bao_backup.core.reconcile.backup.observed import Blocked, Run, RunState
-from bao_backup.core.run.job_reasons import REASONS
+from bao_backup.core.run.job_reasons import JOB_FAILURE_REASONS
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.core.run.result import decode_result, for_manager
+from bao_backup.core.run.result import decode_result, reword_for_manager
 
 #: A Job is terminated once its Pod has been unable to start for this long, for a permanent reason.
-START_LIMIT = timedelta(minutes=2)
+START_TIMEOUT = timedelta(minutes=2)
 #: Most Pods are running after this time, and cost no request. Only the others are diagnosed.
-USUAL_START = timedelta(seconds=3)
+TYPICAL_START_TIME = timedelta(seconds=3)
 #: Kubernetes' default termination grace period.
-_USUAL_GRACE = timedelta(seconds=30)
+_DEFAULT_GRACE_PERIOD = timedelta(seconds=30)
 
-_TRIGGERS = {kind: trigger for trigger, kind in BACKUP_TYPES.items()}
+_TRIGGERS_BY_LABEL = {kind: trigger for trigger, kind in BACKUP_TYPES.items()}
 
 
 def is_finished(job: JsonObject) -> bool:
@@ -62,18 +72,18 @@ def is_finished(job: JsonObject) -> bool:
     )
 
 
-def is_ours(job: JsonObject) -> bool:
+def is_managed(job: JsonObject) -> bool:
     """Return whether bao-backup created the Job."""
     labels = job["metadata"].get("labels") or {}
-    return bool(labels.get(objects.MANAGED_BY) == objects.OURS)
+    return bool(labels.get(objects.MANAGED_BY) == objects.MANAGER_NAME)
 
 
 def is_held(job: JsonObject) -> bool:
     """Return whether this is our restore Job, still suspended and not released. It has never had a pod."""
     metadata = job["metadata"]
     is_restore = (metadata.get("labels") or {}).get(objects.COMPONENT) == objects.RESTORE_COMPONENT
-    is_released = objects.RELEASED in (metadata.get("annotations") or {})
-    return is_ours(job) and is_restore and not is_released and _is_suspended(job)
+    is_released = objects.RELEASED_ANNOTATION in (metadata.get("annotations") or {})
+    return is_managed(job) and is_restore and not is_released and _is_suspended(job)
 
 
 def _is_suspended(job: JsonObject) -> bool:
@@ -82,20 +92,20 @@ def _is_suspended(job: JsonObject) -> bool:
 
 def needs_pods(job: JsonObject, now: datetime) -> bool:
     """Return whether the Job's Pods and Events must be fetched to determine its outcome."""
-    parsed = read_job(job)
-    if parsed.finished is not None:
+    parsed = parse_job(job)
+    if parsed.terminal_condition is not None:
         return True
-    check_at = _pods_due(parsed)
+    check_at = _pod_check_time(parsed)
     return check_at is not None and now >= check_at
 
 
-def hung(job: JsonObject, pods: Iterable[JsonObject], now: datetime) -> bool:
+def is_job_hung(job: JsonObject, pods: Iterable[JsonObject], now: datetime) -> bool:
     """Return whether the Job cannot finish because its remaining Pods are stuck on a lost node."""
-    parsed = read_job(job)
-    return _is_hung(parsed, read_pods(parsed, pods), now)
+    parsed = parse_job(job)
+    return _is_hung(parsed, parse_owned_pods(parsed, pods), now)
 
 
-def could_not_start(
+def find_fatal_start_failure(
     job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject], now: datetime
 ) -> tuple[str, str] | None:
     """Return the reason and message to terminate the unfinished Job with, or None if it may continue.
@@ -103,113 +113,123 @@ def could_not_start(
     A Job is terminated if a permanent problem has kept its Pod from starting for `START_TIMEOUT`, but never
     once its container has started.
     """
-    parsed = read_job(job)
-    failure = _start_failure(parsed, pods, events)
-    if failure is None or not failure.lasting or now < failure.since + START_LIMIT:
+    parsed = parse_job(job)
+    failure = _diagnose_start(parsed, pods, events)
+    if failure is None or not failure.lasting or now < failure.since + START_TIMEOUT:
         return None
-    return failure.explanation.reason, _message(parsed, failure.explanation)
+    return failure.explanation.reason, _format_explanation(parsed, failure.explanation)
 
 
-def awaits_pod(job: JsonObject, now: datetime) -> bool:
+def is_pod_overdue(job: JsonObject, now: datetime) -> bool:
     """Return whether the unfinished Job should have a running Pod by now, but has none."""
-    parsed = read_job(job)
-    if parsed.status.ready or parsed.started is None or _is_suspended(job):
+    parsed = parse_job(job)
+    if parsed.status.ready or parsed.started_at is None or _is_suspended(job):
         return False
-    return parsed.condition("FailureTarget") is None and now >= parsed.started + USUAL_START
+    return parsed.true_condition("FailureTarget") is None and now >= parsed.started_at + TYPICAL_START_TIME
 
 
-def why_pending(job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject]) -> Blocked | None:
+def explain_pending(
+    job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject]
+) -> Blocked | None:
     """Return why the unfinished Job's Pod has not started, even if that is transient; None if unknown."""
-    parsed = read_job(job)
-    failure = _start_failure(parsed, pods, events)
+    parsed = parse_job(job)
+    failure = _diagnose_start(parsed, pods, events)
     if failure is None:
         return None
     explanation = failure.explanation
-    message = explanation.message_of_pending_restore if _restores(parsed) else explanation.message
+    message = explanation.pending_restore_message if _is_restore(parsed) else explanation.message
     return Blocked(reason=explanation.reason, message=message)
 
 
-def _start_failure(job: Job, pods: Iterable[JsonObject], events: Iterable[JsonObject]) -> StartFailure | None:
+def _diagnose_start(
+    job: Job, pods: Iterable[JsonObject], events: Iterable[JsonObject]
+) -> StartFailure | None:
     """Return the start failure of a Job that is still waiting for its executor to start, if any."""
-    owned = read_pods(job, pods)
-    if job.finished is not None or job.metadata.deletion_timestamp is not None or job.status.ready:
+    owned = parse_owned_pods(job, pods)
+    if job.terminal_condition is not None or job.metadata.deletion_timestamp is not None or job.status.ready:
         return None
-    if any(has_run(job, pod) or pod.metadata.deletion_timestamp is not None for pod in owned):
+    if any(has_executor_started(job, pod) or pod.metadata.deletion_timestamp is not None for pod in owned):
         return None
     if not owned and job.status.active:
         return None  # its Pod is not visible yet
-    return find_start_failure(job, owned[-1] if owned else None, read_events(job, owned, events))
+    return find_start_failure(job, owned[-1] if owned else None, parse_related_events(job, owned, events))
 
 
-def run_of(job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject], now: datetime) -> Run:
+def run_from_job(
+    job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject], now: datetime
+) -> Run:
     """Convert the Job to a `Run`: unfinished, or finished with its result.
 
     The result is the executor's termination message, or else the reason why the manager terminated the Job,
     or else inferred from the Job, Pods and Events. It is dated `now` only if none of them has a timestamp.
     """
-    parsed = read_job(job)
-    owned_pods = read_pods(parsed, pods)
-    managed = is_ours(job)
+    parsed = parse_job(job)
+    owned_pods = parse_owned_pods(parsed, pods)
+    managed = is_managed(job)
     name = parsed.metadata.name
     uid = parsed.metadata.uid
-    if parsed.finished is None and not _is_hung(parsed, owned_pods, now):
+    if parsed.terminal_condition is None and not _is_hung(parsed, owned_pods, now):
         held = is_held(job)
-        suspended = managed and _restores(parsed) and not held and _is_suspended(job)
+        suspended = managed and _is_restore(parsed) and not held and _is_suspended(job)
         return Run(
-            name=name, state=RunState.UNFINISHED, ours=managed, uid=uid, held=held, suspended=suspended
+            name=name, state=RunState.UNFINISHED, is_managed=managed, uid=uid, held=held, suspended=suspended
         )
     result = None
     if managed:
         events = tuple(events)
-        related_events = read_events(parsed, owned_pods, events)
-        result = _reported_result(parsed, owned_pods) or _inferred_result(
+        related_events = parse_related_events(parsed, owned_pods, events)
+        result = _read_reported_result(parsed, owned_pods) or _infer_result(
             parsed, owned_pods, related_events, now
         )
-        silent_pods = _silent(parsed, owned_pods)
-        deleted_pods = _gone(parsed, owned_pods, events)
-        if _restores(parsed) and not _is_final(result) and (silent_pods or deleted_pods):
-            inferred = _inferred_result(parsed, silent_pods, related_events if silent_pods else (), now)
+        silent_pods = _pods_without_result(parsed, owned_pods)
+        deleted_pods = _deleted_started_pods(parsed, owned_pods, events)
+        if _is_restore(parsed) and not _is_final(result) and (silent_pods or deleted_pods):
+            inferred = _infer_result(parsed, silent_pods, related_events if silent_pods else (), now)
             result = _unknown_result(result, inferred)
-    return Run(name=name, state=RunState.FINISHED, ours=managed, result=result, uid=uid)
+    return Run(name=name, state=RunState.FINISHED, is_managed=managed, result=result, uid=uid)
 
 
-def created_pods(job: JsonObject, events: Iterable[JsonObject]) -> tuple[str, ...]:
+def created_pod_names(job: JsonObject, events: Iterable[JsonObject]) -> tuple[str, ...]:
     """Return the Pod names in the Job's own Events. They are needed to find the Events of deleted Pods."""
     names = (
-        event_messages.created_pod(event.message)
-        for event in read_events(read_job(job), (), events)
+        event_messages.parse_created_pod(event.message)
+        for event in parse_related_events(parse_job(job), (), events)
         if event.reason == "SuccessfulCreate"
     )
     return tuple(name for name in names if name)
 
 
-def _pods_due(job: Job) -> datetime | None:
+def _pod_check_time(job: Job) -> datetime | None:
     """Return the time from which the Job's Pods should be inspected; None while nothing is wrong."""
     if job.status.ready:
         return None
-    failure_target = job.condition("FailureTarget")
+    failure_target = job.true_condition("FailureTarget")
     if failure_target is not None and failure_target.last_transition_time is not None:
         seconds = job.spec.template.spec.termination_grace_period_seconds
-        grace = _USUAL_GRACE if seconds is None else timedelta(seconds=seconds)
-        return failure_target.last_transition_time + grace + LOST_AFTER
-    return job.started + START_LIMIT if job.started is not None else None
+        grace = _DEFAULT_GRACE_PERIOD if seconds is None else timedelta(seconds=seconds)
+        return failure_target.last_transition_time + grace + NODE_LOST_AFTER
+    return job.started_at + START_TIMEOUT if job.started_at is not None else None
 
 
 def _is_hung(job: Job, pods: Sequence[Pod], now: datetime) -> bool:
-    remaining = [pod for pod in pods if not pod.is_over]
-    return job.finished is None and bool(remaining) and all(is_stuck(pod, now) for pod in remaining)
+    remaining = [pod for pod in pods if not pod.is_terminal]
+    return (
+        job.terminal_condition is None
+        and bool(remaining)
+        and all(is_stuck_terminating(pod, now) for pod in remaining)
+    )
 
 
-def _reported_result(job: Job, pods: Sequence[Pod]) -> Result | None:
+def _read_reported_result(job: Job, pods: Sequence[Pod]) -> Result | None:
     """Return the result with the highest precedence among the Pods' termination messages, if any."""
     results = []
     for pod in pods:
         for status in pod.status.container_statuses or ():
-            for termination in reversed(status.ended):
+            for termination in reversed(status.terminations):
                 result = decode_result(termination.message.encode(errors="replace"))
-                if result is not None and _is_about(job, result):
+                if result is not None and _matches_job(job, result):
                     results.append(result)
-    return for_manager(max(results, key=_precedence, default=None))
+    return reword_for_manager(max(results, key=_precedence, default=None))
 
 
 def _precedence(result: Result) -> tuple[bool, bool, bool, datetime]:
@@ -237,17 +257,17 @@ def _is_final(result: Result) -> bool:
     return result.succeeded or is_unknown or result.reason in {error.reason for error in errors_after_change}
 
 
-def _silent(job: Job, pods: Sequence[Pod]) -> tuple[Pod, ...]:
+def _pods_without_result(job: Job, pods: Sequence[Pod]) -> tuple[Pod, ...]:
     """Return the Pods whose executor may have started, but left no result."""
-    started = (pod for pod in pods if _began(pod.main(job.container.name)))
-    return tuple(pod for pod in started if _reported_result(job, [pod]) is None)
+    started = (pod for pod in pods if _may_have_started(pod.container_status(job.container.name)))
+    return tuple(pod for pod in started if _read_reported_result(job, [pod]) is None)
 
 
-def _gone(job: Job, pods: Sequence[Pod], events: Sequence[JsonObject]) -> frozenset[str]:
+def _deleted_started_pods(job: Job, pods: Sequence[Pod], events: Sequence[JsonObject]) -> frozenset[str]:
     """Return the names of the Job's Pods that started and no longer exist."""
     created = {
-        event_messages.created_pod(event.message)
-        for event in read_events(job, (), events)
+        event_messages.parse_created_pod(event.message)
+        for event in parse_related_events(job, (), events)
         if event.reason == "SuccessfulCreate"
     }
     started = {event["involvedObject"]["name"] for event in events if event.get("reason") == "Started"}
@@ -268,77 +288,79 @@ def _unknown_result(reported: Result, inferred: Result) -> Result:
     )
 
 
-def _is_about(job: Job, result: Result) -> bool:
+def _matches_job(job: Job, result: Result) -> bool:
     """Return whether the result is about the Job's own backup. A failed run may not know its key.
 
     A restore's result always matches: its Job has only the requested name, such as a short id, which the run
     resolves to a key.
     """
-    if _restores(job):
+    if _is_restore(job):
         return True
-    key = job.metadata.annotation(objects.KEY)
+    key = job.metadata.annotation(objects.KEY_ANNOTATION)
     return not key or result.key == key or (not result.key and not result.succeeded)
 
 
-def _inferred_result(job: Job, pods: Sequence[Pod], events: Sequence[Event], now: datetime) -> Result:
+def _infer_result(job: Job, pods: Sequence[Pod], events: Sequence[Event], now: datetime) -> Result:
     """Build the failed result for a Job whose executor reported none."""
-    started, finished = _times(job, pods, now)
-    annotated = parse_ended_because(job.metadata.annotation(objects.ENDED_BECAUSE))
+    started, finished = _infer_times(job, pods, now)
+    annotated = parse_ended_because(job.metadata.annotation(objects.ENDED_BECAUSE_ANNOTATION))
     if annotated is not None:
         reason, message = annotated
     else:
         explanation = explain_end(job, pods, events, now)
         reason = explanation.reason
-        message = _message(job, explanation)
+        message = _format_explanation(job, explanation)
     return Result(
         outcome=Outcome.FAILED,
         reason=reason,
         message=message,
-        exit_code=_exit_code(job, pods, events, reason),
-        key=job.metadata.annotation(objects.KEY),
+        exit_code=_infer_exit_code(job, pods, events, reason),
+        key=job.metadata.annotation(objects.KEY_ANNOTATION),
         started=started,
         finished=max(started, finished),
-        slot=_slot(job),
-        trigger=_TRIGGERS.get(job.metadata.label(objects.BACKUP_TYPE), Trigger.SCHEDULED),
+        slot=_parse_slot(job),
+        trigger=_TRIGGERS_BY_LABEL.get(job.metadata.label(objects.BACKUP_TYPE), Trigger.SCHEDULED),
     )
 
 
-def _restores(job: Job) -> bool:
+def _is_restore(job: Job) -> bool:
     return job.metadata.label(objects.COMPONENT) == objects.RESTORE_COMPONENT
 
 
-def _exit_code(job: Job, pods: Sequence[Pod], events: Sequence[Event], reason: str) -> int:
-    if not _restores(job):
-        return REASONS[reason].exit_code
+def _infer_exit_code(job: Job, pods: Sequence[Pod], events: Sequence[Event], reason: str) -> int:
+    if not _is_restore(job):
+        return JOB_FAILURE_REASONS[reason].exit_code
     has_started_event = any(
         event.reason == "Started" and event.involved_object.kind == "Pod" for event in events
     )
-    may_have_started = has_started_event or any(_began(pod.main(job.container.name)) for pod in pods)
-    return exit_code_of_restore(reason, began=may_have_started)
+    may_have_started = has_started_event or any(
+        _may_have_started(pod.container_status(job.container.name)) for pod in pods
+    )
+    return restore_exit_code(reason, may_have_started=may_have_started)
 
 
-def _began(status: ContainerStatus | None) -> bool:
+def _may_have_started(status: ContainerStatus | None) -> bool:
     """Return whether the executor's process may have started in this container."""
     if status is None:
         return False
     return status.state.running is not None or any(
-        termination.reason not in NOT_BEGUN for termination in status.ended
+        termination.reason not in NEVER_EXECUTED_REASONS for termination in status.terminations
     )
 
 
-def _message(job: Job, explanation: RunExplanation) -> str:
-    return explanation.message_of_restore if _restores(job) else explanation.message
+def _format_explanation(job: Job, explanation: RunExplanation) -> str:
+    return explanation.restore_message if _is_restore(job) else explanation.message
 
 
-def _times(job: Job, pods: Sequence[Pod], now: datetime) -> tuple[datetime, datetime]:
+def _infer_times(job: Job, pods: Sequence[Pod], now: datetime) -> tuple[datetime, datetime]:
     """Return the start and finish times: the container's if known, else the Pod's or the Job's."""
     pod = pods[-1] if pods else None
-    termination = end_of(job, pod) if pod is not None else None
-    condition = job.finished
+    termination = last_termination(job, pod) if pod is not None else None
+    condition = job.terminal_condition
     start_times = (
         termination.started_at if termination is not None else None,
         pod.status.start_time if pod is not None else None,
-        job.started,
+        job.started_at,
     )
     finish_times = (
         termination.finished_at if termination is not None else None,
@@ -347,15 +369,15 @@ def _times(job: Job, pods: Sequence[Pod], now: datetime) -> tuple[datetime, date
         pod.metadata.deletion_timestamp if pod is not None else None,
     )
     # If a container could not be started, the runtime reports the year 1970.
-    created = job.metadata.creation_timestamp or LONG_AGO
+    created = job.metadata.creation_timestamp or EPOCH
     finished = next((time for time in finish_times if time is not None and time >= created), now)
     started = next((time for time in start_times if time is not None and time >= created), finished)
     return started, finished
 
 
-def _slot(job: Job) -> datetime | None:
+def _parse_slot(job: Job) -> datetime | None:
     try:
-        slot = datetime.fromisoformat(job.metadata.annotation(objects.SLOT))
+        slot = datetime.fromisoformat(job.metadata.annotation(objects.SLOT_ANNOTATION))
     except ValueError:
         return None
     return slot if slot.tzinfo is not None else None

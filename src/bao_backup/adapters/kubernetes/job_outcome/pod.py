@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Any
 
 from bao_backup.adapters.kubernetes.api.objects import (
-    ConditionFact,
+    ObjectCondition,
     ObjectMetadata,
     ObjectPart,
     find_condition,
@@ -113,7 +113,7 @@ class ContainerStatus(ObjectPart, frozen=True, kw_only=True):
     last_state: ContainerState = ContainerState()
 
     @property
-    def ended(self) -> tuple[Terminated, ...]:
+    def terminations(self) -> tuple[Terminated, ...]:
         """The container's known terminations, newest first."""
         return tuple(
             state.terminated for state in (self.state, self.last_state) if state.terminated is not None
@@ -127,7 +127,7 @@ class PodStatus(ObjectPart, frozen=True, kw_only=True):
     reason: str = ""
     message: str = ""
     start_time: datetime | None = None
-    conditions: tuple[ConditionFact, ...] | None = None
+    conditions: tuple[ObjectCondition, ...] | None = None
     container_statuses: tuple[ContainerStatus, ...] | None = None
     init_container_statuses: tuple[ContainerStatus, ...] | None = None
 
@@ -140,19 +140,19 @@ class Pod(ObjectPart, frozen=True, kw_only=True):
     status: PodStatus = PodStatus()
 
     @property
-    def is_over(self) -> bool:
+    def is_terminal(self) -> bool:
         """Whether the Pod is in a terminal phase."""
         return self.status.phase in ("Succeeded", "Failed")
 
-    def condition(self, kind: str) -> ConditionFact | None:
+    def condition(self, type_: str) -> ObjectCondition | None:
         """Return the condition of this type, regardless of its status."""
-        return find_condition(self.status.conditions, kind)
+        return find_condition(self.status.conditions, type_)
 
-    def image_of(self, name: str) -> str:
+    def container_image(self, name: str) -> str:
         """Return the image of the named container or init container."""
         containers = (*self.spec.containers, *(self.spec.init_containers or ()))
         return next((container.image for container in containers if container.name == name), "")
 
-    def main(self, name: str) -> ContainerStatus | None:
+    def container_status(self, name: str) -> ContainerStatus | None:
         """Return the status of the named container."""
         return next((status for status in self.status.container_statuses or () if status.name == name), None)

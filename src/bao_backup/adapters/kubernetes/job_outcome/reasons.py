@@ -9,20 +9,20 @@ import re
 
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.restore import RestoreUnknownError
-from bao_backup.core.run.job_reasons import REASONS
+from bao_backup.core.run.job_reasons import JOB_FAILURE_REASONS
 from bao_backup.core.values import Value
 
 #: The maximum length of a quoted external message.
-LONGEST_SAID = 400
-_LONGEST_ENDED_BECAUSE = 1_000
+MAX_QUOTE_LENGTH = 400
+_MAX_ENDED_BECAUSE_LENGTH = 1_000
 
 #: The userinfo and the query of a URL. A registry's response may contain signed URLs.
-_USER = re.compile(r"(?<=://)[^\s/@\"']*@")
-_QUERY = re.compile(r"(://[^\s?\"']*)\?[^\s\"']*")
+_USERINFO_PATTERN = re.compile(r"(?<=://)[^\s/@\"']*@")
+_QUERY_PATTERN = re.compile(r"(://[^\s?\"']*)\?[^\s\"']*")
 
 
 #: Hints for restores: their documents have other fields, and a restore is never retried.
-_HINTS_OF_RESTORES = {
+_RESTORE_HINTS = {
     "ImageNotFound": (
         "correct spec.image, or check that the nodes can pull it: registry, network, imagePullSecrets"
     ),
@@ -37,7 +37,7 @@ _HINTS_OF_RESTORES = {
     "DeadlineExceeded": "raise spec.activeDeadlineSeconds, or find out what is slow",
 }
 #: With these reasons, the executor never started: nothing was sent to any server.
-NEVER_BEGAN = frozenset(
+NEVER_STARTED_REASONS = frozenset(
     {
         "ImageNotFound",
         "SecretNotFound",
@@ -55,7 +55,7 @@ NEVER_BEGAN = frozenset(
 class RunExplanation(Value, frozen=True, kw_only=True):
     """How a run ended, or why it cannot start."""
 
-    #: One of `REASONS`.
+    #: One of `JOB_FAILURE_REASONS`.
     reason: str
     #: What failed, and why, on one line; what to do next comes from the reason.
     summary: str
@@ -65,47 +65,47 @@ class RunExplanation(Value, frozen=True, kw_only=True):
     @property
     def message(self) -> str:
         """The summary and the hint, on one line."""
-        return f"{one_line(self.summary)}; {self.hint or REASONS[self.reason].hint}"
+        return f"{one_line(self.summary)}; {self.hint or JOB_FAILURE_REASONS[self.reason].hint}"
 
     @property
-    def message_of_restore(self) -> str:
+    def restore_message(self) -> str:
         """The message for a restore whose run has ended."""
-        next_step = "; then create a new OpenBaoRestore" if self.reason in NEVER_BEGAN else ""
-        return f"{self.message_of_pending_restore}{next_step}"
+        next_step = "; then create a new OpenBaoRestore" if self.reason in NEVER_STARTED_REASONS else ""
+        return f"{self.pending_restore_message}{next_step}"
 
     @property
-    def message_of_pending_restore(self) -> str:
+    def pending_restore_message(self) -> str:
         """The message for a restore that may still start.
 
         It does not suggest a new document, which would restore twice.
         """
-        hint = _HINTS_OF_RESTORES.get(self.reason, REASONS[self.reason].hint)
+        hint = _RESTORE_HINTS.get(self.reason, JOB_FAILURE_REASONS[self.reason].hint)
         return f"{one_line(self.summary)}; {hint}"
 
 
-def exit_code_of_restore(reason: str, *, began: bool) -> int:
+def restore_exit_code(reason: str, *, may_have_started: bool) -> int:
     """Return the exit code of a restore without a result: "unknown" unless it certainly never started."""
-    if began or reason not in NEVER_BEGAN:
+    if may_have_started or reason not in NEVER_STARTED_REASONS:
         return RestoreUnknownError.exit_code
-    return REASONS[reason].exit_code
+    return JOB_FAILURE_REASONS[reason].exit_code
 
 
-def quoted(text: str) -> str:
+def sanitize_message(text: str) -> str:
     """Make an external message safe to quote: one line, truncated, without secrets in URLs."""
     text = one_line(text).rstrip(".")
-    text = _QUERY.sub(r"\1?…", _USER.sub("", text))
-    return text if len(text) <= LONGEST_SAID else text[: LONGEST_SAID - 1] + "…"
+    text = _QUERY_PATTERN.sub(r"\1?…", _USERINFO_PATTERN.sub("", text))
+    return text if len(text) <= MAX_QUOTE_LENGTH else text[: MAX_QUOTE_LENGTH - 1] + "…"
 
 
-def ended_because(reason: str, message: str) -> str:
+def format_ended_because(reason: str, message: str) -> str:
     """Format the value of `ENDED_BECAUSE_ANNOTATION`: "REASON: MESSAGE", truncated if necessary."""
     text = f"{reason}: {one_line(message)}"
-    return text if len(text) <= _LONGEST_ENDED_BECAUSE else text[: _LONGEST_ENDED_BECAUSE - 1] + "…"
+    return text if len(text) <= _MAX_ENDED_BECAUSE_LENGTH else text[: _MAX_ENDED_BECAUSE_LENGTH - 1] + "…"
 
 
 def parse_ended_because(value: str) -> tuple[str, str] | None:
     """Parse the annotation into reason and message; None if it is not in the manager's format."""
     reason, colon, message = value.partition(": ")
-    if not colon or reason not in REASONS or not message:
+    if not colon or reason not in JOB_FAILURE_REASONS or not message:
         return None
-    return reason, one_line(message)[:_LONGEST_ENDED_BECAUSE]
+    return reason, one_line(message)[:_MAX_ENDED_BECAUSE_LENGTH]

@@ -13,19 +13,19 @@ from bao_backup.core.errors.base import InternalError
 Manifest = dict[str, Any]
 
 
-def own_labels(work: JobWork) -> dict[str, str]:
+def common_labels(work: JobWork) -> dict[str, str]:
     """Return the labels shared by all objects of this cluster's backups or restores."""
     cluster = work.cluster.metadata.name
     return {
         objects.APP_NAME: "openbao",
         objects.INSTANCE: objects.label_value(cluster),
-        objects.MANAGED_BY: objects.OURS,
-        objects.CLUSTER: objects.label_value(cluster),
+        objects.MANAGED_BY: objects.MANAGER_NAME,
+        objects.CLUSTER_LABEL: objects.label_value(cluster),
         objects.COMPONENT: work.component,
     }
 
 
-def metadata(
+def build_metadata(
     work: JobWork,
     name: str,
     labels: Mapping[str, str] | None = None,
@@ -44,7 +44,7 @@ def metadata(
     manifest: Manifest = {
         "name": name,
         "namespace": cluster.namespace,
-        "labels": dict(labels if labels is not None else own_labels(work)),
+        "labels": dict(labels if labels is not None else common_labels(work)),
     }
     if annotations:
         manifest["annotations"] = dict(annotations)
@@ -60,6 +60,8 @@ def metadata(
     return manifest
 
 
-def merged(theirs: Mapping[str, str], ours: Mapping[str, str]) -> dict[str, str]:
+def merge_with_template(from_template: Mapping[str, str], from_manager: Mapping[str, str]) -> dict[str, str]:
     """Merge a template's labels or annotations with the manager's, which win. Reserved keys are dropped."""
-    return {key: value for key, value in theirs.items() if not objects.is_ours(key)} | dict(ours)
+    return {key: value for key, value in from_template.items() if not objects.is_reserved_key(key)} | dict(
+        from_manager
+    )

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from bao_backup.adapters.kubernetes.api import objects
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.manifests.metadata import Manifest, metadata, own_labels
+from bao_backup.adapters.kubernetes.manifests.metadata import Manifest, build_metadata, common_labels
 from bao_backup.adapters.kubernetes.manifests.work import JobWork
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.documents.target import Target
@@ -24,58 +24,60 @@ HTTPS_PORT = 443
 _DEFAULT_PORTS = {"http": 80, "https": HTTPS_PORT}
 
 
-def network_policy(work: JobWork, options: JobOptions) -> Manifest:
+def build_network_policy(work: JobWork, options: JobOptions) -> Manifest:
     """Build the NetworkPolicy. `network.egressRules` adds rules if the installer allows them."""
-    targets = [mounted.target for mounted in work.targets] + list(work.others)
-    rules = [_dns(options), *_to_servers(work.bao)]
+    targets = [mounted.target for mounted in work.targets] + list(work.other_targets)
+    rules = [_dns_rule(options), *_server_rules(work.bao)]
     for target in targets:
-        rules += _to_store(target)
+        rules += _store_rules(target)
     for target in targets:
-        rules += _to_identity(target)
-    rules += _to_identity_for_login(work.bao)
+        rules += _store_identity_rules(target)
+    rules += _login_identity_rules(work.bao)
     if options.allowlist.egress_rules:
         rules += work.cluster.spec.network.egress_rules
-    selector_labels = (objects.MANAGED_BY, objects.CLUSTER, objects.COMPONENT)
-    labels = own_labels(work)
+    selector_labels = (objects.MANAGED_BY, objects.CLUSTER_LABEL, objects.COMPONENT)
+    labels = common_labels(work)
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
-        "metadata": metadata(work, objects.network_policy_name(work.cluster.metadata.name, work.component)),
+        "metadata": build_metadata(
+            work, objects.network_policy_name(work.cluster.metadata.name, work.component)
+        ),
         "spec": {
             "podSelector": {"matchLabels": {label: labels[label] for label in selector_labels}},
             "policyTypes": ["Ingress", "Egress"],
             "ingress": [],
-            "egress": _each_once(rules),
+            "egress": _deduplicate(rules),
         },
     }
 
 
-def _dns(options: JobOptions) -> Manifest:
+def _dns_rule(options: JobOptions) -> Manifest:
     """Allow DNS at any address, since it differs between clusters. OpenShift uses port 5353."""
     ports = (53, 5353) if options.openshift else (53,)
     return {"ports": [{"protocol": protocol, "port": port} for port in ports for protocol in ("UDP", "TCP")]}
 
 
-def _to_servers(bao: ServerAccess) -> list[Manifest]:
+def _server_rules(bao: ServerAccess) -> list[Manifest]:
     rules = []
     for address in bao.connection.addresses:
         server = parse_address(address)
-        rules.append(_rule(server.host, server.port))
-        if _namespace_of_service(server.host):
+        rules.append(_tcp_rule(server.host, server.port))
+        if _service_namespace(server.host):
             # A policy applies to the pods' port, which may differ from the Service's.
-            rules.append(_rule("", OPENBAO_PORT))
+            rules.append(_tcp_rule("", OPENBAO_PORT))
     return rules
 
 
-def _to_store(target: Target) -> list[Manifest]:
+def _store_rules(target: Target) -> list[Manifest]:
     if not target.provider.facts.remote:
         return []
     # NO_PROXY may contain the store: allow the proxy and the direct connection.
-    proxy_rules = _to_url(target.proxy) if target.proxy else []
-    return proxy_rules + (_to_url(target.endpoint) if target.endpoint else [_rule("", HTTPS_PORT)])
+    proxy_rules = _url_rules(target.proxy) if target.proxy else []
+    return proxy_rules + (_url_rules(target.endpoint) if target.endpoint else [_tcp_rule("", HTTPS_PORT)])
 
 
-def _to_identity(target: Target) -> list[Manifest]:
+def _store_identity_rules(target: Target) -> list[Manifest]:
     """Allow egress to a role's token service, or the cloud's metadata service. Static keys need neither.
 
     The manager cannot read the Secret. If `workloadIdentity` is also set, the Secret holds no keys, but a CA
@@ -85,31 +87,31 @@ def _to_identity(target: Target) -> list[Manifest]:
     if not target.provider.facts.remote or uses_static_keys:
         return []
     sts_endpoint = target.s3.sts_endpoint if target.s3 else ""
-    token_rules = _to_url(sts_endpoint) if sts_endpoint else [_rule("", HTTPS_PORT)]
+    token_rules = _url_rules(sts_endpoint) if sts_endpoint else [_tcp_rule("", HTTPS_PORT)]
     if target.role_arn:
         return token_rules
-    return token_rules + [_rule(host, port) for host, port in target.provider.facts.metadata_services]
+    return token_rules + [_tcp_rule(host, port) for host, port in target.provider.facts.metadata_services]
 
 
-def _to_identity_for_login(bao: ServerAccess) -> list[Manifest]:
+def _login_identity_rules(bao: ServerAccess) -> list[Manifest]:
     """Allow egress to the token and metadata services of the cloud that is used to log in to OpenBao."""
     clouds = [provider.facts for provider in Provider if provider.facts.login_method == bao.auth.method]
     services = [service for cloud in clouds for service in cloud.metadata_services]
-    return [_rule("", HTTPS_PORT), *(_rule(host, port) for host, port in services)] if clouds else []
+    return [_tcp_rule("", HTTPS_PORT), *(_tcp_rule(host, port) for host, port in services)] if clouds else []
 
 
-def _to_url(url: str) -> list[Manifest]:
+def _url_rules(url: str) -> list[Manifest]:
     parts = urlsplit(url)
     host = parts.hostname or ""
-    rules = [_rule(host, parts.port or _DEFAULT_PORTS[parts.scheme])]
+    rules = [_tcp_rule(host, parts.port or _DEFAULT_PORTS[parts.scheme])]
     # The pods behind a Service may listen on a different port, and there is no default to assume.
-    if namespace := _namespace_of_service(host):
+    if namespace := _service_namespace(host):
         selector = {"matchLabels": {"kubernetes.io/metadata.name": namespace}}
         rules.append({"to": [{"namespaceSelector": selector}]})
     return rules
 
 
-def _rule(host: str, port: int) -> Manifest:
+def _tcp_rule(host: str, port: int) -> Manifest:
     """Allow egress to this TCP port: on one address if `host` is an IP address, else on any host."""
     rule: Manifest = {"ports": [{"protocol": "TCP", "port": port}]}
     try:
@@ -119,13 +121,13 @@ def _rule(host: str, port: int) -> Manifest:
     return {"to": [{"ipBlock": {"cidr": f"{address}/{address.max_prefixlen}"}}], **rule}
 
 
-def _namespace_of_service(host: str) -> str:
+def _service_namespace(host: str) -> str:
     """Return the namespace in `name.namespace.svc[.domain]`; empty for any other host name."""
     parts = host.split(".")
     return parts[1] if len(parts) >= 3 and parts[2] == "svc" else ""
 
 
-def _each_once(rules: list[Manifest]) -> list[Manifest]:
+def _deduplicate(rules: list[Manifest]) -> list[Manifest]:
     unique: list[Manifest] = []
     for rule in rules:
         if rule not in unique:

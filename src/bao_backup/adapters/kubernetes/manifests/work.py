@@ -12,7 +12,7 @@ from bao_backup.core.catalog.names import Task, task_of_run
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.backup import BackupSpec, JobTemplate
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.job_template import template_for
+from bao_backup.core.documents.job_template import without_unused_mounts
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.documents.target import Target
@@ -22,7 +22,7 @@ from bao_backup.core.restore import settings as of_restore
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run import settings as of_backup
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.run.tasks import command_of
+from bao_backup.core.run.tasks import build_task_command
 from bao_backup.core.storage.settings import CredentialFiles
 
 #: Values of the label `objects.BACKUP_TYPE`.
@@ -33,7 +33,7 @@ BACKUP_TYPES = {
     Trigger.PRE_RESTORE: "pre-restore",
 }
 #: Extra time on the deadline of a task's Job, for pulling the image.
-IMAGE_SECONDS = 300
+IMAGE_PULL_SECONDS = 300
 _NO_SLOT = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -85,14 +85,14 @@ class JobWork(NamedTuple):
     login_secret: str
     targets: tuple[MountedTarget, ...]
     #: Targets of other runs with this component. They share the ServiceAccount and the NetworkPolicy.
-    others: tuple[Target, ...] = ()
+    other_targets: tuple[Target, ...] = ()
     #: The file with the key that signs the backup, and its Secret; empty: it is not signed.
     signing_key: str = ""
     signing_secret: str = ""
     #: The program's command, with its options; empty: the component.
     command: tuple[str, ...] = ()
     #: Whether the pod gets credentials and certificates for connecting to the servers.
-    asks_server: bool = True
+    connects_to_server: bool = True
     #: False if it connects without logging in, as a restore that initialises the servers does.
     logs_in: bool = True
     #: Only for drills and restores: the Secret with the identities that decrypt backups.
@@ -108,7 +108,7 @@ class JobWork(NamedTuple):
         )
 
 
-def work_of_backup(document: OpenBaoCluster, run: StartRun, settings: RunSettings) -> JobWork:
+def build_backup_work(document: OpenBaoCluster, run: StartRun, settings: RunSettings) -> JobWork:
     """Describe the Job for a backup run. `settings` must have been built for that run."""
     backup = document.spec.backup
     if backup is None:
@@ -117,30 +117,33 @@ def work_of_backup(document: OpenBaoCluster, run: StartRun, settings: RunSetting
     if settings.target.role_arn:
         environment["AWS_ROLE_ARN"] = settings.target.role_arn
         environment["AWS_WEB_IDENTITY_TOKEN_FILE"] = settings.credentials.role_token
-    run_annotations = {objects.SLOT: _time(run.slot), objects.TRY: str(run.number)}
+    run_annotations = {
+        objects.SLOT_ANNOTATION: _format_time(run.slot),
+        objects.ATTEMPT_ANNOTATION: str(run.number),
+    }
     if backup.fallback_names:
-        run_annotations[objects.FALLBACK] = backup.fallback_names[0]
+        run_annotations[objects.FALLBACK_ANNOTATION] = backup.fallback_names[0]
     return JobWork(
         cluster=document,
         component=objects.BACKUP_COMPONENT,
         name=run.name,
         labels={objects.BACKUP_TYPE: BACKUP_TYPES[run.trigger]},
-        annotations=_about(document, run.key) | run_annotations,
+        annotations=_common_annotations(document, run.key) | run_annotations,
         key=run.key,
         template=backup.job_template or JobTemplate(),
         image=backup.image,
         deadline_seconds=backup.active_deadline_seconds,
         environment=environment,
         bao=settings.bao,
-        login_secret=_secret_of(document.login),
+        login_secret=_login_secret_name(document.login),
         targets=(MountedTarget("credentials", settings.target, settings.credentials),),
-        others=tuple(secondary.target for secondary in backup.secondaries),
+        other_targets=tuple(secondary.target for secondary in backup.secondaries),
         signing_key=settings.signing_key,
         signing_secret=backup.signing.secret_ref.name if backup.signing else "",
     )
 
 
-def work_of_task(document: OpenBaoCluster, name: str, settings: RunSettings) -> JobWork:
+def build_task_work(document: OpenBaoCluster, name: str, settings: RunSettings) -> JobWork:
     """Describe the Job for the task that `name` encodes. It has the identity of the cluster's backups."""
     task = task_of_run(name)
     backup = document.spec.backup
@@ -148,30 +151,30 @@ def work_of_task(document: OpenBaoCluster, name: str, settings: RunSettings) -> 
         raise InternalError(
             f"create the Job {name}", "the run is not a task, or the document has no spec.backup"
         )
-    command = command_of(task, backup)
+    command = build_task_command(task, backup)
     run = StartRun(name=name, key="", slot=_NO_SLOT, trigger=Trigger.MANUAL, number=1)
-    work = work_of_backup(document, run, settings)
+    work = build_backup_work(document, run, settings)
     if settings.copies is not None:
-        work = _with_copies(work, settings, settings.copies)
+        work = _with_copy_target(work, settings, settings.copies)
     return work._replace(
         labels={objects.BACKUP_TYPE: task.value},
-        annotations=_about(document, ""),
-        deadline_seconds=command.seconds + IMAGE_SECONDS,
+        annotations=_common_annotations(document, ""),
+        deadline_seconds=command.deadline_seconds + IMAGE_PULL_SECONDS,
         command=command.arguments,
         identity_secret=backup.drills.identity_secret if task is Task.DRILL and backup.drills else "",
         drill=_drill_server(backup) if task is Task.DRILL else None,
     )
 
 
-def without_other_disks(work: JobWork, document: OpenBaoCluster) -> JobWork:
+def without_unused_volumes(work: JobWork, document: OpenBaoCluster) -> JobWork:
     """Remove the volumes that only other targets need, since an unavailable volume blocks the pod."""
     backup = document.spec.backup
     all_targets = [backup.target, *(secondary.target for secondary in backup.secondaries)] if backup else []
     used_targets = [mounted.target for mounted in work.targets]
-    return work._replace(template=template_for(work.template, used_targets, all_targets))
+    return work._replace(template=without_unused_mounts(work.template, used_targets, all_targets))
 
 
-def _with_copies(work: JobWork, settings: RunSettings, copies: BackupLocation) -> JobWork:
+def _with_copy_target(work: JobWork, settings: RunSettings, copies: BackupLocation) -> JobWork:
     """Add a copy's second target, and remove the server access that a copy does not need.
 
     A copy may use two AWS roles, so they are passed in the settings rather than in `AWS_ROLE_ARN`.
@@ -180,7 +183,7 @@ def _with_copies(work: JobWork, settings: RunSettings, copies: BackupLocation) -
         environment=of_backup.to_environment(settings),
         targets=(*work.targets, MountedTarget("copy-credentials", copies.target, copies.credentials)),
         signing_key="",
-        asks_server=False,
+        connects_to_server=False,
     )
 
 
@@ -196,7 +199,7 @@ def _drill_server(backup: BackupSpec) -> DrillServerWork | None:
     )
 
 
-def work_of_restore(
+def build_restore_work(
     restore: OpenBaoRestore, cluster: OpenBaoCluster, name: str, settings: RestoreSettings
 ) -> JobWork:
     """Describe the Job `name` for a restore into `cluster`. `settings` must have been built for it.
@@ -229,14 +232,14 @@ def work_of_restore(
         component=objects.RESTORE_COMPONENT,
         name=name,
         labels={},
-        annotations=_about(cluster, settings.choice.key) | restore_annotations,
+        annotations=_common_annotations(cluster, settings.choice.key) | restore_annotations,
         key=settings.choice.key,
         template=restore_template(restore, cluster),
         image=restore.spec.image,
         deadline_seconds=restore.spec.active_deadline_seconds,
         environment=of_restore.to_environment(settings),
         bao=settings.bao,
-        login_secret=_secret_of(restore_login(restore, cluster)),
+        login_secret=_login_secret_name(restore_login(restore, cluster)),
         logs_in=not settings.initialize,
         targets=tuple(targets),
         identity_secret=restore.spec.identity_secret,
@@ -245,17 +248,17 @@ def work_of_restore(
     )
 
 
-def _about(cluster: OpenBaoCluster, key: str) -> dict[str, str]:
-    key_annotation = {objects.KEY: key} if key else {}
+def _common_annotations(cluster: OpenBaoCluster, key: str) -> dict[str, str]:
+    key_annotation = {objects.KEY_ANNOTATION: key} if key else {}
     return key_annotation | {
         objects.CLUSTER_NAME: cluster.metadata.name,
         objects.CLUSTER_UID: cluster.metadata.uid,
     }
 
 
-def _secret_of(login: Auth | None) -> str:
+def _login_secret_name(login: Auth | None) -> str:
     return login.secret if login is not None else ""
 
 
-def _time(moment: datetime) -> str:
+def _format_time(moment: datetime) -> str:
     return moment.astimezone(UTC).replace(tzinfo=None).isoformat() + "Z"

@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, Place
+from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, ClusterKey
 from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, RestoreStatus
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
-from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, UNSEAL
+from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, UNSEAL_REASON
 from bao_backup.core.run.outcome import Result
 
 
@@ -22,7 +22,7 @@ class RunCounts:
     #: The number of backups that retention deleted in these runs.
     dropped: int = 0
 
-    def see(self, result: Result) -> None:
+    def record(self, result: Result) -> None:
         """Count a finished run."""
         if result.succeeded:
             self.succeeded += 1
@@ -43,9 +43,9 @@ class RestoreCounts:
     #: Failures that left the server sealed, and restores that initialised a server which awaits unsealing.
     sealed: int = 0
 
-    def see(self, before: RestorePhase, status: RestoreStatus) -> None:
+    def record(self, previous_phase: RestorePhase, status: RestoreStatus) -> None:
         """Count the restore if `status` is final and `previous_phase` was not."""
-        if status.phase not in FINAL_PHASES or before in FINAL_PHASES:
+        if status.phase not in FINAL_PHASES or previous_phase in FINAL_PHASES:
             return
         if status.phase is RestorePhase.COMPLETED:
             self.succeeded += 1
@@ -57,13 +57,13 @@ class RestoreCounts:
         if condition is not None and condition.reason == RestoreSealedError.reason:
             self.sealed += 1
         action = status.condition(ACTION_REQUIRED)
-        if action is not None and action.reason == UNSEAL:
+        if action is not None and action.reason == UNSEAL_REASON:
             self.sealed += 1
 
 
-def last_durations(restores: Iterable[CachedRestore]) -> dict[Place, timedelta]:
+def last_restore_durations(restores: Iterable[CachedRestore]) -> dict[ClusterKey, timedelta]:
     """Return the duration of each cluster's last successful restore whose document still exists."""
-    latest: dict[Place, tuple[datetime, timedelta]] = {}
+    latest: dict[ClusterKey, tuple[datetime, timedelta]] = {}
     for restore in restores:
         status = restore.read_status()
         cluster = (restore.namespace, restore.cluster)

@@ -13,42 +13,42 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, Json, KubernetesApi
-from bao_backup.adapters.kubernetes.api.objects import OURS
+from bao_backup.adapters.kubernetes.api.objects import MANAGER_NAME
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
-from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
+from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.kubernetes import KubernetesError
-from bao_backup.core.reconcile.backup.maintenance_kinds import kinds_of
+from bao_backup.core.reconcile.backup.maintenance_kinds import list_maintenance_kinds
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 
 #: The API server's limit for messages is 1024 bytes.
-LONGEST_MESSAGE = 1000
+MAX_MESSAGE_LENGTH = 1000
 
 #: Kubernetes deletes events after an hour, so an older one that is missing was not lost.
-KEPT = timedelta(minutes=55)
+MAX_BACKFILL_AGE = timedelta(minutes=55)
 #: The tolerated difference between the clocks of a run and the manager.
-SKEW = timedelta(minutes=1)
+MAX_CLOCK_SKEW = timedelta(minutes=1)
 #: Events are matched on this many leading characters of their subject.
-_COMPARED = 200
+_MATCH_PREFIX_LENGTH = 200
 #: Reasons of conditions that come with a warning of the same reason and message.
-_WARNINGS = frozenset(
+_WARNING_REASONS = frozenset(
     {"ClusterForked", "InventoryDropped", "BackupsMissing", "RetentionFailed", "InvalidDocument"}
 )
 
 
-def trigger_stays(cached: CachedCluster, why: str) -> RecordEvent:
+def trigger_not_cleared_event(cached: CachedCluster, cause: str) -> RecordEvent:
     """Build the event for an accepted request whose annotation could not be removed."""
     message = f"the request {cached.trigger[:100]!r} runs only once, but its annotation was not removed"
     return RecordEvent(
-        reason="TriggerNotCleared", message=f"{message}: use a new value for the next request ({why})"
+        reason="TriggerNotCleared", message=f"{message}: use a new value for the next request ({cause})"
     )
 
 
-def twin_ignored(cached: CachedCluster) -> RecordEvent:
+def twin_ignored_event(cached: CachedCluster) -> RecordEvent:
     """Build the warning that says which of two documents with the same name is in effect."""
     message = (
         f"this {cached.api_version} document is used; the {cached.twin} document of the same name is ignored"
@@ -56,7 +56,7 @@ def twin_ignored(cached: CachedCluster) -> RecordEvent:
     return RecordEvent(reason="DocumentInBothGroups", message=message, warning=True)
 
 
-def event_of(kind: str, cached: CachedCluster | CachedRestore, event: RecordEvent, now: datetime) -> Json:
+def build_event(kind: str, cached: CachedCluster | CachedRestore, event: RecordEvent, now: datetime) -> Json:
     """Build the Kubernetes Event manifest for an event about `cached`, an object of this kind."""
     timestamp = now.strftime("%Y-%m-%dT%H:%M:%SZ")
     return {
@@ -69,22 +69,22 @@ def event_of(kind: str, cached: CachedCluster | CachedRestore, event: RecordEven
             "namespace": cached.namespace,
             "name": cached.name,
             "uid": cached.uid,
-            "resourceVersion": cached.version,
+            "resourceVersion": cached.resource_version,
         },
         "type": "Warning" if event.warning else "Normal",
         "reason": event.reason,
-        "message": event.message[:LONGEST_MESSAGE],
-        "source": {"component": OURS},
+        "message": event.message[:MAX_MESSAGE_LENGTH],
+        "source": {"component": MANAGER_NAME},
         "firstTimestamp": timestamp,
         "lastTimestamp": timestamp,
         "count": 1,
     }
 
 
-class _Fact(NamedTuple):
+class _ExpectedEvent(NamedTuple):
     """An event that should exist, according to a status."""
 
-    at: datetime | None
+    time: datetime | None
     reason: str
     #: A substring of the event's message.
     subject: str
@@ -92,36 +92,44 @@ class _Fact(NamedTuple):
     cause: str = ""
     warning: bool = False
 
-    def is_told_by(self, reason: str, message: str, time: datetime) -> bool:
+    def matches(self, reason: str, message: str, time: datetime) -> bool:
         """Return whether an existing event with this reason, message and time is the expected one."""
         same_reason = self.reason == reason or (self.reason, reason) == ("BackupFailed", "BackupMissed")
-        return same_reason and self.subject[:_COMPARED] in message and time >= (self.at or time) - SKEW
+        return (
+            same_reason
+            and self.subject[:_MATCH_PREFIX_LENGTH] in message
+            and time >= (self.time or time) - MAX_CLOCK_SKEW
+        )
 
 
-class LostEvents:
+class EventBackfill:
     """Writes the events that a previous manager lost. Create it after the first list, before any write."""
 
     def __init__(self, cache: ObjectCache, now: datetime) -> None:
         self._now = now
         self._objects: list[CachedCluster | CachedRestore] = [*cache.clusters.values(), *cache.all_restores()]
 
-    async def write(
-        self, api: KubernetesApi, namespaces: Sequence[str], failed: Callable[[BaoBackupError], None]
+    async def run(
+        self, api: KubernetesApi, namespaces: Sequence[str], on_error: Callable[[BaoBackupError], None]
     ) -> None:
         """Create the missing events. Sends no request unless a status shows recent activity."""
         objects = self._objects
         self._objects = []
         # By the namespace to list events in, then by uid.
-        recent: defaultdict[str, dict[str, tuple[CachedCluster | CachedRestore, list[_Fact]]]]
+        recent: defaultdict[str, dict[str, tuple[CachedCluster | CachedRestore, list[_ExpectedEvent]]]]
         recent = defaultdict(dict)
         for cached in objects:
-            expected = [event for event in _facts(cached) if event.at and self._now - event.at < KEPT]
+            expected = [
+                event
+                for event in _expected_events(cached)
+                if event.time and self._now - event.time < MAX_BACKFILL_AGE
+            ]
             if expected:
                 recent[cached.namespace if namespaces else ""][cached.uid] = cached, expected
             await asyncio.sleep(0)  # thousands in a row would starve the event loop
         for namespace, missing in recent.items():
             try:
-                async for body in api.list(EVENTS, namespace, fieldSelector=f"source={OURS}"):
+                async for body in api.list(EVENTS, namespace, fieldSelector=f"source={MANAGER_NAME}"):
                     entry = missing.get(body["involvedObject"].get("uid"))
                     if entry is None or not body.get("lastTimestamp"):
                         continue
@@ -129,34 +137,34 @@ class LostEvents:
                     reason = body.get("reason", "")
                     message = body.get("message", "")
                     _, expected = entry
-                    expected[:] = [event for event in expected if not event.is_told_by(reason, message, time)]
+                    expected[:] = [event for event in expected if not event.matches(reason, message, time)]
                 for cached, expected in missing.values():
                     for event in expected:
-                        await api.create(EVENTS, cached.namespace, self._event(cached, event))
+                        await api.create(EVENTS, cached.namespace, self._build_event(cached, event))
             except KubernetesError as error:
-                failed(error)
+                on_error(error)
 
-    def _event(self, cached: CachedCluster | CachedRestore, fact: _Fact) -> Json:
-        message = ": ".join(filter(None, (fact.cause, fact.subject)))
+    def _build_event(self, cached: CachedCluster | CachedRestore, expected: _ExpectedEvent) -> Json:
+        message = ": ".join(filter(None, (expected.cause, expected.subject)))
         kind = "OpenBaoCluster" if isinstance(cached, CachedCluster) else "OpenBaoRestore"
-        event = RecordEvent(reason=fact.reason, message=message, warning=fact.warning)
-        return event_of(kind, cached, event, fact.at or self._now)
+        event = RecordEvent(reason=expected.reason, message=message, warning=expected.warning)
+        return build_event(kind, cached, event, expected.time or self._now)
 
 
-def _facts(cached: CachedCluster | CachedRestore) -> Iterator[_Fact]:
+def _expected_events(cached: CachedCluster | CachedRestore) -> Iterator[_ExpectedEvent]:
     if isinstance(cached, CachedRestore):
-        yield from _of_restore(cached.name, cached.read_status())
+        yield from _expected_restore_events(cached.name, cached.read_status())
     elif (status := cached.read_status()).observed_generation:  # otherwise it is another operator's
-        yield from _of_backups(status)
-        yield from _of_upkeep(status)
+        yield from _expected_backup_events(status)
+        yield from _expected_maintenance_events(status)
 
 
-def _of_backups(status: BackupStatus) -> Iterator[_Fact]:
+def _expected_backup_events(status: BackupStatus) -> Iterator[_ExpectedEvent]:
     if attempt := status.attempt:
-        yield _Fact(attempt.accepted, "BackupStarted", attempt.start_message)
+        yield _ExpectedEvent(attempt.accepted, "BackupStarted", attempt.start_message)
     if last_backup := status.last_successful_backup:
-        yield _Fact(last_backup.time, "BackupCompleted", last_backup.key)
-    yield _Fact(
+        yield _ExpectedEvent(last_backup.time, "BackupCompleted", last_backup.key)
+    yield _ExpectedEvent(
         status.last_failure_time,
         "BackupFailed",
         status.last_failure_message,
@@ -166,32 +174,36 @@ def _of_backups(status: BackupStatus) -> Iterator[_Fact]:
     waiting = status.waiting
     if waiting and (ready := status.condition("BackupReady")):
         blocked_at = waiting.slot if ready.reason == waiting.reason else None
-        yield _Fact(blocked_at, "BackupBlocked", waiting.reason, warning=True)
+        yield _ExpectedEvent(blocked_at, "BackupBlocked", waiting.reason, warning=True)
     for condition in status.conditions:
-        if condition.reason in _WARNINGS and condition.type != "BackupReady":
-            yield _Fact(condition.last_transition_time, condition.reason, condition.message, warning=True)
+        if condition.reason in _WARNING_REASONS and condition.type != "BackupReady":
+            yield _ExpectedEvent(
+                condition.last_transition_time, condition.reason, condition.message, warning=True
+            )
 
 
-def _of_upkeep(status: BackupStatus) -> Iterator[_Fact]:
-    for kind in kinds_of(None, status):
-        kind_status = kind.status_in(status) or UpkeepStatus()
+def _expected_maintenance_events(status: BackupStatus) -> Iterator[_ExpectedEvent]:
+    for kind in list_maintenance_kinds(None, status):
+        kind_status = kind.get_status(status) or MaintenanceStatus()
         if active := kind_status.active:
-            yield _Fact(active.started_at, f"{kind.event}Started", active.name)
+            yield _ExpectedEvent(active.started_at, f"{kind.event}Started", active.name)
         last_run = kind_status.last
         if last_run and last_run.outcome == "Passed":
-            yield _Fact(last_run.finished_at, f"{kind.event}Completed", last_run.message)
+            yield _ExpectedEvent(last_run.finished_at, f"{kind.event}Completed", last_run.message)
         elif last_run:
-            yield _Fact(
+            yield _ExpectedEvent(
                 last_run.finished_at, f"{kind.event}Failed", last_run.message, last_run.reason, warning=True
             )
 
 
-def _of_restore(name: str, status: RestoreStatus) -> Iterator[_Fact]:
+def _expected_restore_events(name: str, status: RestoreStatus) -> Iterator[_ExpectedEvent]:
     if not (status.reason or status.run_uid):  # it may be another operator's
         return
     if status.phase is RestorePhase.RUNNING:
-        yield _Fact(status.start_time, "RestoreStarted", restore_run_name(name))
+        yield _ExpectedEvent(status.start_time, "RestoreStarted", restore_run_name(name))
     elif status.phase is RestorePhase.COMPLETED:
-        yield _Fact(status.completion_time, "RestoreCompleted", status.message)
+        yield _ExpectedEvent(status.completion_time, "RestoreCompleted", status.message)
     elif status.phase is RestorePhase.FAILED:
-        yield _Fact(status.completion_time, "RestoreFailed", status.message, status.reason, warning=True)
+        yield _ExpectedEvent(
+            status.completion_time, "RestoreFailed", status.message, status.reason, warning=True
+        )

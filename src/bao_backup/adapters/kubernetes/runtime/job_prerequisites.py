@@ -15,21 +15,21 @@ from bao_backup.adapters.kubernetes.api.client import (
     Kind,
     KubernetesApi,
 )
-from bao_backup.adapters.kubernetes.api.objects import MANAGED_BY, OURS
+from bao_backup.adapters.kubernetes.api.objects import MANAGED_BY, MANAGER_NAME
 from bao_backup.adapters.kubernetes.manifests import RunObjects
 from bao_backup.core.errors.kubernetes import KubernetesConflictError, KubernetesMissingError
 from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Clock
 
 #: The ServiceAccount annotations that give its pods a cloud identity.
-IDENTITIES = tuple(name for provider in Provider for name in provider.facts.identity_annotations)
+IDENTITY_ANNOTATIONS = tuple(name for provider in Provider for name in provider.facts.identity_annotations)
 #: How often the ServiceAccount is checked again, since it may have been deleted.
-ACCOUNT_CHECKED_EVERY = 3600.0
+ACCOUNT_RESYNC_SECONDS = 3600.0
 #: The maximum number of attempts to update an object, in case of write conflicts.
-ATTEMPTS = 3
+MAX_UPDATE_ATTEMPTS = 3
 
 
-class RunParts:
+class JobPrerequisites:
     """Creates the ServiceAccount and the NetworkPolicy of Jobs, and corrects drift.
 
     The NetworkPolicy isolates the run, so it is read before each Job, and manual changes are reverted.
@@ -51,18 +51,18 @@ class RunParts:
         applied_digest, valid_until = self._ensured.get(uid, {}).get(name, (b"", 0.0))
         is_current = applied_digest == digest and self._clock.monotonic() < valid_until
         if objects.service_account is not None and not is_current:
-            await self._ensure(SERVICE_ACCOUNTS, namespace, objects.service_account)
+            await self._ensure_object(SERVICE_ACCOUNTS, namespace, objects.service_account)
         if objects.network_policy is not None:
-            await self._ensure(NETWORK_POLICIES, namespace, objects.network_policy, exists=is_current)
+            await self._ensure_object(NETWORK_POLICIES, namespace, objects.network_policy, exists=is_current)
         if not is_current:
-            valid_until = self._clock.monotonic() + ACCOUNT_CHECKED_EVERY
+            valid_until = self._clock.monotonic() + ACCOUNT_RESYNC_SECONDS
             self._ensured.setdefault(uid, {})[name] = digest, valid_until
 
-    def recheck(self, uid: str) -> None:
+    def invalidate(self, uid: str) -> None:
         """Check both objects again before the next Job, since a wrong one may have caused a failure."""
         self._ensured.pop(uid, None)
 
-    async def _ensure(self, kind: Kind, namespace: str, body: Json, *, exists: bool = False) -> None:
+    async def _ensure_object(self, kind: Kind, namespace: str, body: Json, *, exists: bool = False) -> None:
         """Create the object, or update it with retries on conflict. With `exists`, start by reading it."""
         if not exists:
             try:
@@ -71,13 +71,13 @@ class RunParts:
                 pass
             else:
                 return
-        for _ in range(ATTEMPTS - 1):
+        for _ in range(MAX_UPDATE_ATTEMPTS - 1):
             with suppress(KubernetesConflictError):  # it changed after it was read: retry
-                await self._correct(kind, namespace, body)
+                await self._reconcile_object(kind, namespace, body)
                 return
-        await self._correct(kind, namespace, body)
+        await self._reconcile_object(kind, namespace, body)
 
-    async def _correct(self, kind: Kind, namespace: str, body: Json) -> None:
+    async def _reconcile_object(self, kind: Kind, namespace: str, body: Json) -> None:
         """Create the object if it is missing, or patch it if it has drifted and bao-backup manages it.
 
         Raises KubernetesConflictError if it changes between the read and the write.
@@ -95,7 +95,7 @@ class RunParts:
         )
         if (
             not _contains(actual, desired)
-            and (actual["metadata"].get("labels") or {}).get(MANAGED_BY) == OURS
+            and (actual["metadata"].get("labels") or {}).get(MANAGED_BY) == MANAGER_NAME
         ):
             version = {"resourceVersion": actual["metadata"]["resourceVersion"]}
             patch = desired | {"metadata": desired["metadata"] | version}
@@ -105,33 +105,33 @@ class RunParts:
 def _without_other_identities(body: Json) -> Json:
     """Return the ServiceAccount as a merge patch that removes the annotations of other cloud identities."""
     metadata = body["metadata"]
-    annotations = dict.fromkeys(IDENTITIES) | (metadata.get("annotations") or {})
+    annotations = dict.fromkeys(IDENTITY_ANNOTATIONS) | (metadata.get("annotations") or {})
     return body | {"metadata": metadata | {"annotations": annotations}}
 
 
-def _without_other_selectors(body: Json, found: Json) -> Json:
+def _without_other_selectors(body: Json, actual: Json) -> Json:
     """Return the NetworkPolicy as a merge patch that removes extra selectors, which pods might not match."""
     selector = body["spec"]["podSelector"]
-    actual_selector = (found.get("spec") or {}).get("podSelector") or {}
+    actual_selector = (actual.get("spec") or {}).get("podSelector") or {}
     labels = dict.fromkeys(actual_selector.get("matchLabels") or {}) | (selector.get("matchLabels") or {})
     selector_patch = {"matchExpressions": None} | selector | {"matchLabels": labels}
     return body | {"spec": body["spec"] | {"podSelector": selector_patch}}
 
 
-def _contains(found: Any, desired: Any) -> bool:
+def _contains(actual: Any, desired: Any) -> bool:
     """Return whether `actual` recursively contains all of `desired`. It may have additional keys.
 
     A missing value counts as empty, because the API server does not store empty fields.
     """
     if isinstance(desired, dict):
-        current = {} if found is None else found
+        current = {} if actual is None else actual
         return isinstance(current, dict) and all(
             _contains(current.get(key), value) for key, value in desired.items()
         )
     if isinstance(desired, list):
-        current = [] if found is None else found
+        current = [] if actual is None else actual
         same_length = isinstance(current, list) and len(current) == len(desired)
         return same_length and all(
             _contains(item, desired_item) for item, desired_item in zip(current, desired, strict=True)
         )
-    return bool(found == desired)
+    return bool(actual == desired)

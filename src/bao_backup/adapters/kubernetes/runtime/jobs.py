@@ -9,20 +9,20 @@ from copy import deepcopy
 from msgspec.structs import replace
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, JOBS, PODS, Json, KubernetesApi
-from bao_backup.adapters.kubernetes.api.objects import RECORDED, RELEASED
+from bao_backup.adapters.kubernetes.api.objects import RECORDED_ANNOTATION, RELEASED_ANNOTATION
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_forgotten
+from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_recorded
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import (
-    created_pods,
+    created_pod_names,
     is_finished,
     is_held,
-    is_ours,
+    is_managed,
     needs_pods,
-    run_of,
+    run_from_job,
 )
 from bao_backup.adapters.kubernetes.manifests import RunObjects
-from bao_backup.adapters.kubernetes.runtime.job_prerequisites import RunParts
+from bao_backup.adapters.kubernetes.runtime.job_prerequisites import JobPrerequisites
 from bao_backup.core.errors.kubernetes import (
     KubernetesConflictError,
     KubernetesMissingError,
@@ -32,7 +32,7 @@ from bao_backup.core.reconcile.backup.observed import Blocked, RecordEvent, Run,
 from bao_backup.ports import Clock
 
 #: How long a Job is kept for inspection once its result is in the status.
-KEPT_SECONDS = 24 * 3600
+FINISHED_JOB_TTL_SECONDS = 24 * 3600
 
 
 class JobRuns:
@@ -52,32 +52,32 @@ class JobRuns:
         cache: ObjectCache,
         clock: Clock,
         options: JobOptions,
-        record: Callable[[str, RecordEvent], Awaitable[None]],
+        record_event: Callable[[str, RecordEvent], Awaitable[None]],
     ) -> None:
         self._api = api
         self._cache = cache
         self._clock = clock
         self._options = options
-        self._record = record
-        self._parts = RunParts(api, clock)
+        self._record_event = record_event
+        self._prerequisites = JobPrerequisites(api, clock)
         #: uid of a finished Job -> its run
-        self._ended: dict[str, Run] = {}
+        self._finished_runs: dict[str, Run] = {}
         #: uid of an unfinished Job -> why its pod does not start, as `StuckJobMonitor` last found
-        self.pending: dict[str, Blocked] = {}
+        self.pending_reasons: dict[str, Blocked] = {}
 
-    async def begin(self, uid: str, namespace: str, objects: RunObjects) -> None:
+    async def create(self, uid: str, namespace: str, objects: RunObjects) -> None:
         """Create the Job of the cluster `uid`, and its prerequisites. Raises a KubernetesError.
 
         A Job of that name may exist already, from an earlier start or from somebody else.
         """
-        await self._parts.ensure(uid, namespace, objects)
+        await self._prerequisites.ensure(uid, namespace, objects)
         job = objects.job
         try:
-            self._cache.store_job(await self._create(uid, namespace, job), by_us=True)
+            self._cache.store_job(await self._create_job(uid, namespace, job), own_write=True)
         except KubernetesConflictError:
             self._cache.store_job(await self._api.get(JOBS, namespace, job["metadata"]["name"]))
 
-    async def _create(self, uid: str, namespace: str, job: Json) -> Json:
+    async def _create_job(self, uid: str, namespace: str, job: Json) -> Json:
         """Create the Job, falling back to earlier images if the manager's own is rejected.
 
         Raises the first rejection if none is accepted.
@@ -97,31 +97,31 @@ class JobRuns:
                         f"{job['metadata']['name']} uses the earlier image {image}, because the current one "
                         f"was rejected: {rejection.why}"
                     )
-                    await self._record(
+                    await self._record_event(
                         uid, RecordEvent(reason="EarlierImageUsed", message=message, warning=True)
                     )
                     return created
             raise
 
-    async def of(self, job: Json, uid: str) -> Run:
+    async def observe(self, job: Json, uid: str) -> Run:
         """Return the Job as a run of the cluster `uid`. A Job created for anything else gets no result."""
         metadata = job["metadata"]
         if cluster_uid(job) != uid:
-            return run_of_other_cluster(job)
-        finished_run = self._ended.get(metadata["uid"])
+            return foreign_run(job)
+        finished_run = self._finished_runs.get(metadata["uid"])
         if finished_run is not None:
             return finished_run
         now = self._clock.now()
         pods, events = await self.read_pods_and_events(job) if needs_pods(job, now) else ([], [])
-        run = run_of(job, pods, events, now)
+        run = run_from_job(job, pods, events, now)
         if run.state is RunState.FINISHED:
-            self._ended[metadata["uid"]] = run
+            self._finished_runs[metadata["uid"]] = run
             if run.result is None or not run.result.succeeded:
-                self._parts.recheck(uid)
+                self._prerequisites.invalidate(uid)
             return run
         if (job.get("status") or {}).get("ready"):
-            self.pending.pop(metadata["uid"], None)
-        return replace(run, cannot_start=self.pending.get(metadata["uid"]))
+            self.pending_reasons.pop(metadata["uid"], None)
+        return replace(run, cannot_start=self.pending_reasons.get(metadata["uid"]))
 
     async def read_pods_and_events(self, job: Json) -> tuple[list[Json], list[Json]]:
         """Fetch the Job's Pods, and the events of the Job and its Pods, including deleted Pods.
@@ -134,17 +134,17 @@ class JobRuns:
         pods = [pod async for pod in self._api.list(PODS, namespace, labelSelector=selector)]
         if (job.get("status") or {}).get("succeeded"):
             return pods, []
-        events = await self._events_of(namespace, name)
-        for pod_name in {pod["metadata"]["name"] for pod in pods} | set(created_pods(job, events)):
-            events += await self._events_of(namespace, pod_name)
+        events = await self._list_events(namespace, name)
+        for pod_name in {pod["metadata"]["name"] for pod in pods} | set(created_pod_names(job, events)):
+            events += await self._list_events(namespace, pod_name)
         return pods, events
 
-    async def forget(self, job: Json) -> Run | None:
+    async def mark_recorded(self, job: Json) -> Run | None:
         """Mark a finished Job as recorded, and set its TTL. Return its run, but only the first time."""
-        if not is_finished(job) or is_forgotten(job):
+        if not is_finished(job) or is_recorded(job):
             return None
-        finished_run = self._ended.get(job["metadata"]["uid"])
-        await self.expire(job, KEPT_SECONDS)
+        finished_run = self._finished_runs.get(job["metadata"]["uid"])
+        await self.expire(job, FINISHED_JOB_TTL_SECONDS)
         return finished_run
 
     async def expire(self, job: Json, seconds: int) -> None:
@@ -152,37 +152,37 @@ class JobRuns:
 
         Does nothing if the Job was deleted or replaced.
         """
-        annotations = {RECORDED: "true"}
+        annotations = {RECORDED_ANNOTATION: "true"}
         try:
-            await self._change(job, annotations, {"ttlSecondsAfterFinished": seconds})
+            await self._patch_job(job, annotations, {"ttlSecondsAfterFinished": seconds})
         except KubernetesRefusedError:
             if not self._options.earlier_images:
                 raise
             # After a rollback, an earlier chart's admission policy allows no change to our Jobs.
-            await self.discard(job)
-        self._ended.pop(job["metadata"]["uid"], None)
+            await self.delete(job)
+        self._finished_runs.pop(job["metadata"]["uid"], None)
 
     async def release(self, job: Json) -> None:
         """Resume a held Job. Does nothing if it was deleted or replaced."""
-        await self._change(job, {RELEASED: "true"}, {"suspend": False})
+        await self._patch_job(job, {RELEASED_ANNOTATION: "true"}, {"suspend": False})
 
-    async def _change(self, job: Json, annotations: Mapping[str, str], spec: Json) -> None:
+    async def _patch_job(self, job: Json, annotations: Mapping[str, str], spec: Json) -> None:
         """Patch this Job, but never a later one with the same name."""
         metadata = job["metadata"]
         patch = {"metadata": {"uid": metadata["uid"], "annotations": annotations}, "spec": spec}
         try:
             body = await self._api.patch(JOBS, metadata["namespace"], metadata["name"], patch)
         except KubernetesMissingError:
-            self._cache.drop_job(job)
+            self._cache.remove_job(job)
         except KubernetesRefusedError:
             await self.refresh(job)
-            latest = self._cache.jobs.named(metadata["namespace"], metadata["name"])
+            latest = self._cache.jobs.find_by_name(metadata["namespace"], metadata["name"])
             if latest is not None and latest["metadata"]["uid"] == metadata["uid"]:
                 raise  # otherwise another Job has this name now
         else:
-            self._cache.store_job(body, by_us=True)
+            self._cache.store_job(body, own_write=True)
 
-    async def discard(self, job: Json) -> None:
+    async def delete(self, job: Json) -> None:
         """Delete a finished or held Job with its Pods, unless it was changed since it was read."""
         metadata = job["metadata"]
         identity = metadata["namespace"], metadata["name"], metadata["uid"]
@@ -193,13 +193,13 @@ class JobRuns:
             return
         except KubernetesMissingError:
             pass
-        self._ended.pop(metadata["uid"], None)
-        self._cache.drop_job(job)
+        self._finished_runs.pop(metadata["uid"], None)
+        self._cache.remove_job(job)
 
-    async def find(self, namespace: str, name: str) -> None:
+    async def fetch_into_cache(self, namespace: str, name: str) -> None:
         """Read the named Job into the cache if it exists, since its watch event may be late."""
         with suppress(KubernetesMissingError):
-            self._cache.store_job(await self._api.get(JOBS, namespace, name), by_us=True)
+            self._cache.store_job(await self._api.get(JOBS, namespace, name), own_write=True)
 
     async def refresh(self, job: Json) -> None:
         """Re-read the Job into the cache, since its watch events may be late or lost."""
@@ -207,26 +207,28 @@ class JobRuns:
         try:
             body = await self._api.get(JOBS, metadata["namespace"], metadata["name"])
         except KubernetesMissingError:
-            self._cache.drop_job(job)
+            self._cache.remove_job(job)
         else:
             self._cache.store_job(body)
 
     def forget_cluster(self, uid: str) -> None:
         """Forget a deleted cluster."""
-        self._parts.recheck(uid)
+        self._prerequisites.invalidate(uid)
 
-    async def _events_of(self, namespace: str, name: str) -> list[Json]:
+    async def _list_events(self, namespace: str, name: str) -> list[Json]:
         selector = f"involvedObject.name={name}"
         return [event async for event in self._api.list(EVENTS, namespace, fieldSelector=selector)]
 
 
-def run_of_other_cluster(job: Json) -> Run:
+def foreign_run(job: Json) -> Run:
     """Return the Job of another cluster or manager as an unmanaged run, without its result."""
-    return replace(namesake(job), ours=False)
+    return replace(run_without_result(job), is_managed=False)
 
 
-def namesake(job: Json) -> Run:
+def run_without_result(job: Json) -> Run:
     """Return the Job as a run without reading its result, as for a Job that has taken a restore's name."""
     state = RunState.FINISHED if is_finished(job) else RunState.UNFINISHED
     metadata = job["metadata"]
-    return Run(name=metadata["name"], state=state, ours=is_ours(job), uid=metadata["uid"], held=is_held(job))
+    return Run(
+        name=metadata["name"], state=state, is_managed=is_managed(job), uid=metadata["uid"], held=is_held(job)
+    )

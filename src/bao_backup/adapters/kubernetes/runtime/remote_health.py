@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from bao_backup.adapters.kubernetes.api.client import (
     CLUSTERS,
-    DEFINITIONS,
+    CUSTOM_RESOURCE_DEFINITIONS,
     DEPLOYMENTS,
     LEASES,
     Json,
@@ -21,22 +21,27 @@ from bao_backup.adapters.kubernetes.api.client import (
 )
 from bao_backup.adapters.kubernetes.api.objects import (
     APP_NAME,
-    FINDINGS,
+    FINDINGS_ANNOTATION,
     MANAGED_BY,
     MANAGED_NAMESPACES,
-    OURS,
+    MANAGER_NAME,
 )
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.reader import list_with_creation
+from bao_backup.adapters.kubernetes.cache.reader import list_clusters_with_creation_time
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesMissingError
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.health.fleet import ClusterHealth, Fleet, decode_findings
-from bao_backup.core.health.manager import Installation, SeenDeployment, SeenLease, judge_installation
+from bao_backup.core.health.manager import (
+    Installation,
+    ObservedDeployment,
+    ObservedLease,
+    assess_installation,
+)
 
-_MANAGERS = f"{APP_NAME}={OURS},app.kubernetes.io/component=manager"
+_MANAGER_SELECTOR = f"{APP_NAME}={MANAGER_NAME},app.kubernetes.io/component=manager"
 _RELEASE_NAME = "meta.helm.sh/release-name"
 _RELEASE_NAMESPACE = "meta.helm.sh/release-namespace"
-_AUTHORIZATION = "authorization.k8s.io/v1"
+_AUTHORIZATION_API_VERSION = "authorization.k8s.io/v1"
 
 
 async def read_fleet(
@@ -50,25 +55,25 @@ async def read_fleet(
     clusters = []
     creation_times = {}
     for namespace in namespaces or ("",):
-        for cached, created_at in await list_with_creation(api, namespace):
+        for cached, created_at in await list_clusters_with_creation_time(api, namespace):
             creation_times[cached.uid] = created_at
-            clusters.append(_health_of(cached, created_at, now))
+            clusters.append(_assess_cluster(cached, created_at, now))
     clusters.sort(key=lambda cluster: (cluster.namespace, cluster.name))
-    return judge_installation(installation, clusters, namespaces, now, creation_times, helm_options)
+    return assess_installation(installation, clusters, namespaces, now, creation_times, helm_options)
 
 
-async def read_manager_of(
+async def read_fleet_for_cluster(
     api: KubernetesApi, cluster: CachedCluster, now: datetime, helm_options: Sequence[str] = ()
 ) -> Fleet:
     """Like `read_fleet`, but for one cluster, so it needs no permission to list the others."""
     namespaces = (cluster.namespace,)
     installation = await read_installation(api, namespaces)
-    return judge_installation(
-        installation, [_health_of(cluster, now, now)], namespaces, now, {}, helm_options
+    return assess_installation(
+        installation, [_assess_cluster(cluster, now, now)], namespaces, now, {}, helm_options
     )
 
 
-def _health_of(cached: CachedCluster, created: datetime, now: datetime) -> ClusterHealth:
+def _assess_cluster(cached: CachedCluster, created: datetime, now: datetime) -> ClusterHealth:
     document, problems = cached.read_document()
     status = cached.read_status()
     assessment = assess(document, status, now, problems=problems, known_since=created)
@@ -85,15 +90,17 @@ def _health_of(cached: CachedCluster, created: datetime, now: datetime) -> Clust
 
 async def read_installation(api: KubernetesApi, namespaces: Sequence[str]) -> Installation:
     """Read the operators' Leases and Deployments, as far as the user's permissions allow."""
-    leases, leases_complete = await _list_visible(api, LEASES, namespaces, f"{MANAGED_BY}={OURS}")
-    deployments, deployments_complete = await _list_visible(api, DEPLOYMENTS, namespaces, _MANAGERS)
+    leases, leases_complete = await _list_visible(api, LEASES, namespaces, f"{MANAGED_BY}={MANAGER_NAME}")
+    deployments, deployments_complete = await _list_visible(api, DEPLOYMENTS, namespaces, _MANAGER_SELECTOR)
     complete = {LEASES[1]: leases_complete, DEPLOYMENTS[1]: deployments_complete}
     unlistable = tuple(plural for plural, is_complete in complete.items() if not is_complete)
     return Installation(
-        leases=[_lease_of(body) for body in leases],
-        deployments=[await _with_permissions(api, _deployment_of(body), namespaces) for body in deployments],
+        leases=[_parse_lease(body) for body in leases],
+        deployments=[
+            await _with_permissions(api, _parse_deployment(body), namespaces) for body in deployments
+        ],
         unlistable=unlistable,
-        uninstalled="" if deployments or unlistable else await _release_of_crd(api),
+        uninstalled="" if deployments or unlistable else await _find_crd_release(api),
     )
 
 
@@ -113,10 +120,10 @@ async def _list_visible(
     return objects, False
 
 
-async def _release_of_crd(api: KubernetesApi) -> str:
+async def _find_crd_release(api: KubernetesApi) -> str:
     """Return the Helm release that installed our CRD, or "" if unknown. The CRD outlives its release."""
     try:
-        crd = await api.get(DEFINITIONS, "", f"{CLUSTERS[1]}.{CLUSTERS[0].partition('/')[0]}")
+        crd = await api.get(CUSTOM_RESOURCE_DEFINITIONS, "", f"{CLUSTERS[1]}.{CLUSTERS[0].partition('/')[0]}")
     except (KubernetesDeniedError, KubernetesMissingError):
         return ""
     annotations = crd["metadata"].get("annotations") or {}
@@ -128,8 +135,8 @@ async def _release_of_crd(api: KubernetesApi) -> str:
 
 
 async def _with_permissions(
-    api: KubernetesApi, deployment: SeenDeployment, namespaces: Sequence[str]
-) -> SeenDeployment:
+    api: KubernetesApi, deployment: ObservedDeployment, namespaces: Sequence[str]
+) -> ObservedDeployment:
     """Return the Deployment with `permitted` set to where its ServiceAccount may create Jobs.
 
     This creates SubjectAccessReviews, which are not persisted.
@@ -153,7 +160,10 @@ async def _with_permissions(
             },
         }
         # The administrator of a namespace may only create the local kind.
-        kind = (_AUTHORIZATION, "localsubjectaccessreviews" if namespace else "subjectaccessreviews")
+        kind = (
+            _AUTHORIZATION_API_VERSION,
+            "localsubjectaccessreviews" if namespace else "subjectaccessreviews",
+        )
         with suppress(KubernetesDeniedError):
             review = (await api.create(kind, namespace, {"spec": spec}))["status"]
             if review["allowed"] or not review.get("evaluationError"):
@@ -161,7 +171,7 @@ async def _with_permissions(
     return deployment._replace(permitted=permitted)
 
 
-def _deployment_of(body: Json) -> SeenDeployment:
+def _parse_deployment(body: Json) -> ObservedDeployment:
     metadata = body["metadata"]
     pod = body["spec"]["template"]["spec"]
     status = body.get("status") or {}
@@ -173,7 +183,7 @@ def _deployment_of(body: Json) -> SeenDeployment:
         for condition in status.get("conditions") or ()
         if (condition["type"], condition["status"]) == ("Available", "False")
     )
-    return SeenDeployment(
+    return ObservedDeployment(
         namespace=metadata["namespace"],
         name=metadata["name"],
         release=(metadata.get("annotations") or {}).get(_RELEASE_NAME, ""),
@@ -188,15 +198,15 @@ def _deployment_of(body: Json) -> SeenDeployment:
     )
 
 
-def _lease_of(body: Json) -> SeenLease:
+def _parse_lease(body: Json) -> ObservedLease:
     metadata = body["metadata"]
     spec = body.get("spec") or {}
     annotations = metadata.get("annotations") or {}
     renewed = datetime.fromisoformat(spec.get("renewTime") or metadata["creationTimestamp"])
-    return SeenLease(
+    return ObservedLease(
         name=f"{metadata['namespace']}/{metadata['name']}",
         namespaces=tuple(annotations.get(MANAGED_NAMESPACES, "").split()),
         renewed=renewed,
         duration=timedelta(seconds=spec.get("leaseDurationSeconds") or 0),
-        findings=tuple(decode_findings(annotations.get(FINDINGS, ""))),
+        findings=tuple(decode_findings(annotations.get(FINDINGS_ANNOTATION, ""))),
     )

@@ -9,14 +9,14 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.api.status_patch import restore_lacks, restore_patch
-from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_forgotten, is_watched, restore_uid
-from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, Place
+from bao_backup.adapters.kubernetes.api.status_patch import pruned_restore_fields, restore_patch
+from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_recorded, is_watched, restore_uid
+from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, ClusterKey
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_held
 from bao_backup.adapters.kubernetes.manifests import restore_objects
 from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts
-from bao_backup.adapters.kubernetes.runtime.events import event_of
-from bao_backup.adapters.kubernetes.runtime.jobs import namesake
+from bao_backup.adapters.kubernetes.runtime.events import build_event
+from bao_backup.adapters.kubernetes.runtime.jobs import run_without_result
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.core.admission.violations import restore_violations
 from bao_backup.core.catalog.names import restore_run_name
@@ -40,11 +40,11 @@ from bao_backup.core.reconcile.restore.observed import (
     RestoreVersions,
     StartRestore,
 )
-from bao_backup.core.run.result import failed
+from bao_backup.core.run.result import build_failure_result
 from bao_backup.ports import Clock
 
 
-class KubernetesRestores:
+class KubernetesRestoreRuntime:
     """Implements `RestoreRuntime` on top of a `KubernetesRuntime`.
 
     Args:
@@ -65,8 +65,8 @@ class KubernetesRestores:
         clock: Clock,
         options: JobOptions,
         report: Callable[[str, RecordEvent], None],
-        changed: Callable[[str], None],
-        gone: Callable[[str], None],
+        on_change: Callable[[str], None],
+        on_delete: Callable[[str], None],
     ) -> None:
         self._api = api
         self._clusters = clusters
@@ -75,24 +75,24 @@ class KubernetesRestores:
         self._clock = clock
         self._options = options
         self._report = report
-        self._changed = changed
-        self._gone = gone
+        self._on_change = on_change
+        self._on_delete = on_delete
         #: uid of a restore -> its run, which the API server refused to create
-        self._refused: dict[str, Run] = {}
+        self._rejected_runs: dict[str, Run] = {}
         #: uids of restores whose transient start failure was reported
         self._reported_failures: set[str] = set()
         #: API version -> the status fields that its installed CRD does not have
-        self._lacking: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
+        self._unsupported_fields: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
         #: uid of a restore -> the status last passed to `save`, which has the values of those fields
-        self._desired: dict[str, RestoreStatus] = {}
+        self._desired_statuses: dict[str, RestoreStatus] = {}
         #: Namespace and name of a cluster -> counts of its finished restores
-        self.counted: defaultdict[Place, RestoreCounts] = defaultdict(RestoreCounts)
-        self._cache.subscribe_to_restores(changed, self._forget)
+        self.counts: defaultdict[ClusterKey, RestoreCounts] = defaultdict(RestoreCounts)
+        self._cache.subscribe_to_restores(on_change, self._handle_restore_deleted)
 
     # --- the port ------------------------------------------------------------------------------
 
     async def observe(self, uid: str) -> tuple[ObservedRestore, RestoreVersions]:
-        cached = self._cache.restore(uid)
+        cached = self._cache.get_restore(uid)
         document, problems = self._read_document(cached)
         status = self._read_status(cached)
         cluster = None
@@ -100,26 +100,28 @@ class KubernetesRestores:
         cluster_document: OpenBaoCluster | None = None
         cluster_problems: tuple[Problem, ...] = ()
         # The lock and the Job are named after the restore, so a duplicate must not touch them.
-        is_duplicate = self._cache.repeats_another(cached)
-        cached_cluster = None if is_duplicate else self._cache.named(cached.namespace, cached.cluster)
+        is_duplicate = self._cache.is_duplicate_restore(cached)
+        cached_cluster = (
+            None if is_duplicate else self._cache.find_cluster_by_name(cached.namespace, cached.cluster)
+        )
         if cached_cluster is not None:
             cluster, cluster_version = await self._clusters.observe(cached_cluster.uid)
             if document is not None:
                 cluster_document, cluster_problems = cached_cluster.read_for_restore(document)
-        job = self._job(cached)
-        run = self._refused.get(uid)
+        job = self._find_job(cached)
+        run = self._rejected_runs.get(uid)
         conflicting_run = None
         if job is None and not is_duplicate and status.phase is RestorePhase.RUNNING:
             # Fetch the Job before treating it as lost: the cached Jobs may be older than the cached restore.
-            await self._runs.find(cached.namespace, restore_run_name(cached.name))
-            job = self._job(cached)
+            await self._runs.fetch_into_cache(cached.namespace, restore_run_name(cached.name))
+            job = self._find_job(cached)
         if job is not None and not is_watched(job):
             await self._runs.refresh(job)
-            job = self._job(cached)
+            job = self._find_job(cached)
         if job is not None and restore_uid(job) != uid:
-            conflicting_run = namesake(job)
-        elif job is not None and not is_forgotten(job):
-            run = await self._runs.of(job, cluster_uid(job))
+            conflicting_run = run_without_result(job)
+        elif job is not None and not is_recorded(job):
+            run = await self._runs.observe(job, cluster_uid(job))
         observed = ObservedRestore(
             namespace=cached.namespace,
             name=cached.name,
@@ -129,51 +131,57 @@ class KubernetesRestores:
             problems=problems,
             status=status,
             created=cached.created,
-            leaving=cached.leaving,
-            copied=cached.copied or is_duplicate,
+            is_deleting=cached.is_deleting,
+            copied=cached.is_copy or is_duplicate,
             initialize_pruned=cached.initialize_pruned,
             cluster=cluster,
             cluster_document=cluster_document,
             cluster_problems=cluster_problems,
             run=run,
-            namesake=conflicting_run,
+            conflicting_run=conflicting_run,
         )
-        return observed, RestoreVersions(cached.version, cluster_version)
+        return observed, RestoreVersions(cached.resource_version, cluster_version)
 
     async def save(self, uid: str, versions: RestoreVersions, status: RestoreStatus) -> bool:
         cached = self._cache.find_restore(uid)
-        if cached is None or versions.restore != cached.version:
+        if cached is None or versions.restore != cached.resource_version:
             return False
-        self._desired[uid] = status
-        patch = restore_patch(cached.raw_status(), status, self._lacking[cached.api_version])
+        self._desired_statuses[uid] = status
+        patch = restore_patch(cached.raw_status(), status, self._unsupported_fields[cached.api_version])
         if not patch:
             return True
-        body = {"metadata": {"resourceVersion": cached.version}, "status": patch}
+        body = {"metadata": {"resourceVersion": cached.resource_version}, "status": patch}
         try:
-            response = await self._api.patch(cached.kind, cached.namespace, cached.name, body, part="status")
+            response = await self._api.patch(
+                cached.kind, cached.namespace, cached.name, body, subresource="status"
+            )
         except KubernetesMissingError:
-            self._cache.drop_restore({"metadata": {"uid": uid}})
+            self._cache.remove_restore({"metadata": {"uid": uid}})
             return False
         except KubernetesConflictError:
             await self._refresh(cached)
             return False
-        self.counted[cached.namespace, cached.cluster].see(cached.read_status().phase, status)
-        self._cache.store_restore(response, by_us=True)
-        self._lacking[cached.api_version] |= restore_lacks(response.get("status") or {}, status)
+        self.counts[cached.namespace, cached.cluster].record(cached.read_status().phase, status)
+        self._cache.store_restore(response, own_write=True)
+        self._unsupported_fields[cached.api_version] |= pruned_restore_fields(
+            response.get("status") or {}, status
+        )
         return True
 
     async def save_lock(self, uid: str, versions: RestoreVersions, lock: OperationLock | None) -> bool:
         cached = self._cache.find_restore(uid)
-        cached_cluster = self._cache.named(cached.namespace, cached.cluster) if cached is not None else None
+        cached_cluster = (
+            self._cache.find_cluster_by_name(cached.namespace, cached.cluster) if cached is not None else None
+        )
         return cached_cluster is not None and await self._clusters.save_lock(
             cached_cluster.uid, versions.cluster, lock
         )
 
     async def start(self, uid: str, run: StartRestore) -> None:
-        cached = self._cache.restore(uid)
-        if self._job(cached) is not None or uid in self._refused:
+        cached = self._cache.get_restore(uid)
+        if self._find_job(cached) is not None or uid in self._rejected_runs:
             return
-        cached_cluster = self._cache.named(cached.namespace, cached.cluster)
+        cached_cluster = self._cache.find_cluster_by_name(cached.namespace, cached.cluster)
         document, problems = cached.read_document()
         if cached_cluster is None:
             raise InternalError(f"start {run.name}", f"the cluster {cached.cluster} does not exist")
@@ -184,16 +192,16 @@ class KubernetesRestores:
             if cluster is None:
                 raise DocumentError(f"start {run.name}", cluster_problems)
             objects = restore_objects(document, cluster, run.name, self._options)
-            await self._runs.begin(cached_cluster.uid, cached.namespace, objects)
+            await self._runs.create(cached_cluster.uid, cached.namespace, objects)
         except (DocumentError, KubernetesDeniedError, KubernetesRefusedError) as error:
-            self._refuse(uid, run, error)
+            self._record_rejection(uid, run, error)
         except KubernetesError as error:
             await self._report_start_failure(uid, error)
             raise
         self._reported_failures.discard(uid)
 
     async def release(self, uid: str, run: ReleaseRun) -> None:
-        job = self._job(self._cache.restore(uid))
+        job = self._find_job(self._cache.get_restore(uid))
         if job is not None and job["metadata"]["uid"] == run.uid and is_held(job):
             try:
                 await self._runs.release(job)
@@ -202,24 +210,24 @@ class KubernetesRestores:
                 raise
 
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
-        self._refused.pop(uid, None)
-        job = self._job(self._cache.restore(uid))
+        self._rejected_runs.pop(uid, None)
+        job = self._find_job(self._cache.get_restore(uid))
         if job is not None and restore_uid(job) == uid and job["metadata"]["name"] == run.name:
-            await self._runs.forget(job)
+            await self._runs.mark_recorded(job)
 
     async def discard(self, uid: str, run: DiscardRun) -> None:
-        job = self._job(self._cache.restore(uid))
+        job = self._find_job(self._cache.get_restore(uid))
         if job is None or job["metadata"]["name"] != run.name:
             return
         if is_held(job) or (is_finished(job) and restore_uid(job) != uid):
-            await self._runs.discard(job)
+            await self._runs.delete(job)
 
     async def record_event(self, uid: str, event: RecordEvent) -> None:
-        cached = self._cache.restore(uid)
+        cached = self._cache.get_restore(uid)
         name = f"{cached.namespace}/{cached.name}"
         self._report(name, event)
         try:
-            body = event_of("OpenBaoRestore", cached, event, self._clock.now())
+            body = build_event("OpenBaoRestore", cached, event, self._clock.now())
             await self._api.create(EVENTS, cached.namespace, body)
         except KubernetesError as error:
             # The event is in the log, and the status has all important facts.
@@ -233,18 +241,18 @@ class KubernetesRestores:
 
     # --- helpers -------------------------------------------------------------------------------
 
-    def _job(self, cached: CachedRestore) -> Json | None:
+    def _find_job(self, cached: CachedRestore) -> Json | None:
         """Return the cached Job that has the name of the restore's run, whoever created it."""
-        if self._cache.repeats_another(cached):
+        if self._cache.is_duplicate_restore(cached):
             return None
-        return self._cache.jobs.named(cached.namespace, restore_run_name(cached.name))
+        return self._cache.jobs.find_by_name(cached.namespace, restore_run_name(cached.name))
 
-    def _refuse(self, uid: str, run: StartRestore, error: BaoBackupError) -> None:
+    def _record_rejection(self, uid: str, run: StartRestore, error: BaoBackupError) -> None:
         """Record a run whose Job was rejected, so that it is observed as failed."""
         now = self._clock.now()
-        result = failed(error, started=now, finished=now)
-        self._refused[uid] = Run(name=run.name, state=RunState.FINISHED, result=result)
-        self._changed(uid)
+        result = build_failure_result(error, started=now, finished=now)
+        self._rejected_runs[uid] = Run(name=run.name, state=RunState.FINISHED, result=result)
+        self._on_change(uid)
 
     async def _report_start_failure(self, uid: str, error: KubernetesError) -> None:
         """Report a transient start failure once: the status does not show it."""
@@ -258,8 +266,8 @@ class KubernetesRestores:
     def _read_status(self, cached: CachedRestore) -> RestoreStatus:
         """Return the status, with the fields that the installed CRD prunes filled in from the last `save`."""
         status = cached.read_status()
-        desired = self._desired.get(cached.uid)
-        unsupported = self._lacking[cached.api_version]
+        desired = self._desired_statuses.get(cached.uid)
+        unsupported = self._unsupported_fields[cached.api_version]
         if desired is None or not unsupported or desired.phase is not status.phase:
             return status
         attributes = dict(zip(desired.__struct_encode_fields__, desired.__struct_fields__, strict=True))
@@ -271,12 +279,12 @@ class KubernetesRestores:
         try:
             body = await self._api.get(cached.kind, cached.namespace, cached.name)
         except KubernetesMissingError:
-            self._cache.drop_restore({"metadata": {"uid": cached.uid}})
+            self._cache.remove_restore({"metadata": {"uid": cached.uid}})
         else:
             self._cache.store_restore(body)
 
-    def _forget(self, uid: str) -> None:
-        self._refused.pop(uid, None)
+    def _handle_restore_deleted(self, uid: str) -> None:
+        self._rejected_runs.pop(uid, None)
         self._reported_failures.discard(uid)
-        self._desired.pop(uid, None)
-        self._gone(uid)
+        self._desired_statuses.pop(uid, None)
+        self._on_delete(uid)

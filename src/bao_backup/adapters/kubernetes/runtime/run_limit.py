@@ -19,8 +19,8 @@ IN_DOUBT_SECONDS = 60.0
 class RunLimit(ConcurrencyLimit):
     """Counts the active runs of the cached `clusters`, and each attempt whose write may have succeeded."""
 
-    def __init__(self, most: int, clusters: Mapping[str, CachedCluster], clock: Clock) -> None:
-        super().__init__(most)
+    def __init__(self, max_runs: int, clusters: Mapping[str, CachedCluster], clock: Clock) -> None:
+        super().__init__(max_runs)
         self._clusters = clusters
         self._clock = clock
         self._writing: set[str] = set()
@@ -28,32 +28,32 @@ class RunLimit(ConcurrencyLimit):
         #: doubt.
         self._in_doubt: dict[str, tuple[str, float]] = {}
 
-    def count_all(self) -> None:
+    def sync_all(self) -> None:
         """Track all active runs in the cache, and queue the waiting clusters in the order of their slots."""
         waiting: list[tuple[datetime, str]] = []
         for cached in self._clusters.values():
             status = cached.read_status()
             if status.attempt is not None and status.attempt.under_way:
-                self.count_stored(cached.uid)
+                self.sync_from_cache(cached.uid)
             elif status.waiting is not None:
                 waiting.append((status.waiting.slot, cached.uid))
         for _, uid in sorted(waiting):
-            self.count_stored(uid)
+            self.sync_from_cache(uid)
 
-    def count_stored(self, uid: str) -> None:
+    def sync_from_cache(self, uid: str) -> None:
         """Track the cluster by its cached status, unless a newer status may have been persisted."""
         cached = self._clusters.get(uid)
         if cached is None or uid in self._writing:
             return
         version, until = self._in_doubt.get(uid, ("", 0.0))
-        if version != cached.version:
+        if version != cached.resource_version:
             self._in_doubt.pop(uid, None)
         elif uid in self.running and self._clock.monotonic() < until:
             return
-        self.see(uid, cached.read_status())
+        self.track(uid, cached.read_status())
 
     @asynccontextmanager
-    async def writing(
+    async def guard_write(
         self, cached: CachedCluster, status: BackupStatus, refresh: Callable[[CachedCluster], Awaitable[None]]
     ) -> AsyncIterator[None]:
         """Wrap a write of `status`. If it fails, a new attempt keeps its capacity while it is in doubt.
@@ -65,7 +65,7 @@ class RunLimit(ConcurrencyLimit):
         try:
             yield
         except KubernetesError as error:
-            if error.transient and self._most and status.attempt is not None and status.attempt.under_way:
+            if error.transient and self._max_runs and status.attempt is not None and status.attempt.under_way:
                 refreshed = False
                 if not isinstance(error, KubernetesUnreachableError):
                     with suppress(KubernetesError):  # report the first error
@@ -75,7 +75,7 @@ class RunLimit(ConcurrencyLimit):
                     # Retries do not extend the doubt, so that one unwritable cluster cannot starve the
                     # others.
                     until = self._clock.monotonic() + IN_DOUBT_SECONDS
-                    self._in_doubt.setdefault(uid, (cached.version, until))
+                    self._in_doubt.setdefault(uid, (cached.resource_version, until))
             raise
         finally:
             self._writing.discard(uid)

@@ -12,23 +12,23 @@ from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.cache.admission import AllowedDocuments
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.jobs import (
-    backs_up,
     cluster_uid,
     finished_at,
-    is_forgotten,
-    is_task,
-    restores,
+    is_backup_job,
+    is_recorded,
+    is_restore_job,
+    is_task_job,
 )
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_held
 from bao_backup.adapters.kubernetes.manifests import run_objects, task_objects
-from bao_backup.adapters.kubernetes.runtime.cluster_writes import ClusterWrites
+from bao_backup.adapters.kubernetes.runtime.cluster_writes import ClusterWriter
 from bao_backup.adapters.kubernetes.runtime.counters import RunCounts
-from bao_backup.adapters.kubernetes.runtime.events import event_of, trigger_stays
-from bao_backup.adapters.kubernetes.runtime.gates import Gates
+from bao_backup.adapters.kubernetes.runtime.events import build_event, trigger_not_cleared_event
+from bao_backup.adapters.kubernetes.runtime.gates import GateTracker
 from bao_backup.adapters.kubernetes.runtime.jobs import JobRuns
 from bao_backup.adapters.kubernetes.runtime.run_limit import RunLimit
-from bao_backup.adapters.kubernetes.runtime.write_failures import Refusals
+from bao_backup.adapters.kubernetes.runtime.write_failures import WriteFailures
 from bao_backup.core.catalog.names import task_of_run
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock, StartRun
@@ -43,7 +43,7 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesTerminatingError,
 )
 from bao_backup.core.health.cluster import assess
-from bao_backup.core.health.finding import CompleteCommands, as_written, with_commands
+from bao_backup.core.health.finding import CompleteCommands, leave_commands_unchanged, with_completed_commands
 from bao_backup.core.health.state import ready_condition
 from bao_backup.core.reconcile.backup.observed import (
     Blocked,
@@ -57,7 +57,7 @@ from bao_backup.core.reconcile.backup.observed import (
     StartTask,
 )
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import failed
+from bao_backup.core.run.result import build_failure_result
 from bao_backup.ports import Clock
 
 
@@ -81,57 +81,59 @@ class KubernetesRuntime:
         clock: Clock,
         options: JobOptions,
         report: Callable[[str, RecordEvent], None],
-        changed: Callable[[str], None],
-        gone: Callable[[str], None],
-        most_runs: int = 0,
-        complete: CompleteCommands = as_written,
+        on_change: Callable[[str], None],
+        on_delete: Callable[[str], None],
+        max_runs: int = 0,
+        complete: CompleteCommands = leave_commands_unchanged,
     ) -> None:
         self._api = api
-        self._complete = complete
+        self._complete_commands = complete
         self._clock = clock
         self._options = options
-        self._allowed = AllowedDocuments(options.allowlist)
+        self._documents = AllowedDocuments(options.allowlist)
         self._report = report
-        self._changed = changed
-        self._gone = gone
-        self.cache = ObjectCache(changed, self._cluster_gone, options.allowlist.plain_http)
-        self._limit = RunLimit(most_runs, self.cache.clusters, clock)
-        self.gates = Gates(clock)
+        self._on_change = on_change
+        self._on_delete = on_delete
+        self.cache = ObjectCache(on_change, self._handle_cluster_deleted, options.allowlist.plain_http)
+        self._limit = RunLimit(max_runs, self.cache.clusters, clock)
+        self.gates = GateTracker(clock)
         self.runs = JobRuns(api, self.cache, clock, options, self.record_event)
-        self.writes = ClusterWrites(api, self.cache, clock)
-        self.refusals = Refusals(clock)
+        self.writer = ClusterWriter(api, self.cache, clock)
+        self.write_failures = WriteFailures(clock)
         #: cluster's uid -> its runs that the API server refused to create
-        self._refused: dict[str, dict[str, Run]] = {}
+        self._rejected_runs: dict[str, dict[str, Run]] = {}
         #: cluster's uid -> why its run could not be created the last time
         self._start_errors: dict[str, Blocked] = {}
         #: clusters in namespaces that are being deleted
         self._terminating: set[str] = set()
-        self.counted: defaultdict[str, RunCounts] = defaultdict(RunCounts)
+        self.counts: defaultdict[str, RunCounts] = defaultdict(RunCounts)
 
-    async def begin(self, namespaces: Sequence[str]) -> dict[str, KubernetesError]:
+    async def initial_sync(self, namespaces: Sequence[str]) -> dict[str, KubernetesError]:
         """Fill the cache and initialise the concurrency limit. Return the errors of `ObjectCache.relist`."""
-        preload = asyncio.create_task(self._allowed.read_ahead(self.cache.clusters))
+        preload = asyncio.create_task(self._documents.preload(self.cache.clusters))
         try:
             errors = await self.cache.relist(self._api, namespaces)
         finally:
             preload.cancel()
-        self._limit.count_all()
+        self._limit.sync_all()
         return errors
 
-    def start_waiting(self) -> None:
+    def requeue_waiting(self) -> None:
         """Requeue the waiting clusters that the concurrency limit now has capacity for."""
-        for uid in self._limit.call_next(self._clock.monotonic()):
-            self._changed(uid)
+        for uid in self._limit.wake_next(self._clock.monotonic()):
+            self._on_change(uid)
 
     # --- the port ------------------------------------------------------------------------------
 
     async def observe(self, uid: str) -> tuple[Observed, str]:
-        cached = self.cache.cluster(uid)
-        self._limit.count_stored(uid)  # a write may have succeeded without a response
+        cached = self.cache.get_cluster(uid)
+        self._limit.sync_from_cache(uid)  # a write may have succeeded without a response
         document, problems = self.read_document(cached)
-        jobs = [job for job in self.cache.jobs.of(cached.namespace, cached.name) if not is_forgotten(job)]
-        runs = [await self.runs.of(job, uid) for job in jobs if backs_up(job)]
-        rejected = self._refused.get(uid, {}).values()
+        jobs = [
+            job for job in self.cache.jobs.for_cluster(cached.namespace, cached.name) if not is_recorded(job)
+        ]
+        runs = [await self.runs.observe(job, uid) for job in jobs if is_backup_job(job)]
+        rejected = self._rejected_runs.get(uid, {}).values()
         observed = Observed(
             namespace=cached.namespace,
             name=cached.name,
@@ -139,58 +141,62 @@ class KubernetesRuntime:
             generation=cached.generation,
             document=document,
             problems=problems,
-            not_allowed=self._allowed.ignored(document),
+            disallowed_fields=self._documents.disallowed_fields(document),
             status=cached.read_status(),
             lock=cached.read_lock(),
-            restores=self.cache.restores_of(cached),
+            restores=self.cache.unfinished_restores(cached),
             runs=(*runs, *(run for run in rejected if task_of_run(run.name) is None)),
-            restore_runs=tuple([await self.runs.of(job, uid) for job in jobs if restores(job)]),
+            restore_runs=tuple([await self.runs.observe(job, uid) for job in jobs if is_restore_job(job)]),
             task_runs=(
-                *[await self.runs.of(job, uid) for job in jobs if is_task(job)],
+                *[await self.runs.observe(job, uid) for job in jobs if is_task_job(job)],
                 *(run for run in rejected if task_of_run(run.name) is not None),
             ),
             trigger=cached.trigger,
-            gate=self.gates.of_request(cached),
+            gate=self.gates.poll_pending_request(cached),
             second_trigger=cached.second_trigger,
-            trigger_stays=self.writes.trigger_stays(cached),
-            room=self._limit.admits(uid),
+            trigger_is_read_only=self.writer.is_trigger_read_only(cached),
+            has_capacity=self._limit.admits(uid),
             terminating=uid in self._terminating,
             start_error=self._start_errors.get(uid),
         )
-        return observed, cached.version
+        return observed, cached.resource_version
 
     async def probe_health(self, uid: str) -> Health:
         raise InternalError(f"probe the health of {uid}", "on Kubernetes the executor finds the leader")
 
     async def save(self, uid: str, version: str, status: BackupStatus, lock: OperationLock | None) -> bool:
-        cached = self.cache.cluster(uid)
-        if uid not in self.cache.clusters or version != cached.version or not self._limit.update(uid, status):
+        cached = self.cache.get_cluster(uid)
+        if (
+            uid not in self.cache.clusters
+            or version != cached.resource_version
+            or not self._limit.try_track(uid, status)
+        ):
             return False
         try:
-            async with self._limit.writing(cached, status, self.writes.refresh):
-                ready, _ = self.ready_of(cached, status)
-                await self.writes.status(cached, status, lock, ready)
+            async with self._limit.guard_write(cached, status, self.writer.refresh):
+                ready, _ = self.compute_ready(cached, status)
+                await self.writer.write_status(cached, status, lock, ready)
         except KubernetesMissingError:
-            self.writes.forget(uid)
+            self.writer.evict(uid)
             return False
         except KubernetesError as error:
-            self._limit.count_stored(uid)
+            self._limit.sync_from_cache(uid)
             if not isinstance(error, KubernetesConflictError):
-                is_first_failure = uid not in self.refusals
-                self.refusals.refused(uid, error)
+                is_first_failure = uid not in self.write_failures
+                self.write_failures.record_failure(uid, error)
                 if is_first_failure and not error.transient:
                     await self.record_event(
                         uid, RecordEvent(reason=error.reason, message=error.message, warning=True)
                     )
                 raise
-            await self.writes.refresh(cached)
+            await self.writer.refresh(cached)
             return False
-        self.refusals.written(uid)
-        self.start_waiting()
+        self.write_failures.record_success(uid)
+        self.requeue_waiting()
         return True
 
     async def start(self, uid: str, run: StartRun) -> None:
-        cached = self.cache.cluster(uid)
+        cached = self.cache.get_cluster(uid)
         if self.cache.jobs.get(cached.namespace, cached.name, run.name) is not None:
             return
         document, problems = cached.read_document()
@@ -198,76 +204,76 @@ class KubernetesRuntime:
             raise DocumentError(f"start {run.name}", problems)
         try:
             objects = run_objects(document, run, self._options)
-            await self.runs.begin(uid, cached.namespace, objects)
+            await self.runs.create(uid, cached.namespace, objects)
         except (DocumentError, KubernetesDeniedError, KubernetesRefusedError) as error:
             if isinstance(error, KubernetesTerminatingError):
                 self._terminating.add(uid)
-            self._refuse(uid, run, error)
+            self._record_rejected_backup(uid, run, error)
         except KubernetesError as error:
             self._start_errors[uid] = Blocked(reason=error.reason, message=error.why)
             raise
         self._start_errors.pop(uid, None)
 
     async def start_task(self, uid: str, run: StartTask) -> None:
-        cached = self.cache.cluster(uid)
+        cached = self.cache.get_cluster(uid)
         document, _ = cached.read_document()
         job_exists = self.cache.jobs.get(cached.namespace, cached.name, run.name) is not None
-        if job_exists or document is None or run.name in self._refused.get(uid, {}):
+        if job_exists or document is None or run.name in self._rejected_runs.get(uid, {}):
             return
         try:
             objects = task_objects(document, run.name, self._options, run.earlier, run.target, run.source)
-            await self.runs.begin(uid, cached.namespace, objects)
+            await self.runs.create(uid, cached.namespace, objects)
         except (DocumentError, KubernetesDeniedError, KubernetesRefusedError) as error:
             now = self._clock.now()
-            self._end_refused(uid, run.name, failed(error, started=now, finished=now))
+            self._record_rejected_run(uid, run.name, build_failure_result(error, started=now, finished=now))
 
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
-        rejected = self._refused.get(uid, {}).pop(run.name, None)
+        rejected = self._rejected_runs.get(uid, {}).pop(run.name, None)
         if rejected is not None and task_of_run(run.name) is None:
-            self._count(uid, rejected)
-        cached = self.cache.cluster(uid)
+            self._count_run(uid, rejected)
+        cached = self.cache.get_cluster(uid)
         job = self.cache.jobs.get(cached.namespace, cached.name, run.name)
         if job is not None and cluster_uid(job) == uid and is_held(job):
-            await self.runs.discard(job)
+            await self.runs.delete(job)
             return
         if job is None or cluster_uid(job) != uid or not is_finished(job):
             return
-        finished_run = await self.runs.forget(job)
-        if backs_up(job):
-            self._count(uid, finished_run)
+        finished_run = await self.runs.mark_recorded(job)
+        if is_backup_job(job):
+            self._count_run(uid, finished_run)
             await self._trim_history(cached)
 
     async def save_lock(self, uid: str, version: str, lock: OperationLock | None) -> bool:
         """Write only the lock, for `RestoreRuntime.save_lock`, and then requeue the cluster."""
         cached = self.cache.clusters.get(uid)
-        if cached is None or version != cached.version:
+        if cached is None or version != cached.resource_version:
             return False
         try:
-            await self.writes.lock(cached, lock)
+            await self.writer.write_lock(cached, lock)
         except KubernetesMissingError:
-            self.writes.forget(uid)
+            self.writer.evict(uid)
             return False
         except KubernetesConflictError:
-            await self.writes.refresh(cached)
+            await self.writer.refresh(cached)
             return False
-        self._changed(uid)
+        self._on_change(uid)
         return True
 
     async def clear_trigger(self, uid: str, request: ClearTrigger) -> None:
-        cached = self.cache.cluster(uid)
+        cached = self.cache.get_cluster(uid)
         if cached.trigger != request.value:
             return
         try:
-            if (error := await self.writes.clear_trigger(cached)) is not None:
-                await self.record_event(uid, trigger_stays(cached, error.why))
+            if (error := await self.writer.clear_trigger(cached)) is not None:
+                await self.record_event(uid, trigger_not_cleared_event(cached, error.why))
         except KubernetesConflictError:
-            await self.writes.refresh(cached)  # the next reconcile decides from the fresh state
+            await self.writer.refresh(cached)  # the next reconcile decides from the fresh state
 
     async def record_event(self, uid: str, event: RecordEvent) -> None:
-        cached = self.cache.cluster(uid)
+        cached = self.cache.get_cluster(uid)
         self._report(f"{cached.namespace}/{cached.name}", event)
         try:
-            body = event_of("OpenBaoCluster", cached, event, self._clock.now())
+            body = build_event("OpenBaoCluster", cached, event, self._clock.now())
             await self._api.create(EVENTS, cached.namespace, body)
         except KubernetesError as error:
             # The event is in the log, and the status has all important facts.
@@ -278,9 +284,9 @@ class KubernetesRuntime:
 
     def read_document(self, cached: CachedCluster) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
         """Return the document, or None and its problems, including allowlist violations."""
-        return self._allowed.read(cached)
+        return self._documents.read(cached)
 
-    def ready_of(
+    def compute_ready(
         self, cached: CachedCluster, status: BackupStatus
     ) -> tuple[Condition | None, datetime | None]:
         """Return the `Ready` condition for this status, and when the passing of time will change it."""
@@ -288,20 +294,25 @@ class KubernetesRuntime:
         now = self._clock.now()
         assessment = assess(document, status, now, problems=problems)
         cluster_name = f"{cached.namespace}/{cached.name}"
-        findings = [with_commands(finding, cluster_name, self._complete) for finding in assessment.findings]
+        findings = [
+            with_completed_commands(finding, cluster_name, self._complete_commands)
+            for finding in assessment.findings
+        ]
         return ready_condition(findings, status, now), assessment.changes_at
 
     # --- runs ----------------------------------------------------------------------------------
 
-    def _refuse(self, uid: str, run: StartRun, error: BaoBackupError) -> None:
+    def _record_rejected_backup(self, uid: str, run: StartRun, error: BaoBackupError) -> None:
         """Record a backup whose Job was rejected, so that it is observed as failed."""
         now = self._clock.now()
-        result = failed(error, started=now, finished=now, key=run.key, slot=run.slot, trigger=run.trigger)
-        self._end_refused(uid, run.name, result)
+        result = build_failure_result(
+            error, started=now, finished=now, key=run.key, slot=run.slot, trigger=run.trigger
+        )
+        self._record_rejected_run(uid, run.name, result)
 
-    def _end_refused(self, uid: str, name: str, result: Result) -> None:
-        self._refused.setdefault(uid, {})[name] = Run(name=name, state=RunState.FINISHED, result=result)
-        self._changed(uid)
+    def _record_rejected_run(self, uid: str, name: str, result: Result) -> None:
+        self._rejected_runs.setdefault(uid, {})[name] = Run(name=name, state=RunState.FINISHED, result=result)
+        self._on_change(uid)
 
     async def _trim_history(self, cached: CachedCluster) -> None:
         """Expire the recorded backup Jobs beyond `historyLimit`, keeping the newest."""
@@ -309,26 +320,26 @@ class KubernetesRuntime:
         if document is None or document.spec.backup is None:
             return  # the history limit is unknown: the Jobs' TTL removes them
         limit = document.spec.backup.history_limit
-        jobs = self.cache.jobs.of(cached.namespace, cached.name)
-        history = [job for job in jobs if is_forgotten(job) and backs_up(job)]
+        jobs = self.cache.jobs.for_cluster(cached.namespace, cached.name)
+        history = [job for job in jobs if is_recorded(job) and is_backup_job(job)]
         history.sort(key=finished_at, reverse=True)
         for job in history[limit:]:
             if job["spec"]["ttlSecondsAfterFinished"] != 0:
                 await self.runs.expire(job, 0)
 
-    def _count(self, uid: str, run: Run | None) -> None:
+    def _count_run(self, uid: str, run: Run | None) -> None:
         if run is not None and run.result is not None:
-            self.counted[uid].see(run.result)
+            self.counts[uid].record(run.result)
 
-    def _cluster_gone(self, uid: str) -> None:
-        self._refused.pop(uid, None)
-        self._allowed.forget(uid)
-        self.refusals.forget(uid)
-        self.writes.cluster_gone(uid)
+    def _handle_cluster_deleted(self, uid: str) -> None:
+        self._rejected_runs.pop(uid, None)
+        self._documents.forget(uid)
+        self.write_failures.forget(uid)
+        self.writer.forget_cluster(uid)
         self._limit.remove(uid)
         self.gates.forget(uid)
         self._start_errors.pop(uid, None)
         self._terminating.discard(uid)
-        self.counted.pop(uid, None)
+        self.counts.pop(uid, None)
         self.runs.forget_cluster(uid)
-        self._gone(uid)
+        self._on_delete(uid)

@@ -6,17 +6,17 @@ These are pods that cannot start, lost nodes, lost watch events, and gates that 
 from __future__ import annotations
 
 from bao_backup.adapters.kubernetes.api.client import JOBS, Json, KubernetesApi
-from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE
+from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE_ANNOTATION
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid
 from bao_backup.adapters.kubernetes.job_outcome.outcome import (
-    awaits_pod,
-    could_not_start,
-    hung,
+    explain_pending,
+    find_fatal_start_failure,
     is_finished,
+    is_job_hung,
+    is_pod_overdue,
     needs_pods,
-    why_pending,
 )
-from bao_backup.adapters.kubernetes.job_outcome.reasons import RunExplanation, ended_because
+from bao_backup.adapters.kubernetes.job_outcome.reasons import RunExplanation, format_ended_because
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.kubernetes import KubernetesConflictError, KubernetesMissingError
@@ -24,11 +24,11 @@ from bao_backup.core.reconcile.backup.observed import Blocked
 from bao_backup.ports import Clock
 
 #: How often to inspect the pods of a Job that may be stuck, and to re-read any unfinished Job.
-CHECK_EVERY = 15.0
-REFRESH_EVERY = 300.0
+POD_CHECK_INTERVAL_SECONDS = 15.0
+JOB_RESYNC_SECONDS = 300.0
 
 
-class RunWatch:
+class StuckJobMonitor:
     """Detects stuck Jobs, and terminates hopeless ones. Sends no request while no Job is unfinished.
 
     Args:
@@ -42,8 +42,8 @@ class RunWatch:
         self._runtime = runtime
         self._clock = clock
         #: By Job uid: when its pods were last inspected, and when the Job was last re-read.
-        self._checked: dict[str, float] = {}
-        self._read: dict[str, float] = {}
+        self._pods_checked_at: dict[str, float] = {}
+        self._refreshed_at: dict[str, float] = {}
 
     async def check_runs(self) -> None:
         """Check each unfinished Job that is due. Raises the first error; the next call retries."""
@@ -51,10 +51,10 @@ class RunWatch:
             job for job in self._runtime.cache.jobs.all() if cluster_uid(job) and not is_finished(job)
         ]
         uids = {job["metadata"]["uid"] for job in unfinished}
-        self._checked = {uid: time for uid, time in self._checked.items() if uid in uids}
-        self._read = {uid: time for uid, time in self._read.items() if uid in uids}
+        self._pods_checked_at = {uid: time for uid, time in self._pods_checked_at.items() if uid in uids}
+        self._refreshed_at = {uid: time for uid, time in self._refreshed_at.items() if uid in uids}
         runs = self._runtime.runs
-        runs.pending = {uid: cause for uid, cause in runs.pending.items() if uid in uids}
+        runs.pending_reasons = {uid: cause for uid, cause in runs.pending_reasons.items() if uid in uids}
         first_error: BaoBackupError | None = None
         for job in unfinished:
             try:
@@ -67,7 +67,7 @@ class RunWatch:
     async def _check_run(self, job: Json, now: float) -> None:
         """Terminate the Job if its gate has ended. Otherwise re-read it or inspect its pods, when due."""
         uid = job["metadata"]["uid"]
-        checked_at = self._checked.get(uid, -CHECK_EVERY)
+        checked_at = self._pods_checked_at.get(uid, -POD_CHECK_INTERVAL_SECONDS)
         if await self._is_abandoned(job):
             explanation = RunExplanation(
                 reason="GateEnded",
@@ -75,17 +75,17 @@ class RunWatch:
                     f"cannot finish {job['metadata']['name']}: the upgrade gate that requested it has exited"
                 ),
             )
-            await self._end(job, explanation.reason, explanation.message)
-        elif now - self._read.setdefault(uid, now) >= REFRESH_EVERY:
-            self._read[uid] = now
+            await self._terminate_job(job, explanation.reason, explanation.message)
+        elif now - self._refreshed_at.setdefault(uid, now) >= JOB_RESYNC_SECONDS:
+            self._refreshed_at[uid] = now
             await self._runtime.runs.refresh(job)
-        elif now - checked_at >= CHECK_EVERY and self._may_be_stuck(job):
-            self._checked[uid] = now
+        elif now - checked_at >= POD_CHECK_INTERVAL_SECONDS and self._may_be_stuck(job):
+            self._pods_checked_at[uid] = now
             await self._check_pods(job)
 
     def _may_be_stuck(self, job: Json) -> bool:
         now = self._clock.now()
-        return awaits_pod(job, now) or needs_pods(job, now)
+        return is_pod_overdue(job, now) or needs_pods(job, now)
 
     async def _is_abandoned(self, job: Json) -> bool:
         """Return whether the run's gate has ended. Confirms with a fresh read, as heartbeats may be late."""
@@ -96,25 +96,25 @@ class RunWatch:
             cached = runtime.cache.clusters.get(cluster_uid(job))
             return cached is not None and runtime.gates.abandoned_run(cached) == metadata["name"]
 
-        if ENDED_BECAUSE in metadata["annotations"] or not gate_has_ended():
+        if ENDED_BECAUSE_ANNOTATION in metadata["annotations"] or not gate_has_ended():
             return False
-        await runtime.writes.refresh(runtime.cache.cluster(cluster_uid(job)))
+        await runtime.writer.refresh(runtime.cache.get_cluster(cluster_uid(job)))
         return gate_has_ended()
 
     async def _check_pods(self, job: Json) -> None:
         pods, events = await self._runtime.runs.read_pods_and_events(job)
-        self._note_pending(job, why_pending(job, pods, events))
+        self._set_pending_reason(job, explain_pending(job, pods, events))
         if not needs_pods(job, self._clock.now()):
             return  # too early to terminate it
-        failure = could_not_start(job, pods, events, self._clock.now())
+        failure = find_fatal_start_failure(job, pods, events, self._clock.now())
         if failure is not None:
-            await self._end(job, *failure)
-        elif hung(job, pods, self._clock.now()):
-            self._runtime.cache.notify_about_job(job)
+            await self._terminate_job(job, *failure)
+        elif is_job_hung(job, pods, self._clock.now()):
+            self._runtime.cache.notify_job_owners(job)
 
-    def _note_pending(self, job: Json, cause: Blocked | None) -> None:
+    def _set_pending_reason(self, job: Json, cause: Blocked | None) -> None:
         """Set or clear the reason why the Job's pod does not start, and requeue its owners on a change."""
-        pending = self._runtime.runs.pending
+        pending = self._runtime.runs.pending_reasons
         uid = job["metadata"]["uid"]
         if pending.get(uid) == cause:
             return
@@ -122,9 +122,9 @@ class RunWatch:
             del pending[uid]
         else:
             pending[uid] = cause
-        self._runtime.cache.notify_about_job(job)
+        self._runtime.cache.notify_job_owners(job)
 
-    async def _end(self, job: Json, reason: str, message: str) -> None:
+    async def _terminate_job(self, job: Json, reason: str, message: str) -> None:
         """Terminate the Job by shortening its deadline, and record the reason in an annotation.
 
         If the Job changed since it was read (its pod started, or it was replaced), the next check decides.
@@ -133,14 +133,14 @@ class RunWatch:
         patch = {
             "metadata": {
                 "resourceVersion": metadata["resourceVersion"],
-                "annotations": {ENDED_BECAUSE: ended_because(reason, message)},
+                "annotations": {ENDED_BECAUSE_ANNOTATION: format_ended_because(reason, message)},
             },
             "spec": {"activeDeadlineSeconds": 1},
         }
         try:
             body = await self._api.patch(JOBS, metadata["namespace"], metadata["name"], patch)
         except KubernetesMissingError:
-            self._runtime.cache.drop_job(job)
+            self._runtime.cache.remove_job(job)
         except KubernetesConflictError:
             await self._runtime.runs.refresh(job)
         else:

@@ -12,12 +12,12 @@ from typing import Any
 from bao_backup.adapters.openbao.secrets.destinations import Engine
 from bao_backup.adapters.openbao.secrets.folder import ServerFolder
 from bao_backup.adapters.openbao.secrets.kind import AcceptedFields
-from bao_backup.adapters.openbao.secrets.session import NO_SERVER, Session
-from bao_backup.adapters.openbao.secrets.write_errors import Reason
+from bao_backup.adapters.openbao.secrets.session import UNEXPECTED_RESPONSE, Session
+from bao_backup.adapters.openbao.secrets.write_errors import KnownError
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.location import Place
-from bao_backup.core.secrets.plan import REPLACED, Found, Presence, Right
+from bao_backup.core.secrets.location import RestoreLocation
+from bao_backup.core.secrets.plan import UNVERSIONED_LOSS, Comparison, PathCapability, Presence
 from bao_backup.core.secrets.roles import (
     APPROLE,
     AUTH,
@@ -27,17 +27,20 @@ from bao_backup.core.secrets.roles import (
     DEFAULTS,
     ROLE_FOLDERS,
     ROLE_ID,
-    differing_fields,
-    kind_of,
-    request_for,
-    write_warning,
+    build_role_body,
+    canonical_auth_type,
+    differing_role_fields,
+    role_write_warning,
 )
-from bao_backup.core.text import count_in_words
+from bao_backup.core.text import format_count
 
-_REASONS = (Reason("role_id already in use", "another role already has this role id"),)
+_ROLE_ERRORS = (KnownError("role_id already in use", "another role already has this role id"),)
 
-_NOT_FETCHED = "the server cannot fetch the list from its URL; try again when that URL responds"
-_FETCH_REASONS = (Reason('Get "', _NOT_FETCHED), Reason("fetching CRL from", _NOT_FETCHED))
+_FETCH_FAILED_MESSAGE = "the server cannot fetch the list from its URL; try again when that URL responds"
+_CRL_FETCH_ERRORS = (
+    KnownError('Get "', _FETCH_FAILED_MESSAGE),
+    KnownError("fetching CRL from", _FETCH_FAILED_MESSAGE),
+)
 
 
 class RoleFolder(ServerFolder):
@@ -45,9 +48,9 @@ class RoleFolder(ServerFolder):
 
     verifies_writes = True
 
-    def __init__(self, session: Session, engine: str, kind: str, folder: str = "") -> None:
-        super().__init__(session, engine, folder or ROLE_FOLDERS[kind])
-        self._kind = kind
+    def __init__(self, session: Session, engine: str, auth_type: str, folder: str = "") -> None:
+        super().__init__(session, engine, folder or ROLE_FOLDERS[auth_type])
+        self._auth_type = auth_type
         self._accepted = AcceptedFields(session, engine, self._folder)
 
     def names(self) -> Iterator[str]:
@@ -57,67 +60,73 @@ class RoleFolder(ServerFolder):
     def read(self, name: str) -> dict[str, Any] | None:
         """Read a role's fields, including an AppRole's role ID. Return None if there is no such role."""
         fields = self._session.read(self.path(name), optional=self._folder == CEL_ROLES)
-        if fields is None or self._kind != APPROLE:
+        if fields is None or self._auth_type != APPROLE:
             return fields
         role_id_response = self._session.read(f"{self.path(name)}/role-id")
         return None if role_id_response is None else fields | {ROLE_ID: role_id_response.get(ROLE_ID)}
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the role with the server's, field by field."""
         fields = self.read(item.name)
         state = {"fields": fields}
-        warning = write_warning(item.data, fields)
+        warning = role_write_warning(item.data, fields)
         if fields is None:
-            return Found(Presence.MISSING, state, self._why_unsupported(item), warning)
-        if changed := differing_fields(item.data, fields):
-            notes = (f"different {', '.join(changed)} on the server", self._why_unsupported(item))
-            return Found(Presence.DIFFERENT, state, "; ".join(filter(None, notes)), warning, loss=REPLACED)
-        return Found(Presence.SAME, state)
+            return Comparison(Presence.MISSING, state, self._unsupported_reason(item), warning)
+        if changed := differing_role_fields(item.data, fields):
+            notes = (f"different {', '.join(changed)} on the server", self._unsupported_reason(item))
+            return Comparison(
+                Presence.DIFFERENT, state, "; ".join(filter(None, notes)), warning, loss=UNVERSIONED_LOSS
+            )
+        return Comparison(Presence.SAME, state)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Return `create` or `update` on the role. New certificate and CEL roles need `update`."""
-        creates = found.presence is Presence.MISSING and self._kind != CERT and self._folder != CEL_ROLES
-        return [Right(self.path(item.name), "create" if creates else "update")]
+        creates = (
+            comparison.presence is Presence.MISSING and self._auth_type != CERT and self._folder != CEL_ROLES
+        )
+        return [PathCapability(self.path(item.name), "create" if creates else "update")]
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Send the role with its role id in one request, and read it back."""
-        if unsupported := self._why_unsupported(item):
+        if unsupported := self._unsupported_reason(item):
             return unsupported
-        body = request_for(item.data, found.state["fields"])
+        body = build_role_body(item.data, comparison.state["fields"])
         secrets = (item.data[ROLE_ID],) if ROLE_ID in item.data else ()
-        if rejection := self._session.post(self.path(item.name), body, secrets=secrets, reasons=_REASONS):
+        if rejection := self._session.post(
+            self.path(item.name), body, secrets=secrets, known_errors=_ROLE_ERRORS
+        ):
             return rejection
-        changed = differing_fields(item.data, self.read(item.name) or {})
+        changed = differing_role_fields(item.data, self.read(item.name) or {})
         return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
-    def _why_unsupported(self, item: Item) -> str:
+    def _unsupported_reason(self, item: Item) -> str:
         """Return why the server cannot store all fields of the role, or "".
 
         A field that the server would ignore may be a restriction, such as `token_strictly_bind_ip`.
         """
-        return self._accepted.describe(self._accepted.unknown(item.data, DEFAULTS))
+        return self._accepted.describe(self._accepted.unsupported_fields(item.data, DEFAULTS))
 
 
-def find_method(session: Session, place: Place, kind: str) -> Engine:
+def find_auth_method(session: Session, location: RestoreLocation, auth_type: str) -> Engine:
     """Return the auth method at `location`. Raises SecretNotWrittenError if it has another type."""
-    doing = f"find the auth method of {place.path} at {session.address}"
-    path = place.path.removeprefix(place.namespace)
-    response = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
+    doing = f"find the auth method of {location.path} at {session.address}"
+    path = location.path.removeprefix(location.namespace)
+    response = session.call(doing, "GET", f"{location.namespace}sys/internal/ui/mounts/{path}")
     if response.status == 403 and "preflight" in response.errors():
         why = "there is no auth method at that path, or the token has no permission on it"
-        raise SecretNotWrittenError(doing, why, hint=place.hint)
+        raise SecretNotWrittenError(doing, why, hint=location.hint)
     if response.status != 200:
-        raise session.refused(doing, response, f"a permission on {place.path}")
+        raise session.request_error(doing, response, f"a permission on {location.path}")
     mount = response.decode().get("data")
     if not isinstance(mount, dict):
-        raise SecretNotWrittenError(doing, NO_SERVER)
-    engine = f"{place.namespace}{AUTH}{mount.get('path')}"
+        raise SecretNotWrittenError(doing, UNEXPECTED_RESPONSE)
+    engine = f"{location.namespace}{AUTH}{mount.get('path')}"
     actual_type = str(mount.get("type"))
-    if kind_of(actual_type) != kind:
-        raise SecretNotWrittenError(doing, f"{engine} is of type {actual_type}", hint=place.hint)
-    roles = RoleFolder(session, engine, kind)
-    in_role_folder = place.folder == roles.path("")
-    directly_in_method = place.folder == engine and f"{place.path}/" != roles.path("")
+    if canonical_auth_type(actual_type) != auth_type:
+        raise SecretNotWrittenError(doing, f"{engine} is of type {actual_type}", hint=location.hint)
+    roles = RoleFolder(session, engine, auth_type)
+    in_role_folder = location.folder == roles.path("")
+    directly_in_method = location.folder == engine and f"{location.path}/" != roles.path("")
     if not (in_role_folder or directly_in_method):
         raise SecretNotWrittenError(
             doing, "this method does not keep its roles at that path", hint=f"use {roles.path('')}"
@@ -143,38 +152,38 @@ class CrlFolder(ServerFolder):
             "url": (fields.get("cdp") or {}).get("url", ""),
         }
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the serial numbers. The list counts as missing if any of them is not on the server."""
         fields = self.read(item.name)
         if fields is None:
-            return Found(Presence.MISSING, {"serials": [], "url": item.data["url"]})
+            return Comparison(Presence.MISSING, {"serials": [], "url": item.data["url"]})
         if fields["url"]:
-            return Found(Presence.SAME, note="the server fetches this list itself")
+            return Comparison(Presence.SAME, note="the server fetches this list itself")
         if missing_count := len({*item.data["serials"]} - {*fields["serials"]}):
             note = (
                 "the server keeps its own list, which is missing "
-                f"{count_in_words(missing_count, 'revoked certificate')}"
+                f"{format_count(missing_count, 'revoked certificate')}"
             )
-            return Found(Presence.MISSING, fields, note)
-        return Found(Presence.SAME)
+            return Comparison(Presence.MISSING, fields, note)
+        return Comparison(Presence.SAME)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return `update` on the list, which servers require even for a new one."""
-        return [Right(self.path(item.name), "update")]
+        return [PathCapability(self.path(item.name), "update")]
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Send the URL, or the serial numbers."""
-        if url := found.state["url"]:
-            return self._session.post(self.path(item.name), {"url": url}, reasons=_FETCH_REASONS)
-        serials = {*item.data["serials"], *found.state["serials"]}
+        if url := comparison.state["url"]:
+            return self._session.post(self.path(item.name), {"url": url}, known_errors=_CRL_FETCH_ERRORS)
+        serials = {*item.data["serials"], *comparison.state["serials"]}
         try:
-            crl = _list_of(serials)
+            crl = _build_crl(serials)
         except ValueError:
             return "the list has a serial number that the server does not accept in a new revocation list"
         return self._session.post(self.path(item.name), {"crl": crl})
 
 
-def _list_of(serials: Iterable[str]) -> str:
+def _build_crl(serials: Iterable[str]) -> str:
     """Build a PEM-encoded CRL with these serial numbers.
 
     Servers keep only the serial numbers and do not check the signature, so a throwaway key signs it.
@@ -194,11 +203,13 @@ def _list_of(serials: Iterable[str]) -> str:
     return signed.public_bytes(serialization.Encoding.PEM).decode()
 
 
-def folders_of(session: Session, engine: str, kind: str) -> dict[str, RoleFolder | CrlFolder]:
+def auth_method_folders(session: Session, engine: str, auth_type: str) -> dict[str, RoleFolder | CrlFolder]:
     """Return a destination for each restorable API folder of an auth method."""
-    folders: dict[str, RoleFolder | CrlFolder] = {ROLE_FOLDERS[kind]: RoleFolder(session, engine, kind)}
-    if kind == CERT:
+    folders: dict[str, RoleFolder | CrlFolder] = {
+        ROLE_FOLDERS[auth_type]: RoleFolder(session, engine, auth_type)
+    }
+    if auth_type == CERT:
         folders[CRLS] = CrlFolder(session, engine, CRLS)
-    elif kind == "jwt":
-        folders[CEL_ROLES] = RoleFolder(session, engine, kind, CEL_ROLES)
+    elif auth_type == "jwt":
+        folders[CEL_ROLES] = RoleFolder(session, engine, auth_type, CEL_ROLES)
     return folders

@@ -12,11 +12,11 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.plan import Found, Presence, Right
+from bao_backup.core.secrets.plan import Comparison, PathCapability, Presence
 from bao_backup.ports.secrets import Destination
 
 #: In an item's name, this precedes the full path of a dependency that is outside the item's engine.
-OUTSIDE = "\1"
+EXTERNAL_PATH_MARKER = "\1"
 
 
 class ServerFolder(ABC):
@@ -41,25 +41,25 @@ class ServerFolder(ABC):
         return self._engine + self._folder + name
 
     @abstractmethod
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """See `Destination`."""
 
-    def read_back(self, item: Item, seen: Found) -> str:  # noqa: ARG002 - required by the port
+    def read_back(self, item: Item, planned: Comparison) -> str:  # noqa: ARG002 - required by the port
         """Compare the item again after a write, since servers accept fields that they do not store."""
         if self.verifies_writes:
             return ""
-        current = self.look(item)
+        current = self.compare(item)
         if current.presence in (Presence.SAME, Presence.NOT_COMPARED):
             return ""
         outcome = "is missing" if current.presence is Presence.MISSING else "reads back differently"
         detail = f": {current.note}" if current.note else ""
         return f"the server accepted it, but it {outcome}{detail}"
 
-    def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
+    def missing_capabilities(self, capabilities: Sequence[PathCapability]) -> Sequence[PathCapability]:
         """Return the `capabilities` that the token does not have."""
-        return self._session.lacking(rights)
+        return self._session.missing_capabilities(capabilities)
 
-    def _walk(self, top: str) -> Iterator[str]:
+    def _list_recursively(self, top: str) -> Iterator[str]:
         """Yield the names below an API folder, relative to it."""
         folders = [""]
         while folders:
@@ -71,7 +71,7 @@ class ServerFolder(ABC):
                     yield folder + key
 
 
-class Folders(ServerFolder):
+class CompositeFolder(ServerFolder):
     """Several folders as one `Destination`. Each item's name begins with its folder."""
 
     def __init__(
@@ -83,7 +83,7 @@ class Folders(ServerFolder):
 
     def path(self, name: str) -> str:
         """Return the path of an item on the server."""
-        return super().path(name).rpartition(OUTSIDE)[2]
+        return super().path(name).rpartition(EXTERNAL_PATH_MARKER)[2]
 
     def names(self) -> Iterator[str]:
         """Yield the names in the `listed` folders, or by default in all folders."""
@@ -93,32 +93,32 @@ class Folders(ServerFolder):
             for name in self._folders[prefix].names()
         )
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Delegate to the item's folder."""
-        folder, inner = self._find(item)
-        return folder.look(inner)
+        folder, inner = self._route(item)
+        return folder.compare(inner)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Delegate to the item's folder."""
-        folder, inner = self._find(item)
-        return folder.rights(inner, found)
+        folder, inner = self._route(item)
+        return folder.required_capabilities(inner, comparison)
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Delegate to the item's folder."""
-        folder, inner = self._find(item)
-        return folder.write(inner, found)
+        folder, inner = self._route(item)
+        return folder.write(inner, comparison)
 
-    def read_back(self, item: Item, seen: Found) -> str:
+    def read_back(self, item: Item, planned: Comparison) -> str:
         """Delegate to the item's folder."""
-        folder, inner = self._find(item)
-        return folder.read_back(inner, seen)
+        folder, inner = self._route(item)
+        return folder.read_back(inner, planned)
 
-    def _find(self, item: Item) -> tuple[Destination, Item]:
+    def _route(self, item: Item) -> tuple[Destination, Item]:
         """Return the folder with the longest matching prefix, and the item with its name relative to that."""
         prefix = max((candidate for candidate in self._folders if item.name.startswith(candidate)), key=len)
         return self._folders[prefix], replace(item, name=item.name.removeprefix(prefix))
 
 
-def digest_of(fields: Mapping[str, Any]) -> str:
+def hash_fields(fields: Mapping[str, Any]) -> str:
     """Return a digest of an item's fields, to detect changes where there are no versions."""
     return hashlib.sha256(msgspec.json.encode(fields, order="sorted")).hexdigest()

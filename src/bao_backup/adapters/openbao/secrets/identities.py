@@ -11,17 +11,17 @@ from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.barrier.mounts import POLICIES
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
-from bao_backup.core.secrets.bindings import Method, Survey
+from bao_backup.core.secrets.bindings import LiveIdentities, RestoredAuthMethod
 from bao_backup.core.secrets.identities import Alias, Identity, MfaRule, StoredIdentities
 from bao_backup.core.secrets.item import Item, Stage
-from bao_backup.core.secrets.plan import CONFLICT, Found, Presence, Right
+from bao_backup.core.secrets.plan import CONFLICT_REASON, Comparison, PathCapability, Presence
 from bao_backup.core.secrets.roles import AUTH
 
 IDENTITY = "identity/"
 _ENTITY_ALIASES = "entity-alias"
 _GROUP_ALIASES = "group-alias"
 _MFA_RULES = "mfa/login-enforcement/"
-_ACCESSORS = "auth_method_accessors"
+_ACCESSORS_FIELD = "auth_method_accessors"
 
 
 class LiveMount(NamedTuple):
@@ -61,96 +61,109 @@ class ServerDirectory:
         self._session = session
         self._namespace = namespace
         self._stored = stored
-        self._restores = restores
-        self._overwrites = restores and overwrites
+        self._restores_policies = restores
+        self._overwrites_policies = restores and overwrites
         self._engine = namespace + IDENTITY
-        self._read: dict[str, dict[str, Any] | None] = {}
-        self._denials: dict[Right, str] = {}
+        self._read_cache: dict[str, dict[str, Any] | None] = {}
+        self._denials: dict[PathCapability, str] = {}
 
-    def survey(self) -> Survey:
+    def read_identities(self) -> LiveIdentities:
         """List the aliases and MFA rules. A list that cannot be read is None, with the reason."""
-        identities = Survey(self, None, None, self._denied)
-        if table := self._get(f"{self._namespace}sys/auth"):
+        identities = LiveIdentities(self, None, None, self._binding_denial_reason)
+        if table := self._read_cached(f"{self._namespace}sys/auth"):
             identities = identities._replace(
-                enabled={method.get("accessor", "") for method in table.values()}
+                enabled_accessors={method.get("accessor", "") for method in table.values()}
             )
         try:
-            aliases = [*_list_aliases(self._session, self._engine, of_group=False)]
-            aliases += _list_aliases(self._session, self._engine, of_group=True)
+            aliases = [*_list_aliases(self._session, self._engine, group_aliases=False)]
+            aliases += _list_aliases(self._session, self._engine, group_aliases=True)
             identities = identities._replace(aliases=aliases)
         except SecretNotWrittenError as error:
-            identities = identities._replace(why_no_aliases=error.why)
+            identities = identities._replace(aliases_error=error.why)
         try:
-            return identities._replace(mfa_rules=[*self._mfa_rules()])
+            return identities._replace(mfa_rules=[*self._read_mfa_rules()])
         except SecretNotWrittenError as error:
-            return identities._replace(why_no_mfa_rules=error.why)
+            return identities._replace(mfa_rules_error=error.why)
 
     def entity(self, identifier: str) -> Identity | None:
         """See `Directory`."""
-        fields = self._get(f"{self._engine}entity/id/{identifier}")
-        return _identity(fields, "direct_group_ids") if fields else self._stored.entity(identifier)
+        fields = self._read_cached(f"{self._engine}entity/id/{identifier}")
+        return _parse_identity(fields, "direct_group_ids") if fields else self._stored.entity(identifier)
 
     def group(self, identifier: str) -> Identity | None:
         """See `Directory`."""
-        fields = self._get(f"{self._engine}group/id/{identifier}")
-        return _identity(fields, "parent_group_ids") if fields else self._stored.group(identifier)
+        fields = self._read_cached(f"{self._engine}group/id/{identifier}")
+        return _parse_identity(fields, "parent_group_ids") if fields else self._stored.group(identifier)
 
     def policy(self, name: str) -> str:
         """See `Directory`."""
         stored = self._stored.policy(name)
-        fields = None if stored and self._overwrites else self._get(f"{self._namespace}{POLICIES}{name}")
+        fields = (
+            None
+            if stored and self._overwrites_policies
+            else self._read_cached(f"{self._namespace}{POLICIES}{name}")
+        )
         return str(fields.get("policy", "")) if fields else stored
 
-    def lacks_group(self, identifier: str) -> bool:
+    def is_group_missing(self, identifier: str) -> bool:
         """See `LiveDirectory`."""
-        return self._lacks(f"{self._engine}group/id/{identifier}")
+        return self._is_known_missing(f"{self._engine}group/id/{identifier}")
 
-    def lacks_policy(self, name: str) -> bool:
+    def is_policy_missing(self, name: str) -> bool:
         """See `LiveDirectory`. A policy that is not in the backup either never restricted anyone."""
-        if self._restores or not self._stored.policy(name):
+        if self._restores_policies or not self._stored.policy(name):
             return False
-        return self._lacks(f"{self._namespace}{POLICIES}{name}")
+        return self._is_known_missing(f"{self._namespace}{POLICIES}{name}")
 
-    def why_hidden(self, alias: Alias) -> str:
+    def unreadable_reason(self, alias: Alias) -> str:
         """See `LiveDirectory`."""
-        folder = f"{self._engine}{'group' if alias.of_group else 'entity'}/id/"
-        return "" if self._get(folder + alias.owner) else f"the token lacks read on {folder}*"
+        folder = f"{self._engine}{'group' if alias.is_group_alias else 'entity'}/id/"
+        return "" if self._read_cached(folder + alias.owner) else f"the token lacks read on {folder}*"
 
-    def _lacks(self, path: str) -> bool:
+    def _is_known_missing(self, path: str) -> bool:
         """Return whether nothing is at `path`, as opposed to the token being denied."""
-        return self._get(path) is None and not self._why_denied(Right(path, "read"))
+        return self._read_cached(path) is None and not self._denial_reason(PathCapability(path, "read"))
 
-    def _get(self, path: str) -> dict[str, Any] | None:
-        if path not in self._read:
-            self._read[path] = self._session.read(path, optional=True)
-        return self._read[path]
+    def _read_cached(self, path: str) -> dict[str, Any] | None:
+        if path not in self._read_cache:
+            self._read_cache[path] = self._session.read(path, optional=True)
+        return self._read_cache[path]
 
-    def _mfa_rules(self) -> Iterator[MfaRule]:
+    def _read_mfa_rules(self) -> Iterator[MfaRule]:
         # The list includes the rules of other namespaces, which cannot be read here.
         for name in self._session.list(self._engine + _MFA_RULES):
             if fields := self._session.read(self._engine + _MFA_RULES + name):
-                identities = _texts(fields, "identity_entity_ids") + _texts(fields, "identity_group_ids")
+                identities = _string_list(fields, "identity_entity_ids") + _string_list(
+                    fields, "identity_group_ids"
+                )
                 yield MfaRule(
-                    name, _texts(fields, _ACCESSORS), _texts(fields, "auth_method_types"), identities
+                    name,
+                    _string_list(fields, _ACCESSORS_FIELD),
+                    _string_list(fields, "auth_method_types"),
+                    identities,
                 )
 
-    def _denied(self, subject: Alias | MfaRule) -> str:
-        return self._why_denied(Right(self._engine + _write_path(subject), "update"))
+    def _binding_denial_reason(self, subject: Alias | MfaRule) -> str:
+        return self._denial_reason(PathCapability(self._engine + _write_path(subject), "update"))
 
-    def _why_denied(self, right: Right) -> str:
+    def _denial_reason(self, capability: PathCapability) -> str:
         """Return why the token cannot use a capability, or "" if it can. The result is cached."""
-        if right not in self._denials:
+        if capability not in self._denials:
             try:
-                self._denials[right] = f"the token lacks {right}" if self._session.lacking([right]) else ""
+                self._denials[capability] = (
+                    f"the token lacks {capability}"
+                    if self._session.missing_capabilities([capability])
+                    else ""
+                )
             except SecretNotWrittenError as error:
-                self._denials[right] = error.why
-        return self._denials[right]
+                self._denials[capability] = error.why
+        return self._denials[capability]
 
 
-def alias_item(namespace: str, method: Method, alias: Alias) -> Item:
+def alias_item(namespace: str, method: RestoredAuthMethod, alias: Alias) -> Item:
     """Return the item that binds an alias to the method. Its name is the path of the old alias."""
     body: dict[str, Any] = {"name": alias.name, "canonical_id": alias.owner}
-    if alias.of_group:
+    if alias.is_group_alias:
         body["id"] = alias.id
         subject = f"the group {alias.name}"
     else:
@@ -160,19 +173,26 @@ def alias_item(namespace: str, method: Method, alias: Alias) -> Item:
         f"{namespace}{IDENTITY}{_write_path(alias)}/id/{alias.id}",
         body,
         {"methods": {method.path: method.old_accessor}},
-        note=f"rebinds {subject} of {method.path} to its {'external group' if alias.of_group else 'entity'}",
-        stage=Stage.BASIS,
+        note=(
+            f"rebinds {subject} of {method.path} to its "
+            f"{'external group' if alias.is_group_alias else 'entity'}"
+        ),
+        stage=Stage.DEPENDENCY,
     )
 
 
-def mfa_item(namespace: str, methods: Iterable[Method], rule: MfaRule) -> Item:
+def mfa_item(namespace: str, methods: Iterable[RestoredAuthMethod], rule: MfaRule) -> Item:
     """Return the item that makes an MFA rule apply to these methods again."""
     old_accessors = {method.path: method.old_accessor for method in methods}
     note = f"reapplies the MFA rule to {', '.join(old_accessors)}"
     if {*rule.accessors} - {*old_accessors.values()}:
         note += "; the server removes any other disabled methods from the rule"
     return Item(
-        namespace + IDENTITY + _write_path(rule), {}, {"methods": old_accessors}, note=note, stage=Stage.BASIS
+        namespace + IDENTITY + _write_path(rule),
+        {},
+        {"methods": old_accessors},
+        note=note,
+        stage=Stage.DEPENDENCY,
     )
 
 
@@ -193,15 +213,15 @@ class Binder(ServerFolder):
         """Return no names: bindings are not listed."""
         return iter(())
 
-    def look(self, item: Item) -> Found:  # noqa: ARG002 - required by the port
+    def compare(self, item: Item) -> Comparison:  # noqa: ARG002 - required by the port
         """Always report the binding as missing. `write` checks for conflicts itself."""
-        return Found(Presence.MISSING, guarded=True)
+        return Comparison(Presence.MISSING, guarded=True)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return no capabilities: only bindings that the token may write get an item."""
         return ()
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+    def write(self, item: Item, comparison: Comparison) -> str:  # noqa: ARG002 - required by the port
         """Bind an alias or an MFA rule to the current accessors of its methods."""
         try:
             return self._bind(item)
@@ -210,31 +230,31 @@ class Binder(ServerFolder):
 
     def _bind(self, item: Item) -> str:
         """Write one alias or MFA rule. Return why that failed, or ""."""
-        accessors = {old: self._accessor(path) for path, old in item.settings["methods"].items()}
+        accessors = {old: self._current_accessor(path) for path, old in item.settings["methods"].items()}
         if item.name.startswith(_MFA_RULES):
             return self._write_mfa_rule(self.path(item.name), accessors)
         (accessor,) = accessors.values()
         folder = item.name.partition("/")[0]
         # The server would take an alias of this name away from the entity that has it.
-        if folder == _ENTITY_ALIASES and (owner := self._owner(accessor, item.data["name"])):
-            return "" if owner == item.data["canonical_id"] else CONFLICT
+        if folder == _ENTITY_ALIASES and (owner := self._alias_owner(accessor, item.data["name"])):
+            return "" if owner == item.data["canonical_id"] else CONFLICT_REASON
         body = item.data | {"mount_accessor": accessor}
         return self._session.post(self.path(folder), body, secrets=[item.data["name"]])
 
-    def _accessor(self, method: str) -> str:
+    def _current_accessor(self, method: str) -> str:
         with self._lock:
             if method not in self._accessors:
                 self._accessors[method] = find_live_mount(self._session, self._namespace, method).accessor
             return self._accessors[method]
 
-    def _owner(self, accessor: str, name: str) -> str:
+    def _alias_owner(self, accessor: str, name: str) -> str:
         """Return the ID of the entity that has this alias, or "".
 
         The first call lists the aliases again, because the plan may be stale by then.
         """
         with self._lock:
             if self._owners is None:
-                aliases = _list_aliases(self._session, self._engine, of_group=False)
+                aliases = _list_aliases(self._session, self._engine, group_aliases=False)
                 self._owners = {(alias.accessor, alias.name.lower()): alias.owner for alias in aliases}
             return self._owners.get((accessor, name.lower()), "")
 
@@ -245,8 +265,8 @@ class Binder(ServerFolder):
         """
         rule = self._session.read(path)
         if rule is None:
-            return CONFLICT
-        current_accessors = _texts(rule, _ACCESSORS)
+            return CONFLICT_REASON
+        current_accessors = _string_list(rule, _ACCESSORS_FIELD)
         if table := self._session.read(f"{self._namespace}sys/auth", optional=True):
             enabled = {method.get("accessor") for method in table.values()}
             attempts = [[accessor for accessor in current_accessors if accessor in enabled]]
@@ -257,9 +277,9 @@ class Binder(ServerFolder):
             ]
         for kept in attempts:
             wanted = [*dict.fromkeys([*kept, *accessors.values()])]
-            body = {"mfa_method_ids": rule.get("mfa_method_ids"), _ACCESSORS: wanted}
+            body = {"mfa_method_ids": rule.get("mfa_method_ids"), _ACCESSORS_FIELD: wanted}
             if not (rejection := self._session.post(path, body, secrets=())):
-                stored = _texts(self._session.read(path) or {}, _ACCESSORS)
+                stored = _string_list(self._session.read(path) or {}, _ACCESSORS_FIELD)
                 return "" if {*wanted} <= {*stored} else "the server did not store the new accessor"
         return (
             rejection
@@ -268,15 +288,15 @@ class Binder(ServerFolder):
         )
 
 
-def _list_aliases(session: Session, engine: str, *, of_group: bool) -> Iterator[Alias]:
-    folder = _GROUP_ALIASES if of_group else _ENTITY_ALIASES
+def _list_aliases(session: Session, engine: str, *, group_aliases: bool) -> Iterator[Alias]:
+    folder = _GROUP_ALIASES if group_aliases else _ENTITY_ALIASES
     for identifier, fields in session.list_details(f"{engine}{folder}/id/").items():
         yield Alias(
             identifier,
             fields["name"],
             fields["mount_accessor"],
             fields["canonical_id"],
-            of_group,
+            group_aliases,
             fields.get("custom_metadata"),
             fields.get("mount_path", ""),
         )
@@ -286,21 +306,21 @@ def _write_path(subject: Alias | MfaRule) -> str:
     """Return the path in the identity engine to which an alias or an MFA rule is written."""
     if isinstance(subject, MfaRule):
         return _MFA_RULES + subject.name
-    return _GROUP_ALIASES if subject.of_group else _ENTITY_ALIASES
+    return _GROUP_ALIASES if subject.is_group_alias else _ENTITY_ALIASES
 
 
-def _identity(fields: dict[str, Any], groups: str) -> Identity:
+def _parse_identity(fields: dict[str, Any], groups_field: str) -> Identity:
     accessor = (fields.get("alias") or {}).get("mount_accessor", "")
     return Identity(
         fields["id"],
         fields["name"],
-        _texts(fields, "policies"),
-        _texts(fields, groups),
+        _string_list(fields, "policies"),
+        _string_list(fields, groups_field),
         disabled=bool(fields.get("disabled")),
         accessor=accessor,
         has_metadata=bool(fields.get("metadata")),
     )
 
 
-def _texts(fields: dict[str, Any], name: str) -> tuple[str, ...]:
+def _string_list(fields: dict[str, Any], name: str) -> tuple[str, ...]:
     return tuple(fields.get(name) or ())

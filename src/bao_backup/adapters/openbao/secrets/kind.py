@@ -16,18 +16,23 @@ from typing import Any, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.folder import ServerFolder, digest_of
+from bao_backup.adapters.openbao.secrets.folder import ServerFolder, hash_fields
 from bao_backup.adapters.openbao.secrets.session import Session
-from bao_backup.adapters.openbao.secrets.write_errors import Reason
+from bao_backup.adapters.openbao.secrets.write_errors import KnownError
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.secrets.fields import UnknownFieldsError, differing_fields, is_set, split_hidden
-from bao_backup.core.secrets.fields import unknown_form as unknown_form  # noqa: PLC0414 - for the kinds
+from bao_backup.core.secrets.fields import (
+    UnknownFieldsError,
+    differing_fields,
+    is_set,
+    split_hidden_fields,
+    unknown_format_item,
+)
 from bao_backup.core.secrets.item import Item, Stage
-from bao_backup.core.secrets.kv import read_data
-from bao_backup.core.secrets.plan import REPLACED, Found, Incomplete, Presence, Right
+from bao_backup.core.secrets.kv import parse_json_object
+from bao_backup.core.secrets.plan import UNVERSIONED_LOSS, Comparison, Incomplete, PathCapability, Presence
 
 #: A parameter of the path, which some objects return as a field.
-_NAME = "name"
+_NAME_PARAMETER = "name"
 
 
 class StoredEngine(Protocol):
@@ -43,12 +48,12 @@ class StoredEngine(Protocol):
         """Return one record's plaintext: b"" if it is unreadable, None if it does not exist."""
         ...
 
-    def served(self) -> Session:
+    def scratch_session(self) -> Session:
         """Return a root session with a scratch server that holds the backup. The first call starts it."""
         ...
 
 
-class Part(ServerFolder, ABC):
+class EnginePart(ServerFolder, ABC):
     """A folder of an engine's API, such as "keys/", or a single path, such as "config/ca".
 
     It is a `Destination` that also loads its items from the backup. The item of a single path has the name
@@ -61,11 +66,11 @@ class Part(ServerFolder, ABC):
     #: Whether an item that is not restored stops the engine's later stages, or only the items that need it.
     blocks = True
     #: The known errors with which servers reject its writes.
-    reasons: Sequence[Reason] = ()
+    known_errors: Sequence[KnownError] = ()
     #: Whether it is restored along with any other part of the engine.
-    always = False
+    always_included = False
     #: The same, but only with --enable.
-    with_enable = False
+    included_with_enable = False
 
     @property
     def prefix(self) -> str:
@@ -80,24 +85,24 @@ class Part(ServerFolder, ABC):
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
         """Load the item called `name` from the backup, or all for None. The result is iterated only once."""
 
-    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:  # noqa: ARG002
+    def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:  # noqa: ARG002
         """Load this part's items that accompany `name` in the part at `prefix`. They overwrite nothing."""
         return ()
 
     @abstractmethod
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """See `Destination`."""
 
     @abstractmethod
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """See `Destination`."""
 
 
-class Kind(NamedTuple):
+class EngineKind(NamedTuple):
     """Describes how to restore one type of engine."""
 
     #: Creates its parts, given the session and the engine's path with its namespace.
-    parts: Callable[[Session, str], Sequence[Part]]
+    parts: Callable[[Session, str], Sequence[EnginePart]]
     #: Storage path prefix -> the consequence of not restoring those records, or "" if there is none. The plan
     #: for a whole engine counts them, and reports any other record as left out.
     records: Mapping[str, str]
@@ -107,7 +112,7 @@ class Kind(NamedTuple):
     uses_password_policies: bool = False
 
 
-class Fields(Part):
+class ObjectPart(EnginePart):
     """Objects that the API accepts as it returns them, such as roles. They are read from a scratch server."""
 
     verifies_writes = True
@@ -116,7 +121,7 @@ class Fields(Part):
     #: Fields that are sent and never compared, since they do not change what the object does.
     ignored: frozenset[str] = frozenset()
     #: Whether an object is skipped if the server does not support one of its fields, which may restrict it.
-    whole = True
+    all_or_nothing = True
     #: Whether the server's help names all fields that the path takes.
     has_schema = True
     #: Whether a rejection message may quote the server, provided that it contains no hidden value.
@@ -124,91 +129,100 @@ class Fields(Part):
     #: Fields that only some servers support -> their default values.
     defaults: Mapping[str, Any] = {}
     #: The capability to create an object. Servers require `update` where a path has no existence check.
-    creates = "update"
+    create_capability = "update"
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
         """Read the objects through the API of the scratch server."""
-        session = backup.served()
+        session = backup.scratch_session()
         folder = backup.mount.full_path + self.prefix
         for key in session.list(folder):
             if name in (None, key):
                 fields = session.read(folder + key)
-                yield Item(key, fields) if fields else unknown_form(key)
+                yield Item(key, fields) if fields else unknown_format_item(key)
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the object with the server's, field by field."""
         fields = self.read(item.name)
         if fields is None:
-            return Found(Presence.MISSING, note=self.why_unsupported(item))
-        state = {"digest": digest_of(fields), "set": sorted(name for name in fields if is_set(fields[name]))}
-        _, hidden_names = self.split(item, fields)
+            return Comparison(Presence.MISSING, note=self.unsupported_reason(item))
+        state = {
+            "digest": hash_fields(fields),
+            "set": sorted(name for name in fields if is_set(fields[name])),
+        }
+        _, hidden_names = self.split_comparable(item, fields)
         hidden = ", ".join(hidden_names)
-        loss = f"{REPLACED}; it also replaces {hidden}, which may have been rotated" if hidden else REPLACED
-        if changed := self.differing(item, fields):
-            notes = (f"different {', '.join(changed)} on the server", self.why_unsupported(item))
-            return Found(Presence.DIFFERENT, state, "; ".join(filter(None, notes)), loss=loss)
+        loss = (
+            f"{UNVERSIONED_LOSS}; it also replaces {hidden}, which may have been rotated"
+            if hidden
+            else UNVERSIONED_LOSS
+        )
+        if changed := self.changed_fields(item, fields):
+            notes = (f"different {', '.join(changed)} on the server", self.unsupported_reason(item))
+            return Comparison(Presence.DIFFERENT, state, "; ".join(filter(None, notes)), loss=loss)
         if hidden:
             note = f"the server does not return {hidden}"
             loss = f"the write replaces {hidden} on the server"
-            return Found(Presence.NOT_COMPARED, state, note, loss=loss, replaceable=True)
-        return Found(Presence.SAME, state)
+            return Comparison(Presence.NOT_COMPARED, state, note, loss=loss, replaceable=True)
+        return Comparison(Presence.SAME, state)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Return the capability that creates or updates the object."""
-        return [Right(self.path(item.name), "update" if found.state else self.creates)]
+        return [
+            PathCapability(self.path(item.name), "update" if comparison.state else self.create_capability)
+        ]
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Write the object, and read it back, because servers ignore unknown fields."""
-        unsupported = self.why_unsupported(item)
-        if unsupported and self.whole:
+        unsupported = self.unsupported_reason(item)
+        if unsupported and self.all_or_nothing:
             return unsupported
         unknown = self._unknown_fields(item)
         item = replace(item, data={name: value for name, value in item.data.items() if name not in unknown})
-        secrets = [value for name in self.hidden for value in _texts(item.data.get(name))]
+        secrets = [value for name in self.hidden for value in _collect_strings(item.data.get(name))]
         rejection = self._session.post(
             self.path(item.name),
-            self.body(item, found),
+            self.request_body(item, comparison),
             secrets=secrets if self.quotes_server else None,
-            reasons=self.reasons,
+            known_errors=self.known_errors,
         )
-        return rejection or self._read_back(item) or Incomplete(unsupported)
+        return rejection or self._verify_write(item) or Incomplete(unsupported)
 
-    def why_unsupported(self, item: Item) -> str:
+    def unsupported_reason(self, item: Item) -> str:
         """Return a message naming the item's set fields that the server would ignore, or ""."""
-        return self._accepted.describe(self._unknown_fields(item), whole=self.whole)
+        return self._accepted.describe(self._unknown_fields(item), all_or_nothing=self.all_or_nothing)
 
     def _unknown_fields(self, item: Item) -> list[str]:
         fields = {name: value for name, value in item.data.items() if name not in self.ignored}
-        return self._accepted.unknown(fields, self.defaults) if self.has_schema else []
+        return self._accepted.unsupported_fields(fields, self.defaults) if self.has_schema else []
 
     @cached_property
     def _accepted(self) -> AcceptedFields:
         return AcceptedFields(self._session, self._engine, self.prefix)
 
-    def _read_back(self, item: Item) -> str:
-        changed = self.differing(item, self.read(item.name) or {})
+    def _verify_write(self, item: Item) -> str:
+        changed = self.changed_fields(item, self.read(item.name) or {})
         return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
     def read(self, name: str) -> dict[str, Any] | None:
         """Read an object's fields from the server. Return None if it does not exist."""
         return self._session.read(self.path(name))
 
-    def body(self, item: Item, found: Found) -> dict[str, Any]:  # noqa: ARG002 - for subclasses
+    def request_body(self, item: Item, comparison: Comparison) -> dict[str, Any]:  # noqa: ARG002 - for subclasses
         """Return the body of the write request."""
         return {name: value for name, value in item.data.items() if value is not None}
 
-    def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
+    def changed_fields(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
         """Return the names of the item's fields that differ on the server. Empty equals missing."""
-        comparable, _ = self.split(item, fields)
+        comparable, _ = self.split_comparable(item, fields)
         return differing_fields(comparable, fields, self.defaults)
 
-    def split(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
+    def split_comparable(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
         """Return the item's fields that can be compared with the server's, and the names of the others."""
         compared = {name: value for name, value in item.data.items() if name not in self.ignored}
-        return split_hidden(compared, fields, self.hidden)
+        return split_hidden_fields(compared, fields, self.hidden)
 
 
-class Setting(Fields):
+class ConfigPart(ObjectPart):
     """One path of an engine's configuration, read from its record. While it is empty, it counts as missing.
 
     Args:
@@ -221,7 +235,7 @@ class Setting(Fields):
     """
 
     stage: int = Stage.RESTRICTION
-    with_enable = True
+    included_with_enable = True
 
     def __init__(
         self,
@@ -245,42 +259,42 @@ class Setting(Fields):
         try:
             fields = self.decode(text)
         except UnknownFieldsError as error:
-            return [unknown_form("", error)]
-        return [unknown_form("") if fields is None else Item("", fields)]
+            return [unknown_format_item("", error)]
+        return [unknown_format_item("") if fields is None else Item("", fields)]
 
-    def decode(self, text: bytes) -> dict[str, Any] | None:
+    def decode(self, plaintext: bytes) -> dict[str, Any] | None:
         """Decode a record into API fields, or None for an unknown format. May raise UnknownFieldsError."""
-        fields = read_data(text)
+        fields = parse_json_object(plaintext)
         if fields is None:
             return None
         return {self._renamed.get(name, name): value for name, value in fields.items()}
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the configuration. If the server has only defaults, as a new engine does, it is missing."""
-        comparison = super().look(item)
+        comparison = super().compare(item)
         if comparison.presence is not Presence.DIFFERENT:
             return comparison
         customized_fields = differing_fields(self.read("") or {}, {}, self.defaults)
         if customized_fields:
             return comparison
-        return replace(comparison, presence=Presence.MISSING, note=self.why_unsupported(item), loss="")
+        return replace(comparison, presence=Presence.MISSING, note=self.unsupported_reason(item), loss="")
 
-    def body(self, item: Item, found: Found) -> dict[str, Any]:
+    def request_body(self, item: Item, comparison: Comparison) -> dict[str, Any]:
         """Return the body of the write request, with zero values only where they reset a field.
 
         Servers reject some of the zero values that they store.
         """
-        set_on_server = found.state.get("set", ())
+        set_on_server = comparison.state.get("set", ())
         return {
             name: value
-            for name, value in super().body(item, found).items()
+            for name, value in super().request_body(item, comparison).items()
             if value is False or is_set(value) or name in set_on_server
         }
 
 
-def _texts(value: Any) -> list[str]:
+def _collect_strings(value: Any) -> list[str]:
     if isinstance(value, dict):
-        return [text for nested in value.values() for text in _texts(nested)]
+        return [text for nested in value.values() for text in _collect_strings(nested)]
     return [value] if isinstance(value, str) and value else []
 
 
@@ -292,23 +306,25 @@ class AcceptedFields:
         self._engine = engine
         self._path = path
 
-    def unknown(self, fields: Mapping[str, Any], defaults: Mapping[str, Any]) -> list[str]:
+    def unsupported_fields(self, fields: Mapping[str, Any], defaults: Mapping[str, Any]) -> list[str]:
         """Return the sorted names of the set fields that the server ignores. Empty if that is not known."""
         if self._session.is_absent(self._engine) or self._accepted is None:
             return []
-        unaccepted = {name: fields[name] for name in fields.keys() - {*self._accepted, _NAME}}
+        unaccepted = {name: fields[name] for name in fields.keys() - {*self._accepted, _NAME_PARAMETER}}
         return differing_fields(unaccepted, {}, defaults)
 
-    def describe(self, unknown: Collection[str], *, whole: bool = True) -> str:
+    def describe(self, unsupported: Collection[str], *, all_or_nothing: bool = True) -> str:
         """Explain why an item with `unsupported` fields is skipped or only partly restored, or return ""."""
-        if not unknown:
+        if not unsupported:
             return ""
         if not self._accepted:
             return f"this server has no {self._path}"
-        outcome = "it is skipped; create it by hand" if whole else "only its other fields can be restored"
-        return f"this server does not support {', '.join(unknown)}, which the backup uses, so {outcome}"
+        outcome = (
+            "it is skipped; create it by hand" if all_or_nothing else "only its other fields can be restored"
+        )
+        return f"this server does not support {', '.join(unsupported)}, which the backup uses, so {outcome}"
 
     @cached_property
     def _accepted(self) -> Collection[str] | None:
-        name = _NAME if self._path.endswith("/") else ""
+        name = _NAME_PARAMETER if self._path.endswith("/") else ""
         return self._session.accepted_fields(self._engine + self._path + name)

@@ -9,21 +9,21 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.folder import ServerFolder, digest_of
-from bao_backup.adapters.openbao.secrets.session import NO_SERVER, Session
+from bao_backup.adapters.openbao.secrets.folder import ServerFolder, hash_fields
+from bao_backup.adapters.openbao.secrets.session import UNEXPECTED_RESPONSE, Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.secrets.item import Item, same_value
 from bao_backup.core.secrets.kv_plan import (
     EngineConfig,
-    Held,
+    KvWrite,
     ServerMetadata,
-    Write,
-    compare,
+    ValueMatch,
+    compare_secret,
     describe_lifetime,
+    plan_writes,
     unstored_metadata,
-    writes_of,
 )
-from bao_backup.core.secrets.plan import REPLACED, Found, Presence, Right
+from bao_backup.core.secrets.plan import UNVERSIONED_LOSS, Comparison, PathCapability, Presence
 from bao_backup.core.values import prepare_for_threads
 
 T = TypeVar("T")
@@ -42,7 +42,7 @@ class _KvFolder(ServerFolder, ABC):
         super().__init__(session, engine, folder)
         self._mismatch = mismatch
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare a secret with the server's, and add the warning about a KV version mismatch."""
         comparison = self._compare(item)
         warning = "; ".join(filter(None, (self._mismatch, comparison.warning)))
@@ -51,38 +51,38 @@ class _KvFolder(ServerFolder, ABC):
         return replace(comparison, warning=warning, note="; ".join(filter(None, notes)))
 
     @abstractmethod
-    def _compare(self, item: Item) -> Found: ...
+    def _compare(self, item: Item) -> Comparison: ...
 
 
-class PlainFolder(_KvFolder):
+class KvV1Folder(_KvFolder):
     """A folder of KV version 1. It has neither check-and-set nor metadata."""
 
     def names(self) -> Iterator[str]:
         """Return the names of all secrets."""
-        return self._walk(self.path(""))
+        return self._list_recursively(self.path(""))
 
-    def _compare(self, item: Item) -> Found:
+    def _compare(self, item: Item) -> Comparison:
         """Compare the values."""
         data = self._session.read(self.path(item.name))
         warning = "the metadata is not restored: KV version 1 has none" if item.settings else ""
         warning = "; ".join(filter(None, (warning, describe_lifetime(item, 0))))
         if data is None:
-            return Found(Presence.MISSING, warning=warning)
-        state = {"digest": digest_of(data)}
+            return Comparison(Presence.MISSING, warning=warning)
+        state = {"digest": hash_fields(data)}
         if same_value(item.data, data):
-            return Found(Presence.SAME, state, warning=warning)
-        return Found(Presence.DIFFERENT, state, warning=warning, loss=REPLACED)
+            return Comparison(Presence.SAME, state, warning=warning)
+        return Comparison(Presence.DIFFERENT, state, warning=warning, loss=UNVERSIONED_LOSS)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Return `create` or `update` on the secret."""
-        return [Right(self.path(item.name), "update" if found.state else "create")]
+        return [PathCapability(self.path(item.name), "update" if comparison.state else "create")]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+    def write(self, item: Item, comparison: Comparison) -> str:  # noqa: ARG002 - required by the port
         """Send the value."""
         return self._session.post(self.path(item.name), item.data)
 
 
-class VersionedFolder(_KvFolder):
+class KvV2Folder(_KvFolder):
     """A folder of KV version 2. A value becomes a new version, with check-and-set.
 
     Args:
@@ -98,82 +98,96 @@ class VersionedFolder(_KvFolder):
     """
 
     def __init__(
-        self, session: Session, engine: str, folder: str, mismatch: str, *, overwrite: bool, blind: bool
+        self,
+        session: Session,
+        engine: str,
+        folder: str,
+        mismatch: str,
+        *,
+        overwrite: bool,
+        skip_value_read: bool,
     ) -> None:
         super().__init__(session, engine, folder, mismatch)
         self._overwrite = overwrite
-        self._blind = blind
+        self._skip_value_read = skip_value_read
         self.config = self._read_config()
 
     def names(self) -> Iterator[str]:
         """Return the names of all secrets, including deleted ones."""
-        return self._walk(self._api("metadata", ""))
+        return self._list_recursively(self._api_path("metadata", ""))
 
-    def _compare(self, item: Item) -> Found:
+    def _compare(self, item: Item) -> Comparison:
         """Compare the current version and the metadata."""
-        path = self._api("metadata", item.name)
+        path = self._api_path("metadata", item.name)
         metadata = self._decode(path, self._session.read(path), ServerMetadata)
-        current = self._held(item) if metadata and metadata.current_version else Held.NOTHING
+        current = self._match_value(item) if metadata and metadata.current_version else ValueMatch.ABSENT
         config = self.config
-        if config and metadata and metadata.recoverable and current is not Held.SAME:
+        if config and metadata and metadata.recoverable_versions and current is not ValueMatch.SAME:
             config = self._read_config()  # the limit may have been lowered since the plan
-        return compare(item, metadata, current, config, overwrite=self._overwrite)
+        return compare_secret(item, metadata, current, config, overwrite=self._overwrite)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Return `create` for the first write of a new secret, and `update` for every other write."""
         return [
-            Right(self._api(write.part, item.name), "update" if number or found.state["exists"] else "create")
-            for number, write in enumerate(writes_of(item, found))
+            PathCapability(
+                self._api_path(write.part, item.name),
+                "update" if number or comparison.state["exists"] else "create",
+            )
+            for number, write in enumerate(plan_writes(item, comparison))
         ]
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Send value and metadata."""
-        completed: list[Write] = []
-        for write in writes_of(item, found):
-            if rejection := self._session.post(self._api(write.part, item.name), write.body):
+        completed: list[KvWrite] = []
+        for write in plan_writes(item, comparison):
+            if rejection := self._session.post(self._api_path(write.part, item.name), write.body):
                 has_value = any(earlier.part == "data" for earlier in completed)
                 return f"the value was written, but not the metadata: {rejection}" if has_value else rejection
             completed.append(write)
         return ""
 
-    def read_back(self, item: Item, seen: Found) -> str:
+    def read_back(self, item: Item, planned: Comparison) -> str:
         """Verify the written value and metadata. If the value is unreadable, check its version instead."""
-        version = seen.state["version"] + 1
-        unconfirmed = seen.state["value"]
+        version = planned.state["version"] + 1
+        unconfirmed = planned.state["value"]
         if unconfirmed:
-            response = self._session.read(self._api("data", item.name), optional=True) or {}
+            response = self._session.read(self._api_path("data", item.name), optional=True) or {}
             if (response.get("metadata") or {}).get("version") == version:
                 if not same_value(item.data, response.get("data"), rounded=True):
                     return "the server stored a different value"
                 unconfirmed = False
-        if not (unconfirmed or seen.state["changes"]):
+        if not (unconfirmed or planned.state["changes"]):
             return ""
-        path = self._api("metadata", item.name)
+        path = self._api_path("metadata", item.name)
         metadata = self._decode(path, self._session.read(path), ServerMetadata)
         if metadata is None or (unconfirmed and metadata.current_version < version):
             return "the server accepted it, but it is missing"
-        changed = unstored_metadata(item, seen, metadata)
+        changed = unstored_metadata(item, planned, metadata)
         return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
-    def _held(self, item: Item) -> Held:
+    def _match_value(self, item: Item) -> ValueMatch:
         """Read the server's current value, and compare it with the item's."""
-        if self._blind:
-            return Held.OTHER
+        if self._skip_value_read:
+            return ValueMatch.DIFFERENT
         # The server's clock decides whether a version has expired.
-        response: dict[str, Any] = self._session.read(self._api("data", item.name)) or {}
+        response: dict[str, Any] = self._session.read(self._api_path("data", item.name)) or {}
         if response.get("data") is None:
-            return Held.NOTHING
-        return Held.SAME if same_value(item.data, response["data"], rounded=True) else Held.OTHER
+            return ValueMatch.ABSENT
+        return (
+            ValueMatch.SAME if same_value(item.data, response["data"], rounded=True) else ValueMatch.DIFFERENT
+        )
 
     def _read_config(self) -> EngineConfig | None:
         path = f"{self._engine}config"
         return self._decode(path, self._session.read(path, optional=True), EngineConfig)
 
-    def _decode(self, path: str, answer: dict[str, Any] | None, form: type[T]) -> T | None:
+    def _decode(self, path: str, response: dict[str, Any] | None, struct_type: type[T]) -> T | None:
         try:
-            return None if answer is None else msgspec.convert(answer, form, str_keys=True)
+            return None if response is None else msgspec.convert(response, struct_type, str_keys=True)
         except msgspec.ValidationError:
-            raise SecretNotWrittenError(f"read {path} at {self._session.address}", NO_SERVER) from None
+            raise SecretNotWrittenError(
+                f"read {path} at {self._session.address}", UNEXPECTED_RESPONSE
+            ) from None
 
-    def _api(self, part: str, name: str) -> str:
+    def _api_path(self, part: str, name: str) -> str:
         return f"{self._engine}{part}/{self._folder}{name}"

@@ -7,31 +7,31 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.folder import OUTSIDE, Folders, ServerFolder
-from bao_backup.adapters.openbao.secrets.kind import Setting
+from bao_backup.adapters.openbao.secrets.folder import EXTERNAL_PATH_MARKER, CompositeFolder, ServerFolder
+from bao_backup.adapters.openbao.secrets.kind import ConfigPart
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.barrier.mounts import POLICIES, Mount
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.mount_requests import other_tuning
-from bao_backup.core.secrets.plan import CONFLICT, Found, Incomplete, Presence, Right
+from bao_backup.core.secrets.mount_requests import differing_tuning
+from bao_backup.core.secrets.plan import CONFLICT_REASON, Comparison, Incomplete, PathCapability, Presence
 from bao_backup.core.secrets.roles import AUTH, is_auth
 
 #: A key in `Comparison.state` that marks an item whose engine or namespace the plan creates.
-_NEW = "new"
+_IN_NEW_MOUNT = "new"
 #: In an item's name, this distinguishes a mount's configuration from a secret that is called "config".
-APART = "\0"
+CONFIG_MARKER = "\0"
 
 
-def entry_at_server(session: Session, mount: Mount) -> dict[str, Any]:
+def read_mount_entry(session: Session, mount: Mount) -> dict[str, Any]:
     """Return the server's mount table entry at the mount's path, or {} if nothing is enabled there."""
     table = session.read(f"{mount.namespace}sys/{'auth' if is_auth(mount) else 'mounts'}") or {}
     return dict(table.get(mount.path.removeprefix(AUTH), {}))
 
 
-def type_at_server(session: Session, mount: Mount) -> str:
+def read_mount_type(session: Session, mount: Mount) -> str:
     """Return the type of the server's mount at the mount's path, or "" if nothing is enabled there."""
-    return str(entry_at_server(session, mount).get("type", "")).removeprefix("ns_")
+    return str(read_mount_entry(session, mount).get("type", "")).removeprefix("ns_")
 
 
 def supports_namespaces(session: Session, item: Item) -> bool:
@@ -54,7 +54,7 @@ def has_namespace(session: Session, item: Item) -> bool:
     return namespace is not None
 
 
-class Enabling(ServerFolder):
+class MountCreator(ServerFolder):
     """Creates one `mount`, or a namespace if that is None. The item's `guards` is the created path."""
 
     def __init__(self, session: Session, item: Item, mount: Mount | None = None) -> None:
@@ -66,41 +66,43 @@ class Enabling(ServerFolder):
         """Return no names: this destination is a single path."""
         return iter(())
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the mount's type and tuning with the server's.
 
         Only a missing mount gets such an item, but it may exist after a write whose response was lost.
         """
         if not (entry := self._read()):
-            return Found(Presence.MISSING)
+            return Comparison(Presence.MISSING)
         if entry.get("type", "").removeprefix("ns_") != item.data.get("type", ""):
-            return Found(Presence.KEPT, note="the server has a mount of a different type at this path")
-        if changed := other_tuning(item.data, entry):
-            return Found(Presence.KEPT, {"changed": changed}, f"different {', '.join(changed)} on the server")
+            return Comparison(Presence.KEPT, note="the server has a mount of a different type at this path")
+        if changed := differing_tuning(item.data, entry):
+            return Comparison(
+                Presence.KEPT, {"changed": changed}, f"different {', '.join(changed)} on the server"
+            )
         self._session.absent.discard(item.guards)
-        return Found(Presence.SAME)
+        return Comparison(Presence.SAME)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return `update` on the path, and also `sudo` for an auth method."""
-        required = [Right(self.path(""), "update")]
+        required = [PathCapability(self.path(""), "update")]
         if self._mount is not None and is_auth(self._mount):
-            required.append(Right(self.path(""), "sudo"))
+            required.append(PathCapability(self.path(""), "sudo"))
         return required
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+    def write(self, item: Item, comparison: Comparison) -> str:  # noqa: ARG002 - required by the port
         """Create the mount or namespace. The server rejects a mount whose path is in use."""
         body = dict(item.data)
         if version := body.pop("plugin_version", ""):  # servers accept it only inside `config`
             body["config"] = body["config"] | {"plugin_version": version}
         return self._session.post(self.path(""), body, secrets=())
 
-    def read_back(self, item: Item, seen: Found) -> str:
+    def read_back(self, item: Item, planned: Comparison) -> str:
         """Verify the tuning, since servers ignore unknown fields. The mount's items are written anyway."""
-        current = self.look(item)
+        current = self.compare(item)
         if current.presence is Presence.SAME:
             return ""
         if "changed" not in current.state:
-            return super().read_back(item, seen)
+            return super().read_back(item, planned)
         self._session.absent.discard(item.guards)
         return Incomplete(
             f"the mount is enabled, but the server did not store {', '.join(current.state['changed'])}"
@@ -109,10 +111,10 @@ class Enabling(ServerFolder):
     def _read(self) -> dict[str, Any] | None:
         if self._mount is None:
             return self._session.read(self.path(""))
-        return entry_at_server(self._session, self._mount)
+        return read_mount_entry(self._session, self._mount)
 
 
-class Lockout(Setting):
+class UserLockout(ConfigPart):
     """The user lockout of an auth method, at the path that tunes it."""
 
     has_schema = False  # the API takes the fields under other names
@@ -124,42 +126,42 @@ class Lockout(Setting):
         lockout = {key: value for key, value in (fields or {}).items() if key.startswith("user_lockout_")}
         return lockout or None
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return `update` and `sudo` on the tuning path, as for enabling an auth method."""
-        return [Right(self.path(""), capability) for capability in ("update", "sudo")]
+        return [PathCapability(self.path(""), capability) for capability in ("update", "sudo")]
 
-    def body(self, item: Item, found: Found) -> dict[str, Any]:  # noqa: ARG002 - required by the port
+    def request_body(self, item: Item, comparison: Comparison) -> dict[str, Any]:  # noqa: ARG002 - required by the port
         """Nest the fields under `user_lockout_config`, with numbers as strings, as the API requires."""
         fields = {name.removeprefix("user_"): value for name, value in item.data.items()}
         config = {name: value if isinstance(value, bool) else str(value) for name, value in fields.items()}
         return {"user_lockout_config": config}
 
 
-class Tree(Folders):
+class MountTree(CompositeFolder):
     """Several mounts as one `Destination`. Names are full paths, and mounts may not be enabled yet."""
 
     def path(self, name: str) -> str:
         """Return the name for display, without internal markers."""
-        return name.replace(APART, "").rpartition(OUTSIDE)[2]
+        return name.replace(CONFIG_MARKER, "").rpartition(EXTERNAL_PATH_MARKER)[2]
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the item. If its mount is not enabled yet, mark it to be compared again by `write`."""
-        comparison = super().look(item)
+        comparison = super().compare(item)
         if self._session.is_absent(item.name):
-            return replace(comparison, state=comparison.state | {_NEW: True}, guarded=True)
+            return replace(comparison, state=comparison.state | {_IN_NEW_MOUNT: True}, guarded=True)
         return comparison
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Delegate to the item's folder, without the marker for a new mount."""
-        state = {name: value for name, value in found.state.items() if name != _NEW}
-        return super().rights(item, replace(found, state=state))
+        state = {name: value for name, value in comparison.state.items() if name != _IN_NEW_MOUNT}
+        return super().required_capabilities(item, replace(comparison, state=state))
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Write the item. In a new mount, overwrite only the default policy that a namespace starts with."""
-        if _NEW in found.state:
-            found = super().look(item)
-            if found.presence is Presence.SAME:
+        if _IN_NEW_MOUNT in comparison.state:
+            comparison = super().compare(item)
+            if comparison.presence is Presence.SAME:
                 return ""
-            if found.presence is not Presence.MISSING and not item.name.endswith(f"/{POLICIES}default"):
-                return CONFLICT
-        return super().write(item, found)
+            if comparison.presence is not Presence.MISSING and not item.name.endswith(f"/{POLICIES}default"):
+                return CONFLICT_REASON
+        return super().write(item, comparison)

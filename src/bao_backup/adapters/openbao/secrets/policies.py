@@ -12,22 +12,22 @@ from typing import Any
 from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.errors import is_unknown_token
-from bao_backup.adapters.openbao.secrets.folder import ServerFolder, digest_of
-from bao_backup.adapters.openbao.secrets.kind import Fields, StoredEngine
+from bao_backup.adapters.openbao.secrets.folder import ServerFolder, hash_fields
+from bao_backup.adapters.openbao.secrets.kind import ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.barrier.mounts import POLICIES
-from bao_backup.core.secrets.fields import unknown_form
-from bao_backup.core.secrets.item import Item, Stage, differing
-from bao_backup.core.secrets.kv import read_data
-from bao_backup.core.secrets.plan import REPLACED, Found, Presence, Right
+from bao_backup.core.secrets.fields import unknown_format_item
+from bao_backup.core.secrets.item import Item, Stage, differing_keys
+from bao_backup.core.secrets.kv import parse_json_object
+from bao_backup.core.secrets.plan import UNVERSIONED_LOSS, Comparison, PathCapability, Presence
 from bao_backup.core.secrets.policies import policy_fields
 
 #: The check-and-set value for a policy that must not exist yet. Only OpenBao checks it.
-_NEW = -1
+_CAS_MUST_NOT_EXIST = -1
 
 #: In an item's `needs`, a kind names a policy by this path alone. Its namespace is added later.
 PASSWORD_POLICIES = "sys/policies/password/"  # noqa: S105 - a path
-_STORED = "password_policy/"
+_STORAGE_FOLDER = "password_policy/"
 
 
 class PolicyFolder(ServerFolder):
@@ -38,25 +38,27 @@ class PolicyFolder(ServerFolder):
         names = (name for name in self._session.list(self._engine) if name != "root")
         return (name.removeprefix(self._folder) for name in names if name.startswith(self._folder))
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the rules, and the options that the server supports."""
         response = self._session.read(self.path(item.name))
         if response is None:
-            return Found(Presence.MISSING, plan_warning=self._lockout_warning(item))
+            return Comparison(Presence.MISSING, plan_warning=self._lockout_warning(item))
         fields = policy_fields(response)
         supported = item.data if "version" in response else {"policy": item.data["policy"]}
-        changed = ["rules" if name == "policy" else name for name in differing(supported, fields)]
-        state = {"digest": digest_of(fields), "cas": response.get("version")}
+        changed = ["rules" if name == "policy" else name for name in differing_keys(supported, fields)]
+        state = {"digest": hash_fields(fields), "cas": response.get("version")}
         if not changed:
-            return Found(Presence.SAME, state)
+            return Comparison(Presence.SAME, state)
         note = f"different {', '.join(changed)} on the server"
         if self._folder + item.name == "default":
             note += "; logins get this policy unless their role opts out"
-        return Found(Presence.DIFFERENT, state, note, loss=REPLACED, plan_warning=self._lockout_warning(item))
+        return Comparison(
+            Presence.DIFFERENT, state, note, loss=UNVERSIONED_LOSS, plan_warning=self._lockout_warning(item)
+        )
 
     def _lockout_warning(self, item: Item) -> str:
         """Return a warning if the restore's own token has this policy, or ""."""
-        if self._folder + item.name not in self._own_policies:
+        if self._folder + item.name not in self._token_policies:
             return ""
         return (
             f"this restore's token has the policy {self.path(item.name)}, and the backup's rules apply "
@@ -64,7 +66,7 @@ class PolicyFolder(ServerFolder):
         )
 
     @cached_property
-    def _own_policies(self) -> Collection[str]:
+    def _token_policies(self) -> Collection[str]:
         """The session token's policies in this namespace, if the token may look itself up."""
         namespace = self._engine.removesuffix(POLICIES)
         token = self._session.read(f"{namespace}auth/token/lookup-self", optional=True) or {}
@@ -72,18 +74,18 @@ class PolicyFolder(ServerFolder):
             return ()
         return {*(token.get("policies") or ()), *(token.get("identity_policies") or ())}
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return `update` on the policy, which servers require even for a new one."""
-        return [Right(self.path(item.name), "update")]
+        return [PathCapability(self.path(item.name), "update")]
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Send the policy."""
-        version = found.state.get("cas", _NEW)
+        version = comparison.state.get("cas", _CAS_MUST_NOT_EXIST)
         body = item.data if version is None else item.data | {"cas": version}
         return self._session.post(self.path(item.name), body)
 
 
-class PasswordPolicies(Fields):
+class PasswordPolicies(ObjectPart):
     """The password policies of a namespace. They are loaded from the records of its system mount."""
 
     stage = Stage.RESTRICTION
@@ -96,40 +98,44 @@ class PasswordPolicies(Fields):
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """Load the policies from their records, which have the same fields as the API."""
         records: Iterable[tuple[str, bytes | None]]
-        records = backup.records(_STORED) if name is None else [(name, backup.record(_STORED + name))]
+        records = (
+            backup.records(_STORAGE_FOLDER)
+            if name is None
+            else [(name, backup.record(_STORAGE_FOLDER + name))]
+        )
         for policy_name, text in records:
             if text is not None:
-                fields = read_data(text)
-                yield Item(policy_name, fields) if fields else unknown_form(policy_name)
+                fields = parse_json_object(text)
+                yield Item(policy_name, fields) if fields else unknown_format_item(policy_name)
 
     def read(self, name: str) -> dict[str, Any] | None:
         """Read a policy, or return None if it is missing. Servers report that case as an error."""
-        if self._session.is_absent(self.path(name)) or self._status(name) == 404:
+        if self._session.is_absent(self.path(name)) or self._read_status_code(name) == 404:
             return None
         return super().read(name)
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare a policy. One that is only included with an engine need not be readable.
 
         This way, a token that is limited to an engine can still restore it, as long as the policy exists.
         """
-        if not item.beside:
-            return super().look(item)
-        if not self._session.is_absent(self.path(item.name)) and self._status(item.name) == 403:
+        if not item.implicit:
+            return super().compare(item)
+        if not self._session.is_absent(self.path(item.name)) and self._read_status_code(item.name) == 403:
             note = (
                 "the token is not allowed to read it; if it is missing, passwords cannot be generated with it"
             )
-            return Found(Presence.NOT_COMPARED, note=note)
-        comparison = super().look(item)
+            return Comparison(Presence.NOT_COMPARED, note=note)
+        comparison = super().compare(item)
         if comparison.presence is Presence.DIFFERENT:
             note = f"{comparison.note}; other engines may use it, so restore it by its own path to replace it"
             return replace(comparison, note=note)
         return comparison
 
-    def _status(self, name: str) -> int:
+    def _read_status_code(self, name: str) -> int:
         path = self.path(name)
         doing = f"read {path} at {self._session.address}"
         response = self._session.call(doing, "GET", path)
         if is_unknown_token(response):
-            raise self._session.refused(doing, response, f"read on {path}")
+            raise self._session.request_error(doing, response, f"read on {path}")
         return response.status

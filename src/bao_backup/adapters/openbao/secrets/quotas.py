@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bao_backup.adapters.openbao.secrets.kind import Fields
+from bao_backup.adapters.openbao.secrets.kind import ObjectPart
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.plan import Right
+from bao_backup.core.secrets.plan import PathCapability
 from bao_backup.core.secrets.quotas import QUOTAS
 
 
-class QuotaFolder(Fields):
+class QuotaFolder(ObjectPart):
     """All quotas. A name begins with the quota's type."""
 
     has_schema = False  # each type has its own
@@ -25,11 +25,11 @@ class QuotaFolder(Fields):
         """Return no names: the server's other quotas belong to other mounts."""
         return iter(())
 
-    def why_not_restorable(self, quota: Item) -> str:
+    def unrestorable_reason(self, quota: Item) -> str:
         """Return why the token or the server cannot restore a quota, or "" if they can."""
         try:
             self._session.read(quota.name)
-            missing = self.lacking([Right(quota.name, "update")])
+            missing = self.missing_capabilities([PathCapability(quota.name, "update")])
         except SecretNotWrittenError as error:
             return error.why
         return f"the token lacks {missing[0]}" if missing else ""

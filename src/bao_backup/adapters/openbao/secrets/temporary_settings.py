@@ -13,14 +13,14 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
 
-from bao_backup.adapters.openbao.secrets.kind import Fields, StoredEngine
+from bao_backup.adapters.openbao.secrets.kind import ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
 from bao_backup.core.secrets.item import Item, Stage
-from bao_backup.core.secrets.kv import read_data
-from bao_backup.core.secrets.plan import Found, Right
+from bao_backup.core.secrets.kv import parse_json_object
+from bao_backup.core.secrets.plan import Comparison, PathCapability
 
 
 class _Marker:
@@ -33,35 +33,41 @@ class _Marker:
         self._path = ""
         self.exists = False
         #: The earlier values of the fields that are changed together with the flag.
-        self.before: dict[str, Any] = {}
+        self.original_values: dict[str, Any] = {}
         # A token has a cubbyhole only in its own namespace, which is the mount's or one above it.
         prefixes = [engine[: end + 1] for end, character in enumerate(engine[:-1]) if character == "/"]
         for namespace in ("", *prefixes):
-            response = session.call(self._doing("read"), "GET", namespace + self._name)
+            response = session.call(self._describe_action("read"), "GET", namespace + self._name)
             if response.status == 200 or (response.status == 404 and not response.errors()):
                 self._path = namespace + self._name
                 self.exists = response.status == 200
-                self.before = ((read_data(response.body) or {}).get("data") or {}).get("before") or {}
+                self.original_values = ((parse_json_object(response.body) or {}).get("data") or {}).get(
+                    "before"
+                ) or {}
                 break
 
-    def create(self, before: dict[str, Any]) -> None:
+    def create(self, original_values: dict[str, Any]) -> None:
         """Write the marker if the token can. The default policy allows it; batch tokens have no cubbyhole."""
-        is_current = self.exists and before == self.before
-        self.before = before
+        is_current = self.exists and original_values == self.original_values
+        self.original_values = original_values
         if self._path and not is_current:
-            body = {"path": self._flag_path, "before": before}
-            self.exists = self._session.call(self._doing("write"), "POST", self._path, body).status < 300
+            body = {"path": self._flag_path, "before": original_values}
+            self.exists = (
+                self._session.call(self._describe_action("write"), "POST", self._path, body).status < 300
+            )
 
     def delete(self) -> None:
         """Delete the marker if it exists."""
         if self.exists:
-            self.exists = self._session.call(self._doing("delete"), "DELETE", self._path).status >= 300
+            self.exists = (
+                self._session.call(self._describe_action("delete"), "DELETE", self._path).status >= 300
+            )
 
-    def _doing(self, verb: str) -> str:
+    def _describe_action(self, verb: str) -> str:
         return f"{verb} the marker for {self._flag_path} at {self._session.address}"
 
 
-class TemporaryFlag(Fields):
+class TemporaryFlag(ObjectPart):
     """A configuration path with a temporary flag. It is both an `EnginePart` and a `TemporarySetting`.
 
     List it first among the base classes of a part. The part then sees the flag's original value.
@@ -70,55 +76,55 @@ class TemporaryFlag(Fields):
     #: The field's name. Its default is false, and writing it alone leaves the other fields unchanged.
     flag: str
     #: The part whose writes need it, such as "keys/".
-    covered: str
+    covered_folder: str
     #: What happens without it, such as "an application can create a key under an old name".
-    without: str
+    risk_without_flag: str
     #: See `TemporarySetting`.
-    first_stage: int = Stage.BASIS
-    protects = False
+    first_stage: int = Stage.DEPENDENCY
+    blocks_clients = False
 
     #: Whether the flag is on because of this restore or an interrupted one.
-    _held = False
-    _wanted = False
+    _enabled_by_restore = False
+    _planned = False
     #: Whether the marker was written before the mount was enabled.
     _prepared = False
     _on_in_backup = False
 
     @property
-    def covers(self) -> str:
+    def path_prefix(self) -> str:
         """See `TemporarySetting`."""
-        return self._engine + self.covered
+        return self._engine + self.covered_folder
 
     @property
     def is_mounted(self) -> bool:
         """See `TemporarySetting`."""
         return not self._session.is_absent(self._engine)
 
-    def companions(self, fields: Mapping[str, Any]) -> dict[str, Any]:  # noqa: ARG002 - for subclasses
+    def companion_fields(self, fields: Mapping[str, Any]) -> dict[str, Any]:  # noqa: ARG002 - for subclasses
         """Return the values that other fields need while the flag is on, given the server's `fields`."""
         return {}
 
     def attach(self, backup: StoredEngine) -> None:
         """Detect whether an interrupted restore left the flag on. Call this before any other method."""
         self._on_in_backup = any(item.data.get(self.flag) for item in self.load(backup, None))
-        self._held = self._marker.exists and self._is_on()
+        self._enabled_by_restore = self._marker.exists and self._is_on()
 
     def read(self, name: str) -> dict[str, Any] | None:
         """Read the server's fields, as they will be once the flag is reverted."""
         fields = super().read(name)
-        return fields | self._original if fields and self._held else fields
+        return fields | self._original_fields if fields and self._enabled_by_restore else fields
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Write the backup's configuration. After that, the flag keeps the backup's value."""
-        was_enabled = self._held
-        self._held = False  # so that the write is read back unaltered
+        was_enabled = self._enabled_by_restore
+        self._enabled_by_restore = False  # so that the write is read back unaltered
         try:
-            rejection = super().write(item, found)
+            rejection = super().write(item, comparison)
         except BaoBackupError:
-            self._held = was_enabled
+            self._enabled_by_restore = was_enabled
             raise
         if rejection:
-            self._held = was_enabled
+            self._enabled_by_restore = was_enabled
         else:
             self._prepared = False
             self._marker.delete()
@@ -127,81 +133,89 @@ class TemporaryFlag(Fields):
     def plan(self, writes: int) -> Iterator[str]:
         """See `TemporarySetting`."""
         path = self.path("")
-        if self._held:
-            self._wanted = bool(writes)
+        if self._enabled_by_restore:
+            self._planned = bool(writes)
             yield f"an interrupted restore left {self.flag} enabled at {path}; this restore resets it"
         elif self._is_on():
-            self._wanted = bool(writes)  # the backup's configuration may turn it off first
+            self._planned = bool(writes)  # the backup's configuration may turn it off first
             if not self._on_in_backup:
                 yield (
                     f"{self.flag} is enabled at {path}, but not in the backup. If an interrupted restore "
-                    f"left it enabled, run this when the restore is complete: {self._command}"
+                    f"left it enabled, run this when the restore is complete: {self._reset_command}"
                 )
-        elif writes and (why := self._why_impossible()):
-            yield f"{self.flag} cannot be enabled at {path} during the restore ({why}), so {self.without}"
+        elif writes and (why := self._denial_reason()):
+            yield (
+                f"{self.flag} cannot be enabled at {path} during "
+                f"the restore ({why}), so {self.risk_without_flag}"
+            )
         elif writes:
-            self._wanted = True
-            if self.protects and not self.is_mounted:
+            self._planned = True
+            if self.blocks_clients and not self.is_mounted:
                 yield (
                     f"{self._engine} is briefly open to clients before {self.flag} is enabled, so "
-                    f"{self.without}"
+                    f"{self.risk_without_flag}"
                 )
 
     def prepare(self) -> None:
         """Write the marker in advance for a new mount, which is open to clients until the flag is set."""
-        if self._wanted and self.protects and not self.is_mounted:
+        if self._planned and self.blocks_clients and not self.is_mounted:
             self._marker.create({})
             self._prepared = True
 
     def apply(self) -> str:
         """See `TemporarySetting`."""
-        if not self._wanted or self._held:
+        if not self._planned or self._enabled_by_restore:
             return ""
         companions: dict[str, Any] = {}
         if not self._prepared:
             fields = self._session.read(self.path(""), optional=True) or {}
             if fields.get(self.flag):
                 return ""
-            companions = self.companions(fields)
+            companions = self.companion_fields(fields)
             self._marker.create({name: fields.get(name) for name in companions})
-        self._held = True  # even if the response is lost
-        if not (rejection := self._set({self.flag: True} | companions)):
+        self._enabled_by_restore = True  # even if the response is lost
+        if not (rejection := self._write_flag({self.flag: True} | companions)):
             return ""
-        self._held = False
-        return f"{self.flag} could not be enabled at {self.path('')} ({rejection}), so {self.without}"
+        self._enabled_by_restore = False
+        return (
+            f"{self.flag} could not be enabled at {self.path('')} ({rejection}), so {self.risk_without_flag}"
+        )
 
     def revert(self) -> str:
         """See `TemporarySetting`."""
-        if self._held:
-            if rejection := self._set(self._original):
+        if self._enabled_by_restore:
+            if rejection := self._write_flag(self._original_fields):
                 return rejection
-            self._held = False
+            self._enabled_by_restore = False
         self._marker.delete()
         return ""
 
-    def describe_left(self, why: str) -> str:
+    def leftover_warning(self, why: str) -> str:
         """See `TemporarySetting`."""
-        if not self._held:
+        if not self._enabled_by_restore:
             return ""
         warning = f"{self.flag} is still enabled at {self.path('')}: {why}"
         if self._marker.exists:
-            return f"{warning}. To reset it, rerun the command with the same token, or run: {self._command}"
-        return f"{warning}. To reset it, run: {self._command}"
+            return (
+                f"{warning}. To reset it, rerun the command with the same token, or run: "
+                f"{self._reset_command}"
+            )
+        return f"{warning}. To reset it, run: {self._reset_command}"
 
     @cached_property
     def _marker(self) -> _Marker:
         return _Marker(self._session, self._engine, self.path(""))
 
     @property
-    def _original(self) -> dict[str, Any]:
-        return {self.flag: False} | self._marker.before
+    def _original_fields(self) -> dict[str, Any]:
+        return {self.flag: False} | self._marker.original_values
 
     @property
-    def _command(self) -> str:
-        companions = (f"{name}={value}" for name, value in self._marker.before.items())
+    def _reset_command(self) -> str:
+        companions = (f"{name}={value}" for name, value in self._marker.original_values.items())
         return shlex.join(["bao", "write", self.path(""), f"{self.flag}=false", *companions])
 
-    def _set(self, fields: Mapping[str, Any]) -> str:
+    def _write_flag(self, fields: Mapping[str, Any]) -> str:
         """Write the flag with its companions, and read it back. Returns why that failed, or ""."""
         try:
             rejection = self._session.post(self.path(""), fields, secrets=())
@@ -215,10 +229,12 @@ class TemporaryFlag(Fields):
     def _is_on(self) -> bool:
         return bool((self._session.read(self.path(""), optional=True) or {}).get(self.flag))
 
-    def _why_impossible(self) -> str:
+    def _denial_reason(self) -> str:
         """Return why the token cannot read and update the flag, or "" if it can."""
         try:
-            missing = self.lacking([Right(self.path(""), capability) for capability in ("read", "update")])
+            missing = self.missing_capabilities(
+                [PathCapability(self.path(""), capability) for capability in ("read", "update")]
+            )
         except SecretNotWrittenError as error:
             return error.why
         return f"the token lacks {', '.join(map(str, missing))}" if missing else ""

@@ -10,10 +10,10 @@ from __future__ import annotations
 import re
 
 #: The end of a chunk and the header of the next one. Nearly all arrive in one piece.
-_BETWEEN = re.compile(rb"\r\n([0-9A-Fa-f]{1,15})\r\n")
-_HEADER = re.compile(rb"([0-9A-Fa-f]{1,15})[ \t]*(?:;[^\r\n]*)?\r\n")
+_BOUNDARY_PATTERN = re.compile(rb"\r\n([0-9A-Fa-f]{1,15})\r\n")
+_HEADER_PATTERN = re.compile(rb"([0-9A-Fa-f]{1,15})[ \t]*(?:;[^\r\n]*)?\r\n")
 #: The size limit of chunk headers with their extensions, and of trailers.
-_LINE_LIMIT = 4096
+_MAX_LINE_BYTES = 4096
 
 
 class ChunkedBody:
@@ -25,9 +25,9 @@ class ChunkedBody:
 
     def __init__(self) -> None:
         self.ended = False
-        self._left = 0
+        self._remaining = 0
         self._line = b""
-        self._expect = self._read_size
+        self._line_handler = self._read_size
 
     def feed(self, received: bytearray, start: int, end: int) -> list[memoryview]:
         """Take `received[start:end]`, and return the parts of the body in it, without copying.
@@ -36,46 +36,46 @@ class ChunkedBody:
         """
         view = memoryview(received)
         parts = []
-        remaining = self._left
+        remaining = self._remaining
         while start < end and not self.ended:
             if remaining:
                 stop = min(start + remaining, end)
                 parts.append(view[start:stop])
                 remaining -= stop - start
                 start = stop
-                if not remaining and (boundary := _BETWEEN.match(received, start, end)):
+                if not remaining and (boundary := _BOUNDARY_PATTERN.match(received, start, end)):
                     start = boundary.end()
-                    remaining = self._begin(int(boundary[1], 16))
+                    remaining = self._begin_chunk(int(boundary[1], 16))
             else:
                 start, remaining = self._read_line(received, start, end)
-        self._left = remaining
+        self._remaining = remaining
         return parts
 
     def _read_line(self, received: bytearray, start: int, end: int) -> tuple[int, int]:
         """Read an unusual or incomplete header. Returns its end, and the size of the chunk that follows."""
         stop = received.find(b"\n", start, end) + 1 or end
         self._line += received[start:stop]
-        if len(self._line) > _LINE_LIMIT:
+        if len(self._line) > _MAX_LINE_BYTES:
             raise ValueError("a chunk's header is too long")
         if not self._line.endswith(b"\n"):
             return stop, 0
         line, self._line = self._line, b""
-        return stop, self._expect(line)
+        return stop, self._line_handler(line)
 
-    def _begin(self, size: int) -> int:
-        self._expect = self._read_end if size else self._read_trailer
+    def _begin_chunk(self, size: int) -> int:
+        self._line_handler = self._read_end if size else self._read_trailer
         return size
 
     def _read_size(self, line: bytes) -> int:
-        header = _HEADER.fullmatch(line)
+        header = _HEADER_PATTERN.fullmatch(line)
         if header is None:
             raise ValueError("a chunk's header is invalid")
-        return self._begin(int(header[1], 16))
+        return self._begin_chunk(int(header[1], 16))
 
     def _read_end(self, line: bytes) -> int:
         if line != b"\r\n":
             raise ValueError("a chunk is longer than its header says")
-        self._expect = self._read_size
+        self._line_handler = self._read_size
         return 0
 
     def _read_trailer(self, line: bytes) -> int:

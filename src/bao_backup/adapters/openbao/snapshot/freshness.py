@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 
-from bao_backup.adapters.openbao.calls import NODES_BEHIND_AN_ADDRESS
-from bao_backup.adapters.openbao.errors import BALANCER, Reply
-from bao_backup.adapters.openbao.route import Connect, ask_leader
-from bao_backup.adapters.openbao.snapshot.stream import HttpSnapshot, begin
+from bao_backup.adapters.openbao.calls import MAX_BALANCER_ATTEMPTS
+from bao_backup.adapters.openbao.errors import STANDBY_RESPONDED_HINT, ApiResponse
+from bao_backup.adapters.openbao.route import Connect, fetch_leader_status
+from bao_backup.adapters.openbao.snapshot.stream import HttpSnapshot, request_snapshot
 from bao_backup.core.errors.server import (
     LeaderLostError,
     ServerThrottledError,
@@ -17,10 +17,10 @@ from bao_backup.core.errors.server import (
     UnknownTokenError,
     WrongNodeError,
 )
-from bao_backup.core.server.freshness import LeaderCheck, LeaderPosition, why_not_leaders
+from bao_backup.core.server.freshness import LeaderCheck, LeaderPosition, snapshot_index_problem
 from bao_backup.core.server.routes import Balancing, Route
 from bao_backup.core.snapshot.contents import SnapshotMeta
-from bao_backup.core.snapshot.reader import read_beginning
+from bao_backup.core.snapshot.reader import peek_meta
 
 
 class LeaderSnapshot:
@@ -39,9 +39,9 @@ class LeaderSnapshot:
         self._route = route
         self._token = token
         self._connection = connect()
-        self._doing = f"take a snapshot of {self._connection.place}"
+        self._doing = f"take a snapshot of {self._connection.address}"
         self._stream: HttpSnapshot | None = None
-        self._before: LeaderPosition | None = None
+        self._position_before: LeaderPosition | None = None
         self._closed = False
         #: Whether anything has hinted at a load balancer.
         self._maybe_balanced = False
@@ -55,10 +55,10 @@ class LeaderSnapshot:
         """
         if checked:
             try:
-                self._learn_position()
+                self._read_position()
             except LeaderLostError as error:
-                self._learn_position_or_give_up(error)
-        self._request()
+                self._retry_position_or_skip_check(error)
+        self._request_snapshot()
 
     def __iter__(self) -> Iterator[bytes]:
         """Yield newly allocated chunks of at most 1 MiB.
@@ -67,26 +67,26 @@ class LeaderSnapshot:
         """
         while self._stream is not None:
             with closing(iter(self._stream)) as chunks:
-                if self._before is None:
+                if self._position_before is None:
                     yield from chunks
                     return
-                first_chunks, meta = read_beginning(chunks)
+                first_chunks, meta = peek_meta(chunks)
                 # Without `meta.json` it is no snapshot, and the caller's reader says why.
-                problem = self._judge(meta, self._before) if meta is not None else ""
+                problem = self._check_freshness(meta, self._position_before) if meta is not None else ""
                 if not problem:
                     yield from first_chunks
                     yield from chunks
                     return
             self.dropped += 1
             self._maybe_balanced = True
-            if self.dropped >= NODES_BEHIND_AN_ADDRESS:
-                self._refuse_several_clusters()
+            if self.dropped >= MAX_BALANCER_ATTEMPTS:
+                self._check_single_cluster()
                 raise WrongNodeError(
                     self._doing,
                     f"a load balancer sent {self.dropped} requests in a row to nodes other than the leader;"
                     f" last snapshot: {problem}",
                 )
-            self._request()
+            self._request_snapshot()
 
     def close(self) -> None:
         """Abort the request or the stream, from any thread."""
@@ -95,16 +95,16 @@ class LeaderSnapshot:
         if self._stream is not None:
             self._stream.close()
 
-    def _learn_position(self) -> None:
-        response = self._ask_leader()
-        self._before = _position_in(response)
-        if self._before is not None:
-            self.leader_check = LeaderCheck(index=self._before.applied)
+    def _read_position(self) -> None:
+        response = self._fetch_leader_status()
+        self._position_before = _parse_position(response)
+        if self._position_before is not None:
+            self.leader_check = LeaderCheck(index=self._position_before.applied)
         else:
             detail = "no index" if response.status == 200 else str(response.status)
             self.leader_check = LeaderCheck(problem=f"sys/leader returned {detail}")
 
-    def _learn_position_or_give_up(self, failure: LeaderLostError) -> None:
+    def _retry_position_or_skip_check(self, failure: LeaderLostError) -> None:
         """Retry `sys/leader` once after `failure`, and skip the freshness check if it fails the same way.
 
         A proxy may block `sys/leader` with 5xx, or by closing the connection. An election looks the same, so
@@ -116,25 +116,25 @@ class LeaderSnapshot:
         if is_transient or self._route().balancing is not Balancing.NONE:
             raise failure
         try:
-            self._learn_position()
+            self._read_position()
         except LeaderLostError as error:
-            if error.why != failure.why or error.hint == BALANCER:
+            if error.why != failure.why or error.hint == STANDBY_RESPONDED_HINT:
                 raise
             self.leader_check = LeaderCheck(problem=f"sys/leader failed: {error.why}")
 
-    def _request(self) -> None:
+    def _request_snapshot(self) -> None:
         self._connection = connection = self._connect()
-        connection.ended = connection.ended or self._closed
+        connection.aborted = connection.aborted or self._closed
         try:
-            self._stream = begin(connection, self._token, connection.settings.stall_seconds)
+            self._stream = request_snapshot(connection, self._token, connection.settings.stall_seconds)
         except (SnapshotDeniedError, UnknownTokenError):
-            self._refuse_several_clusters()
+            self._check_single_cluster()
             raise
         if self._closed:
             self._stream.close()
             raise SnapshotCutOffError(self._doing, "bao-backup closed the connection")
 
-    def _refuse_several_clusters(self) -> None:
+    def _check_single_cluster(self) -> None:
         """Raise ServerAddressError if a suspected load balancer serves several clusters.
 
         That would be the real cause of a rejected token, or of a snapshot with other data.
@@ -143,33 +143,33 @@ class LeaderSnapshot:
             with suppress(LeaderLostError):  # the caller has the better error
                 self._route()
 
-    def _judge(self, meta: SnapshotMeta, before: LeaderPosition) -> str:
+    def _check_freshness(self, meta: SnapshotMeta, before: LeaderPosition) -> str:
         """Return why the snapshot does not hold the leader's data, or "" if it does."""
-        if problem := why_not_leaders(meta.index, before, self._ask_again):
+        if problem := snapshot_index_problem(meta.index, before, self._refetch_position):
             return problem
         if self._maybe_balanced or before.is_missing_from(server.address for server in meta.servers):
             # Raises if several clusters respond here: `before` could then be another leader's position.
             self._route()
         return ""
 
-    def _ask_again(self) -> LeaderPosition:
-        response = self._ask_leader()
-        if (position := _position_in(response)) is None:
+    def _refetch_position(self) -> LeaderPosition:
+        response = self._fetch_leader_status()
+        if (position := _parse_position(response)) is None:
             raise LeaderLostError(self._doing, f"sys/leader now returned {response.describe()}")
         return position
 
-    def _ask_leader(self) -> Reply:
-        response, saw_standby = ask_leader(self._doing, self._connect)
+    def _fetch_leader_status(self) -> ApiResponse:
+        response, saw_standby = fetch_leader_status(self._doing, self._connect)
         self._maybe_balanced = self._maybe_balanced or saw_standby or bool(response.proxy)
         return response
 
 
-def _position_in(reply: Reply) -> LeaderPosition | None:
+def _parse_position(response: ApiResponse) -> LeaderPosition | None:
     """Parse the leader's Raft position from a `sys/leader` response, or return None if it has none.
 
     The "committed" index is the last one in the log. See https://openbao.org/api-docs/system/leader/
     """
-    body = reply.decode() if reply.status == 200 else {}
+    body = response.decode() if response.status == 200 else {}
     applied = body.get("raft_applied_index")
     last = body.get("raft_committed_index")
     if not isinstance(applied, int) or applied <= 0:

@@ -7,9 +7,9 @@ import socket
 import threading
 from collections.abc import Callable, Generator, Iterator
 
-from bao_backup.adapters.openbao.calls import SNAPSHOT, Reply, Retries, headers
-from bao_backup.adapters.openbao.connection import ServerConnection, explain, shut_down
-from bao_backup.adapters.openbao.errors import read_refusal
+from bao_backup.adapters.openbao.calls import SNAPSHOT_API_PATH, ApiResponse, RetryState, default_headers
+from bao_backup.adapters.openbao.connection import ServerConnection, describe_connection_error, shut_down
+from bao_backup.adapters.openbao.errors import classify_error_response
 from bao_backup.adapters.openbao.snapshot.chunked import ChunkedBody
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import (
@@ -21,12 +21,12 @@ from bao_backup.core.errors.server import (
     WrongNodeError,
 )
 
-_CHUNK = 1 << 20
+_CHUNK_BYTES = 1 << 20
 #: The maximum size of a TLS record. With a smaller buffer, a record takes two reads.
-_RECORD = 1 << 14
+_MAX_TLS_RECORD_BYTES = 1 << 14
 #: The last bytes of every chunked body.
-_END = b"\r\n\r\n"
-_ANSWER_LIMIT = 1 << 16
+_BODY_END = b"\r\n\r\n"
+_MAX_ERROR_BYTES = 1 << 16
 
 _Receive = Callable[[memoryview], int]
 
@@ -57,7 +57,7 @@ class HttpSnapshot:
         read = self._read_chunked if self._response.chunked else self._read_plain
         empty = True
         try:
-            for chunk in read(bytearray(_CHUNK)):
+            for chunk in read(bytearray(_CHUNK_BYTES)):
                 empty = False
                 yield chunk
         finally:
@@ -85,7 +85,7 @@ class HttpSnapshot:
         while count := self._receive(self._response.readinto, view):
             yield bytes(view[:count])
         if self._response.length:  # http.client does not report a body that is shorter than announced
-            raise self._cut_off("the connection ended")
+            raise self._cut_off_error("the connection ended")
 
     def _read_chunked(self, buffer: bytearray) -> Iterator[bytes]:
         """Read a body in chunked transfer coding: fill the buffer, then extract the payload from it."""
@@ -98,12 +98,12 @@ class HttpSnapshot:
         while not body.ended:
             count = self._receive(receive, view[filled:])
             if not count:
-                raise self._cut_off("the connection ended")
+                raise self._cut_off_error("the connection ended")
             receive = self._socket.recv_into
             filled += count
-            full = _CHUNK - filled < _RECORD
+            full = _CHUNK_BYTES - filled < _MAX_TLS_RECORD_BYTES
             # The body ends with an empty line. Without it, more data may follow.
-            if full or filled < len(_END) or buffer.endswith(_END, 0, filled):
+            if full or filled < len(_BODY_END) or buffer.endswith(_BODY_END, 0, filled):
                 parts += self._parse(body, buffer, parsed, filled)
                 parsed = filled
             if full or body.ended:
@@ -113,38 +113,38 @@ class HttpSnapshot:
                 filled = 0
                 parsed = 0
 
-    def _receive_buffered(self, room: memoryview) -> int:
+    def _receive_buffered(self, buffer: memoryview) -> int:
         if self._response.isclosed():
             return 0  # closed before the first read
         # Take all that http.client has read ahead, 128 KiB since Python 3.14. The socket has only the rest.
-        read_ahead = self._response.fp.read1(len(room))
-        room[: len(read_ahead)] = read_ahead
+        read_ahead = self._response.fp.read1(len(buffer))
+        buffer[: len(read_ahead)] = read_ahead
         return len(read_ahead)
 
     def _parse(self, body: ChunkedBody, buffer: bytearray, start: int, end: int) -> list[memoryview]:
         try:
             return body.feed(buffer, start, end)
         except ValueError as error:
-            raise self._cut_off(str(error)) from error
+            raise self._cut_off_error(str(error)) from error
 
-    def _receive(self, receive: _Receive, room: memoryview) -> int:
+    def _receive(self, receive: _Receive, buffer: memoryview) -> int:
         """Receive the next bytes. Returns 0 at the end of the body or connection, and translates errors."""
         try:
-            count = receive(room)
+            count = receive(buffer)
         except TimeoutError as error:
             why = f"no data for {self._stall_seconds:g} s"
             raise SnapshotStalledError(self._doing, f"{why}, after {self._received} bytes") from error
         except http.client.IncompleteRead as error:
             self._received += len(error.partial)
-            raise self._cut_off("the connection ended") from error
+            raise self._cut_off_error("the connection ended") from error
         except (OSError, ValueError, http.client.HTTPException) as error:
-            raise self._cut_off(_why(error)) from error
+            raise self._cut_off_error(_describe_read_error(error)) from error
         if self._closed:
-            raise self._cut_off("the connection ended")
+            raise self._cut_off_error("the connection ended")
         self._received += count
         return count
 
-    def _cut_off(self, why: str) -> SnapshotCutOffError:
+    def _cut_off_error(self, why: str) -> SnapshotCutOffError:
         why = "bao-backup closed the connection" if self._closed else why
         return SnapshotCutOffError(self._doing, f"{why} after {self._received} bytes")
 
@@ -153,40 +153,42 @@ class HttpSnapshot:
         self._socket.close()
 
 
-def _why(error: OSError | ValueError | http.client.HTTPException) -> str:
+def _describe_read_error(error: OSError | ValueError | http.client.HTTPException) -> str:
     """Describe the error. A ValueError comes from an invalid chunk header, or from a closed file."""
-    return "the connection ended" if isinstance(error, ValueError) else explain(error, 0)
+    return "the connection ended" if isinstance(error, ValueError) else describe_connection_error(error, 0)
 
 
-def begin(connection: ServerConnection, token: str, stall_seconds: float) -> HttpSnapshot:
+def request_snapshot(connection: ServerConnection, token: str, stall_seconds: float) -> HttpSnapshot:
     """Request a snapshot, and return its stream after the status 200.
 
     Raises SnapshotDeniedError, LeaderLostError, SnapshotStalledError or SnapshotError.
     """
-    doing = f"take a snapshot of {connection.place}"
-    retries = Retries(connection, "GET", SNAPSHOT, token)
+    doing = f"take a snapshot of {connection.address}"
+    retries = RetryState(connection, "GET", SNAPSHOT_API_PATH, token)
     while True:
         try:
             connection.connect()
         except OSError as error:
-            raise LeaderLostError(doing, explain(error, connection.settings.connect_seconds)) from error
+            raise LeaderLostError(
+                doing, describe_connection_error(error, connection.settings.connect_seconds)
+            ) from error
         stream_socket: socket.socket = connection.sock
         try:
-            if connection.ended:
+            if connection.aborted:
                 raise LeaderLostError(doing, "bao-backup closed the connection")
-            response = _ask(doing, connection, token, stall_seconds)
+            response = _send_request(doing, connection, token, stall_seconds)
             if response.status == 200:
-                _check_type(doing, response)
+                _check_content_type(doing, response)
                 # From here on the stream owns the socket, and closes it only when no read is under way.
                 connection.sock = None
                 return HttpSnapshot(doing, stream_socket, response, stall_seconds)
-            error_response = _read_refusal(response)
+            error_response = _read_error_response(response)
         except BaseException:
             connection.close()
             raise
         connection.close()
-        if not retries.wanted_after(error_response):
-            raise _error(
+        if not retries.prepare_retry(error_response):
+            raise _response_error(
                 doing,
                 error_response,
                 token,
@@ -194,24 +196,24 @@ def begin(connection: ServerConnection, token: str, stall_seconds: float) -> Htt
             )
 
 
-def _ask(
+def _send_request(
     doing: str, connection: ServerConnection, token: str, stall_seconds: float
 ) -> http.client.HTTPResponse:
     connection.sock.settimeout(stall_seconds)
     connection.response_class = http.client.HTTPResponse  # a stream may take until the deadline of its run
     try:
-        connection.request("GET", SNAPSHOT, headers=headers(token))
+        connection.request("GET", SNAPSHOT_API_PATH, headers=default_headers(token))
         response = connection.getresponse()
     except TimeoutError as error:
-        raise SnapshotStalledError(doing, explain(error, stall_seconds)) from error
+        raise SnapshotStalledError(doing, describe_connection_error(error, stall_seconds)) from error
     except OSError as error:  # includes RemoteDisconnected
-        raise LeaderLostError(doing, explain(error, stall_seconds)) from error
+        raise LeaderLostError(doing, describe_connection_error(error, stall_seconds)) from error
     except http.client.HTTPException as error:
-        raise SnapshotError(doing, explain(error, stall_seconds)) from error
+        raise SnapshotError(doing, describe_connection_error(error, stall_seconds)) from error
     return response
 
 
-def _check_type(doing: str, response: http.client.HTTPResponse) -> None:
+def _check_content_type(doing: str, response: http.client.HTTPResponse) -> None:
     content_type = response.headers.get_content_type()
     if content_type != "application/gzip":
         response.close()
@@ -222,22 +224,22 @@ def _check_type(doing: str, response: http.client.HTTPResponse) -> None:
         )
 
 
-def _read_refusal(response: http.client.HTTPResponse) -> Reply:
+def _read_error_response(response: http.client.HTTPResponse) -> ApiResponse:
     with response:
         try:
-            return Reply(response.status, response.headers, response.read(_ANSWER_LIMIT))
+            return ApiResponse(response.status, response.headers, response.read(_MAX_ERROR_BYTES))
         except (OSError, http.client.HTTPException):
-            return Reply(response.status, response.headers, b"")
+            return ApiResponse(response.status, response.headers, b"")
 
 
-def _error(doing: str, reply: Reply, token: str, *, balanced: bool) -> BaoBackupError:
+def _response_error(doing: str, response: ApiResponse, token: str, *, balanced: bool) -> BaoBackupError:
     """Build the error for a response that is not a snapshot."""
-    why = f"the server returned {reply.describe((token,))}"
+    why = f"the server returned {response.describe((token,))}"
     if balanced:
         return WrongNodeError(doing, f"a load balancer sent every request to a standby: {why}")
-    if error := read_refusal(doing, reply, (token,)):
+    if error := classify_error_response(doing, response, (token,)):
         return error
-    if reply.status == 403:
+    if response.status == 403:
         hint = f"{SnapshotDeniedError.default_hint}, and the token must belong to the root namespace"
         return SnapshotDeniedError(doing, why, hint=hint)
     return SnapshotError(doing, why)

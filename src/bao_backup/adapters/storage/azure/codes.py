@@ -10,55 +10,55 @@ from __future__ import annotations
 from bao_backup.adapters.storage.errors import identity
 from bao_backup.adapters.storage.errors import patterns as m
 from bao_backup.adapters.storage.errors.codes import CodeRow, StoreErrors, row, rows
-from bao_backup.adapters.storage.errors.patterns import SignMeaning
+from bao_backup.adapters.storage.errors.patterns import ErrorMeaning
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageLoginError
 
-_FIREWALL = "check the account's firewall and the identity's role"
-_LEASED = SignMeaning(StorageDeniedError, "the blob has an active lease", "release or break the lease")
-_NETWORK = SignMeaning(
+_FIREWALL_HINT = "check the account's firewall and the identity's role"
+_LEASED = ErrorMeaning(StorageDeniedError, "the blob has an active lease", "release or break the lease")
+_NETWORK_DENIED = ErrorMeaning(
     StorageDeniedError,
     "the storage account denies access to this identity or network",
-    _FIREWALL,
+    _FIREWALL_HINT,
 )
-_NOT_ACCEPTED = SignMeaning(
+_CREDENTIALS_REJECTED = ErrorMeaning(
     StorageLoginError,
     "the store rejected the credentials, or they have expired",
     "check the key, signature or token, and this machine's clock",
 )
-_TENANT = "set clientId and tenantId to an application in the storage account's tenant"
+_TENANT_HINT = "set clientId and tenantId to an application in the storage account's tenant"
 
 _CODES: tuple[CodeRow, ...] = (
     CodeRow(403, "AuthenticationFailed", m.EXPIRED, "not valid in the specified time frame"),
-    CodeRow(403, "AuthenticationFailed", m.CLOCK, "date header too old"),
-    CodeRow(403, "AuthenticationFailed", m.CLOCK, "Date header in the request is incorrect"),
+    CodeRow(403, "AuthenticationFailed", m.CLOCK_SKEW, "date header too old"),
+    CodeRow(403, "AuthenticationFailed", m.CLOCK_SKEW, "Date header in the request is incorrect"),
     CodeRow(
         403,
         "AuthenticationFailed",
-        SignMeaning(
+        ErrorMeaning(
             StorageLoginError, "the SAS token is incomplete", "copy the whole token, from sv= to sig="
         ),
         "not well formed",
     ),
-    *rows(403, _NOT_ACCEPTED, "AuthenticationFailed"),
+    *rows(403, _CREDENTIALS_REJECTED, "AuthenticationFailed"),
     # Azurite's code for wrong keys and expired signatures.
-    CodeRow(403, "AuthorizationFailure", _NOT_ACCEPTED, "failed to authenticate"),
+    CodeRow(403, "AuthorizationFailure", _CREDENTIALS_REJECTED, "failed to authenticate"),
     CodeRow(401, "InvalidAuthenticationInfo", m.EXPIRED, "expired"),
     CodeRow(401, "InvalidAuthenticationInfo", m.EXPIRED, "Lifetime validation failed"),
     CodeRow(
         401,
         "InvalidAuthenticationInfo",
-        SignMeaning(StorageLoginError, "the token belongs to another tenant", _TENANT),
+        ErrorMeaning(StorageLoginError, "the token belongs to another tenant", _TENANT_HINT),
         "Issuer validation failed",
     ),
-    *rows(401, m.LOGIN, "InvalidAuthenticationInfo", "NoAuthenticationInformation"),
-    *rows(409, m.LOGIN, "PublicAccessNotPermitted"),
+    *rows(401, m.LOGIN_REJECTED, "InvalidAuthenticationInfo", "NoAuthenticationInformation"),
+    *rows(409, m.LOGIN_REJECTED, "PublicAccessNotPermitted"),
     *rows(403, m.DENIED, "AuthorizationPermissionMismatch", "AuthorizationResourceTypeMismatch"),
     *rows(403, m.DENIED, "AuthorizationServiceMismatch", "InsufficientAccountPermissions"),
     *rows(403, m.DENIED, "UnauthorizedBlobOverwrite"),
-    *rows(403, _NETWORK, "AuthorizationFailure", "AuthorizationSourceIPMismatch"),
-    *rows(403, _NETWORK, "AuthorizationProtocolMismatch"),
-    *rows(403, m.ACCOUNT, "AccountIsDisabled"),
+    *rows(403, _NETWORK_DENIED, "AuthorizationFailure", "AuthorizationSourceIPMismatch"),
+    *rows(403, _NETWORK_DENIED, "AuthorizationProtocolMismatch"),
+    *rows(403, m.ACCOUNT_DISABLED, "AccountIsDisabled"),
     row(
         403,
         "KeyBasedAuthenticationNotPermitted",
@@ -66,7 +66,7 @@ _CODES: tuple[CodeRow, ...] = (
         "the storage account does not allow shared keys, or SAS tokens signed with them",
         "use a workload identity, a managed identity or a client secret",
     ),
-    *rows(403, m.KEY, "KeyVaultEncryptionKeyNotFound"),
+    *rows(403, m.KEY_UNAVAILABLE, "KeyVaultEncryptionKeyNotFound"),
     *rows(409, m.LOCKED, "BlobImmutableDueToPolicy", "BlobImmutableDueToLegalHold"),
     *rows(412, _LEASED, "LeaseIdMissing"),
     *rows(409, m.EXISTS, "BlobAlreadyExists"),
@@ -89,8 +89,8 @@ _CODES: tuple[CodeRow, ...] = (
     ),
     *rows(412, m.CHANGED, "ConditionNotMet"),
     *rows(416, m.CHANGED, "InvalidRange"),
-    *rows(400, m.DROPPED, "InvalidBlockList"),
-    *rows(400, m.GARBLED, "Md5Mismatch"),
+    *rows(400, m.UPLOAD_DISCARDED, "InvalidBlockList"),
+    *rows(400, m.CORRUPTED, "Md5Mismatch"),
     *rows(500, m.UNAVAILABLE, "InternalError", "OperationTimedOut"),
     *rows(503, m.THROTTLED, "ServerBusy"),
     row(
@@ -105,7 +105,7 @@ _CODES: tuple[CodeRow, ...] = (
         "BlockCountExceedsLimit",
         StorageError,
         "the upload has more parts than the store allows",
-        m.PART_SIZE,
+        m.PART_SIZE_HINT,
     ),
     row(
         409,
@@ -123,39 +123,42 @@ _CODES: tuple[CodeRow, ...] = (
     ),
 )
 
-_BLOBS = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
-_ROLE = "included in the Storage Blob Data Contributor role; SAS permissions:"
+_BLOB_ACTION_PREFIX = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
+_ROLE_NOTE = "included in the Storage Blob Data Contributor role; SAS permissions:"
 
-STORE = StoreErrors(
+STORE_ERRORS = StoreErrors(
     _CODES,
     {
-        "upload": f"{_BLOBS}/write ({_ROLE} c and w)",
-        "create": f"{_BLOBS}/write ({_ROLE} c and w)",
-        "read": f"{_BLOBS}/read ({_ROLE} r)",
-        "inspect": f"{_BLOBS}/read ({_ROLE} r)",
-        "list": f"{_BLOBS}/read ({_ROLE} l)",
-        "delete": f"{_BLOBS}/delete ({_ROLE} d)",
+        "upload": f"{_BLOB_ACTION_PREFIX}/write ({_ROLE_NOTE} c and w)",
+        "create": f"{_BLOB_ACTION_PREFIX}/write ({_ROLE_NOTE} c and w)",
+        "read": f"{_BLOB_ACTION_PREFIX}/read ({_ROLE_NOTE} r)",
+        "inspect": f"{_BLOB_ACTION_PREFIX}/read ({_ROLE_NOTE} r)",
+        "list": f"{_BLOB_ACTION_PREFIX}/read ({_ROLE_NOTE} l)",
+        "delete": f"{_BLOB_ACTION_PREFIX}/delete ({_ROLE_NOTE} d)",
         "lock": (
-            f"{_BLOBS}/immutableStorage/runAsSuperUser/action (included in the Storage Blob Data Owner "
+            f"{_BLOB_ACTION_PREFIX}/immutableStorage/runAsSuperUser/action "
+            "(included in the Storage Blob Data Owner "
             "role; SAS permissions: i)"
         ),
     },
 )
 
-_FEDERATION = (
+_FEDERATION_HINT = (
     "check the application's secrets, or the issuer, subject and audience of its federated credential"
 )
-_IDS = "correct clientId and tenantId"
-SECRET = SignMeaning(StorageLoginError, "the secret or token was rejected", _FEDERATION)
-_UNKNOWN_TENANT = SignMeaning(
+_IDS_HINT = "correct clientId and tenantId"
+SECRET_REJECTED = ErrorMeaning(StorageLoginError, "the secret or token was rejected", _FEDERATION_HINT)
+_UNKNOWN_TENANT = ErrorMeaning(
     StorageLoginError, "the tenant was not found", "check tenantId and AZURE_AUTHORITY_HOST"
 )
-_APPLICATION = SignMeaning(StorageLoginError, "the application was not found in the tenant", _IDS)
-_CREDENTIAL = SignMeaning(
-    StorageLoginError, "no federated credential of the application matches this token", _FEDERATION
+_UNKNOWN_APPLICATION = ErrorMeaning(
+    StorageLoginError, "the application was not found in the tenant", _IDS_HINT
+)
+_NO_FEDERATED_CREDENTIAL = ErrorMeaning(
+    StorageLoginError, "no federated credential of the application matches this token", _FEDERATION_HINT
 )
 
-ENTRA: tuple[CodeRow, ...] = (
+ENTRA_CODES: tuple[CodeRow, ...] = (
     row(
         401,
         "AADSTS7000222",
@@ -172,8 +175,8 @@ ENTRA: tuple[CodeRow, ...] = (
     ),
     *rows(401, identity.EXPIRED, "AADSTS700024"),
     *rows(400, identity.EXPIRED, "AADSTS50013"),
-    *rows(400, _CREDENTIAL, "AADSTS70021", "AADSTS700211", "AADSTS700212", "AADSTS700213"),
-    *rows(400, _APPLICATION, "AADSTS700016", "unauthorized_client"),
+    *rows(400, _NO_FEDERATED_CREDENTIAL, "AADSTS70021", "AADSTS700211", "AADSTS700212", "AADSTS700213"),
+    *rows(400, _UNKNOWN_APPLICATION, "AADSTS700016", "unauthorized_client"),
     *rows(400, _UNKNOWN_TENANT, "AADSTS90002", "AADSTS900023", "AADSTS900021"),
     row(
         401,
@@ -191,8 +194,8 @@ ENTRA: tuple[CodeRow, ...] = (
     ),
     *rows(503, identity.UNAVAILABLE, "AADSTS90033", "temporarily_unavailable"),
     *rows(500, identity.UNAVAILABLE, "AADSTS50196", "server_error"),
-    *rows(401, SECRET, "invalid_client"),
-    *rows(400, SECRET, "invalid_grant"),
-    row(400, "invalid_request", StorageLoginError, "the tenant or application was not found", _IDS),
+    *rows(401, SECRET_REJECTED, "invalid_client"),
+    *rows(400, SECRET_REJECTED, "invalid_grant"),
+    row(400, "invalid_request", StorageLoginError, "the tenant or application was not found", _IDS_HINT),
     row(400, "invalid_resource", StorageLoginError, "the storage resource was not found in the tenant"),
 )

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from obstore.store import AzureCredential
 
 #: The API version of our requests.
-VERSION = "2021-12-02"
+API_VERSION = "2021-12-02"
 
 
 class Bearer(NamedTuple):
@@ -36,7 +36,7 @@ class GrantedAccess(NamedTuple):
     access: AccountKey | SharedAccess | Bearer
     expires: datetime | None
     #: The URL of the virtual machine's metadata service, if the token came from there.
-    machine: str = ""
+    metadata_url: str = ""
 
     @property
     def secrets(self) -> tuple[str | None, ...]:
@@ -59,7 +59,7 @@ class AzureCredentialProvider(CredentialCache[GrantedAccess]):
                 return {"token": token, "expires_at": granted.expires}
 
 
-class AuthorizedRequest(NamedTuple):
+class BlobRequest(NamedTuple):
     """A request that is not yet authorized. The URL is percent-encoded and has no query."""
 
     method: str
@@ -74,43 +74,43 @@ class AuthorizedRequest(NamedTuple):
     body: bytes = b""
 
 
-def authorized(
-    access: AccountKey | SharedAccess | Bearer, account: str, asked: AuthorizedRequest, moment: datetime
+def authorize_request(
+    access: AccountKey | SharedAccess | Bearer, account: str, request: BlobRequest, now: datetime
 ) -> tuple[str, Mapping[str, str]]:
     """Return the full URL and the headers of a request, with the SAS, token or signature added."""
     # The signature of a write includes the content type.
-    if asked.method == "DELETE":
+    if request.method == "DELETE":
         content_type = ""
-    elif asked.body:
+    elif request.body:
         content_type = "application/xml"
     else:
         content_type = "application/octet-stream"
-    common_headers = {"x-ms-date": f"{moment:%a, %d %b %Y %H:%M:%S} GMT", "x-ms-version": VERSION}
-    ms_headers = dict(sorted({**common_headers, **asked.headers}.items()))
-    query = urlencode(asked.query, quote_via=quote)
+    common_headers = {"x-ms-date": f"{now:%a, %d %b %Y %H:%M:%S} GMT", "x-ms-version": API_VERSION}
+    ms_headers = dict(sorted({**common_headers, **request.headers}.items()))
+    query = urlencode(request.query, quote_via=quote)
     headers = dict(ms_headers)
     if content_type:
         headers["Content-Type"] = content_type
-    if asked.etag:
-        headers["If-Match"] = asked.etag
+    if request.etag:
+        headers["If-Match"] = request.etag
     match access:
         case SharedAccess(token):
-            return f"{asked.url}?{'&'.join(part for part in (query, token) if part)}", headers
+            return f"{request.url}?{'&'.join(part for part in (query, token) if part)}", headers
         case Bearer(token):
             headers["Authorization"] = f"Bearer {token}"
         case AccountKey(key):
             canonical_headers = "".join(f"{name}:{value}\n" for name, value in ms_headers.items())
-            canonical_resource = f"/{account}{urlsplit(asked.url).path}" + "".join(
-                f"\n{name}:{asked.query[name]}" for name in sorted(asked.query)
+            canonical_resource = f"/{account}{urlsplit(request.url).path}" + "".join(
+                f"\n{name}:{request.query[name]}" for name in sorted(request.query)
             )
-            length = len(asked.body) or ""
+            length = len(request.body) or ""
             string_to_sign = (
-                f"{asked.method}\n\n\n{length}\n\n{content_type}\n\n\n{asked.etag}\n\n\n\n"
+                f"{request.method}\n\n\n{length}\n\n{content_type}\n\n\n{request.etag}\n\n\n\n"
                 f"{canonical_headers}{canonical_resource}"
             )
             signature = base64.b64encode(
                 hmac.digest(base64.b64decode(key), string_to_sign.encode(), "sha256")
             )
             headers["Authorization"] = f"SharedKey {account}:{signature.decode()}"
-    url = f"{asked.url}?{query}" if query else asked.url
+    url = f"{request.url}?{query}" if query else request.url
     return url, headers

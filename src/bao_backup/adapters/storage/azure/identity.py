@@ -18,25 +18,25 @@ from shutil import which
 from typing import NamedTuple
 from urllib.parse import parse_qsl
 
-from bao_backup.adapters.storage.credentials.user_login import home_file, is_allowed
-from bao_backup.adapters.storage.http.connection import ENDPOINT, split_endpoint
+from bao_backup.adapters.storage.credentials.user_login import home_file, is_user_login_allowed
+from bao_backup.adapters.storage.http.connection import ENDPOINT_FIELD, split_endpoint
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import find_credentials
-from bao_backup.user_input import LIST, load_json, read_text
+from bao_backup.user_input import MAX_LIST_BYTES, load_json, read_text
 
-AUTHORITY = "https://login.microsoftonline.com"
+DEFAULT_AUTHORITY = "https://login.microsoftonline.com"
 #: The Azure Instance Metadata Service, which provides a machine's identity.
-MACHINE = "http://169.254.169.254"
-AZ = "the Azure CLI login"
-SUFFIX = "core.windows.net"
-REMEDY = (
+METADATA_SERVICE_URL = "http://169.254.169.254"
+AZ_LOGIN_NAME = "the Azure CLI login"
+DEFAULT_ENDPOINT_SUFFIX = "core.windows.net"
+NO_CREDENTIALS_HINT = (
     "set accountKey, connectionString, sasToken or clientSecret in the credentials, or give the pod or "
     "machine a workload identity or managed identity"
 )
 #: The credential variables that AKS sets in a pod, or a user on a machine.
-VARIABLES = (
+CREDENTIAL_VARIABLES = (
     "AZURE_STORAGE_KEY",
     "AZURE_STORAGE_CONNECTION_STRING",
     "AZURE_STORAGE_SAS_TOKEN",
@@ -45,9 +45,9 @@ VARIABLES = (
     "AZURE_CLIENT_SECRET",
 )
 #: Settings that are not secret. They may come from the environment even if the secret does not.
-IDS = ("clientId", "tenantId")
-_CERTIFICATE = "AZURE_CLIENT_CERTIFICATE_PATH"
-_TOKEN_FILE = "AZURE_FEDERATED_TOKEN_FILE"  # noqa: S105 - the name of a variable
+ID_NAMES = ("clientId", "tenantId")
+_CERTIFICATE_VARIABLE = "AZURE_CLIENT_CERTIFICATE_PATH"
+_TOKEN_FILE_VARIABLE = "AZURE_FEDERATED_TOKEN_FILE"  # noqa: S105 - the name of a variable
 
 
 class AccountKey(NamedTuple):
@@ -56,7 +56,7 @@ class AccountKey(NamedTuple):
     key: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages, without the key."""
         return "an account key"
 
@@ -67,12 +67,12 @@ class SharedAccess(NamedTuple):
     token: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages, without the signature."""
         return "a shared access signature"
 
     @property
-    def end(self) -> datetime | None:
+    def expiry(self) -> datetime | None:
         """When the SAS or its delegation key expires. None if only a stored access policy defines that."""
         expiries = []
         for name, value in parse_qsl(self.token):
@@ -92,7 +92,7 @@ class ClientSecret(NamedTuple):
     secret: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages, without the secret."""
         return f"a client secret of the application {self.client}"
 
@@ -109,7 +109,7 @@ class ClientCertificate(NamedTuple):
     with_chain: bool
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages, without the password."""
         return f"a certificate of the application {self.client}"
 
@@ -123,7 +123,7 @@ class FederatedToken(NamedTuple):
     token_file: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages."""
         return f"the application {self.client} with a federated token"
 
@@ -138,7 +138,7 @@ class ManagedIdentity(NamedTuple):
     header: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages."""
         return "the managed identity"
 
@@ -147,13 +147,13 @@ class AzLogin(NamedTuple):
     """A user's `az login`, if `user_login` allows it, combined with the managed identity."""
 
     #: Tried first if it has a client ID. Each of the two is the fallback for the other.
-    machine: ManagedIdentity
+    managed_identity: ManagedIdentity
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The names of both identities for messages, in the order in which they are tried."""
-        names = (AZ, self.machine.in_words)
-        return ", falling back to ".join(names[::-1] if self.machine.client else names)
+        names = (AZ_LOGIN_NAME, self.managed_identity.description)
+        return ", falling back to ".join(names[::-1] if self.managed_identity.client else names)
 
 
 Application = ClientSecret | ClientCertificate | FederatedToken
@@ -182,21 +182,21 @@ def choose_account(
     Raises ConfigurationError if settings are missing, malformed or contradictory.
     """
     from_environment = find_credentials(
-        {name: environment[name] for name in VARIABLES if name in environment}
+        {name: environment[name] for name in CREDENTIAL_VARIABLES if name in environment}
     )
-    if _given(credentials):
-        from_environment = {name: from_environment[name] for name in IDS if name in from_environment}
+    if _has_secret(credentials):
+        from_environment = {name: from_environment[name] for name in ID_NAMES if name in from_environment}
     merged = {**from_environment, **credentials}
     connection_string = merged.get("connectionString", "")
     connection_fields = parse_connection_string(connection_string, doing) if connection_string else {}
-    identity = _explicit(merged, connection_fields, environment, doing) or ambient_identity(
+    identity = _explicit_identity(merged, connection_fields, environment, doing) or ambient_identity(
         merged, environment, doing
     )
-    name = _name(target, connection_fields, environment, doing)
+    name = _resolve_account_name(target, connection_fields, environment, doing)
     url = (
         target.endpoint or connection_fields.get("blobendpoint", "") or _default_url(name, connection_fields)
     )
-    split_endpoint(url, ENDPOINT if target.endpoint else "the endpoint in connectionString")
+    split_endpoint(url, ENDPOINT_FIELD if target.endpoint else "the endpoint in connectionString")
     return StorageAccount(name, url.rstrip("/"), identity)
 
 
@@ -219,26 +219,29 @@ def parse_connection_string(text: str, doing: str) -> dict[str, str]:
     return fields
 
 
-def _given(credentials: Mapping[str, str]) -> bool:
+def _has_secret(credentials: Mapping[str, str]) -> bool:
     names = ("accountKey", "connectionString", "sasToken", "clientSecret")
     return any(name in credentials for name in names)
 
 
-def _explicit(
-    given: Mapping[str, str], parts: Mapping[str, str], environment: Mapping[str, str], doing: str
+def _explicit_identity(
+    credentials: Mapping[str, str],
+    connection_fields: Mapping[str, str],
+    environment: Mapping[str, str],
+    doing: str,
 ) -> Identity | None:
     """Return the identity in the credentials, if any. Raises ConfigurationError if there are several."""
     identities: dict[str, Identity] = {}
-    if key := given.get("accountKey"):
-        identities["accountKey"] = AccountKey(_checked_key(key, doing))
-    if token := given.get("sasToken"):
-        identities["sasToken"] = SharedAccess(_checked_signature(token, doing))
-    if secret := given.get("clientSecret"):
+    if key := credentials.get("accountKey"):
+        identities["accountKey"] = AccountKey(_validate_account_key(key, doing))
+    if token := credentials.get("sasToken"):
+        identities["sasToken"] = SharedAccess(_normalize_sas_token(token, doing))
+    if secret := credentials.get("clientSecret"):
         identities["clientSecret"] = ClientSecret(
-            *_application(given, "clientSecret", environment, doing), secret
+            *_application_settings(credentials, "clientSecret", environment, doing), secret
         )
-    if parts:
-        identities["connectionString"] = _of_connection_string(parts, doing)
+    if connection_fields:
+        identities["connectionString"] = _connection_string_identity(connection_fields, doing)
     if len(identities) > 1:
         raise ConfigurationError(
             doing, f"{' and '.join(identities)} cannot be used together", hint="keep only one of them"
@@ -246,83 +249,90 @@ def _explicit(
     return next(iter(identities.values()), None)
 
 
-def _of_connection_string(parts: Mapping[str, str], doing: str) -> AccountKey | SharedAccess:
-    key = parts.get("accountkey")
-    signature = parts.get("sharedaccesssignature")
+def _connection_string_identity(fields: Mapping[str, str], doing: str) -> AccountKey | SharedAccess:
+    key = fields.get("accountkey")
+    signature = fields.get("sharedaccesssignature")
     if bool(key) == bool(signature):
         conflict = "both AccountKey and" if key else "neither AccountKey nor"
         raise ConfigurationError(
             doing, f"connectionString has {conflict} SharedAccessSignature", hint="set exactly one of them"
         )
     if key:
-        return AccountKey(_checked_key(key, doing))
-    return SharedAccess(_checked_signature(signature or "", doing))
+        return AccountKey(_validate_account_key(key, doing))
+    return SharedAccess(_normalize_sas_token(signature or "", doing))
 
 
 def ambient_identity(
-    given: Mapping[str, str], environment: Mapping[str, str], doing: str
+    credentials: Mapping[str, str], environment: Mapping[str, str], doing: str
 ) -> Application | AzLogin | ManagedIdentity:
     """Return the identity that the environment provides. `credentials` may set clientId and tenantId."""
-    certificate_file = environment.get(_CERTIFICATE, "").strip()
+    certificate_file = environment.get(_CERTIFICATE_VARIABLE, "").strip()
     if (
         certificate_file
-        and all(name in given for name in IDS)
-        and _is_chosen(environment, "prod", "environment")
+        and all(name in credentials for name in ID_NAMES)
+        and _is_credential_allowed(environment, "prod", "environment")
     ):
         password = environment.get("AZURE_CLIENT_CERTIFICATE_PASSWORD", "")
         with_chain = bool(environment.get("AZURE_CLIENT_SEND_CERTIFICATE_CHAIN"))
         return ClientCertificate(
-            *_application(given, _CERTIFICATE, environment, doing), certificate_file, password, with_chain
+            *_application_settings(credentials, _CERTIFICATE_VARIABLE, environment, doing),
+            certificate_file,
+            password,
+            with_chain,
         )
     # azure-identity also treats a federated token as a managed identity.
-    token_file = environment.get(_TOKEN_FILE, "").strip()
-    if token_file and _is_chosen(environment, "prod", "workloadidentity", "managedidentity"):
-        return FederatedToken(*_application(given, _TOKEN_FILE, environment, doing), token_file)
-    client_id = given.get("clientId", "")
+    token_file = environment.get(_TOKEN_FILE_VARIABLE, "").strip()
+    if token_file and _is_credential_allowed(environment, "prod", "workloadidentity", "managedidentity"):
+        return FederatedToken(
+            *_application_settings(credentials, _TOKEN_FILE_VARIABLE, environment, doing), token_file
+        )
+    client_id = credentials.get("clientId", "")
     url = environment.get("IDENTITY_ENDPOINT", "").strip()
     header = environment.get("IDENTITY_HEADER", "").strip()
     if url and header:
         split_endpoint(url, "IDENTITY_ENDPOINT")
         return ManagedIdentity(url, client_id, header)
-    host = environment.get("AZURE_POD_IDENTITY_AUTHORITY_HOST", "").strip() or MACHINE
+    host = environment.get("AZURE_POD_IDENTITY_AUTHORITY_HOST", "").strip() or METADATA_SERVICE_URL
     split_endpoint(host, "AZURE_POD_IDENTITY_AUTHORITY_HOST")
     managed_identity = ManagedIdentity(f"{host.rstrip('/')}/metadata/identity/oauth2/token", client_id, "")
-    allows_az_login = is_allowed(environment) and _is_chosen(environment, "dev", "azurecli")
-    return AzLogin(managed_identity) if allows_az_login and _has_login(environment) else managed_identity
+    allows_az_login = is_user_login_allowed(environment) and _is_credential_allowed(
+        environment, "dev", "azurecli"
+    )
+    return AzLogin(managed_identity) if allows_az_login and _has_az_login(environment) else managed_identity
 
 
-def _is_chosen(environment: Mapping[str, str], *names: str) -> bool:
+def _is_credential_allowed(environment: Mapping[str, str], *names: str) -> bool:
     """Return whether AZURE_TOKEN_CREDENTIALS allows one of these credential groups or classes."""
     chosen = environment.get("AZURE_TOKEN_CREDENTIALS", "").strip().lower().removesuffix("credential")
     return not chosen or chosen in names
 
 
-def _has_login(environment: Mapping[str, str]) -> bool:
+def _has_az_login(environment: Mapping[str, str]) -> bool:
     """Return whether `az` is installed and a user is logged in with it.
 
     The profile file remains after `az logout`, but has no subscriptions.
     """
     folder = environment.get("AZURE_CONFIG_DIR") or home_file(environment, ".azure")
     try:
-        profile = load_json(read_text(Path(folder, "azureProfile.json"), AZ, limit=LIST))
+        profile = load_json(read_text(Path(folder, "azureProfile.json"), AZ_LOGIN_NAME, limit=MAX_LIST_BYTES))
         subscriptions = profile.get("subscriptions")
     except (ConfigurationError, LimitError, ValueError, AttributeError):
         return False
     return bool(subscriptions and which("az", path=environment.get("PATH")))
 
 
-def _application(
-    given: Mapping[str, str], name: str, environment: Mapping[str, str], doing: str
+def _application_settings(
+    credentials: Mapping[str, str], name: str, environment: Mapping[str, str], doing: str
 ) -> tuple[str, str, str]:
     """Return the validated authority URL, tenant ID and client ID that the credential `name` requires."""
-    tenant = given.get("tenantId", "")
-    client = given.get("clientId", "")
+    tenant = credentials.get("tenantId", "")
+    client = credentials.get("clientId", "")
     if not tenant or not client:
         hint = "add them to the credentials, or set AZURE_TENANT_ID and AZURE_CLIENT_ID"
         raise ConfigurationError(doing, f"{name} requires tenantId and clientId", hint=hint)
     if not tenant.replace("-", "").replace(".", "").isalnum():
         raise ConfigurationError(doing, "tenantId is neither an ID nor a domain name")
-    url = environment.get("AZURE_AUTHORITY_HOST", "").strip() or AUTHORITY
+    url = environment.get("AZURE_AUTHORITY_HOST", "").strip() or DEFAULT_AUTHORITY
     url = url if "://" in url else f"https://{url}"
     if split_endpoint(url, "AZURE_AUTHORITY_HOST").scheme != "https":
         raise ConfigurationError(
@@ -331,9 +341,11 @@ def _application(
     return url.rstrip("/"), tenant, client
 
 
-def _name(target: Target, parts: Mapping[str, str], environment: Mapping[str, str], doing: str) -> str:
+def _resolve_account_name(
+    target: Target, connection_fields: Mapping[str, str], environment: Mapping[str, str], doing: str
+) -> str:
     """Return the storage account's name. The target and the connection string must agree on it."""
-    connection_account = parts.get("accountname", "")
+    connection_account = connection_fields.get("accountname", "")
     if target.account and connection_account and target.account != connection_account:
         raise ConfigurationError(
             doing,
@@ -349,12 +361,12 @@ def _name(target: Target, parts: Mapping[str, str], environment: Mapping[str, st
     return name
 
 
-def _default_url(name: str, parts: Mapping[str, str]) -> str:
-    protocol = parts.get("defaultendpointsprotocol") or "https"
-    return f"{protocol}://{name}.blob.{parts.get('endpointsuffix') or SUFFIX}"
+def _default_url(name: str, connection_fields: Mapping[str, str]) -> str:
+    protocol = connection_fields.get("defaultendpointsprotocol") or "https"
+    return f"{protocol}://{name}.blob.{connection_fields.get('endpointsuffix') or DEFAULT_ENDPOINT_SUFFIX}"
 
 
-def _checked_key(key: str, doing: str) -> str:
+def _validate_account_key(key: str, doing: str) -> str:
     try:
         base64.b64decode(key, validate=True)
     except (binascii.Error, ValueError) as error:
@@ -363,7 +375,7 @@ def _checked_key(key: str, doing: str) -> str:
     return key
 
 
-def _checked_signature(token: str, doing: str) -> str:
+def _normalize_sas_token(token: str, doing: str) -> str:
     """Validate a SAS token, and return it in the form to append to a URL's query."""
     token = token.removeprefix("?")
     if not {"sig", "sv"} <= {name for name, _ in parse_qsl(token)}:

@@ -13,12 +13,12 @@ from typing import NamedTuple
 from urllib.parse import unquote
 from xml.etree import ElementTree as ET
 
-from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.http.request import HttpAnswer, read_xml
-from bao_backup.adapters.storage.object_store.conditional_writes import read_etag
-from bao_backup.adapters.storage.object_store.pages import ListingPage, list_pages, listed_time
-from bao_backup.adapters.storage.object_store.tiers import retag
-from bao_backup.core.bounds import bounded_size
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
+from bao_backup.adapters.storage.http.request import HttpResponse, parse_xml
+from bao_backup.adapters.storage.object_store.conditional_writes import normalize_etag
+from bao_backup.adapters.storage.object_store.pages import ListingPage, clamp_listed_time, list_pages
+from bao_backup.adapters.storage.object_store.tiers import update_expiry_tag
+from bao_backup.core.bounds import parse_bounded_size
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.providers.azure import AZURE
@@ -34,29 +34,29 @@ def blobs_query(folder: str, token: str) -> dict[str, str]:
     return query
 
 
-def read_blobs(answer: ET.Element) -> ListingPage:
+def parse_blob_listing(root: ET.Element) -> ListingPage:
     """Parse a "List Blobs" response, skipping directories. Raises ValueError."""
-    if answer.tag != "EnumerationResults":
-        raise ValueError(f"unexpected XML element {answer.tag[:40]}")
-    blobs = [blob for blob in answer.iter("Blob") if _property(blob, "ResourceType") != "directory"]
-    return ListingPage([_stored(blob) for blob in blobs], answer.findtext("NextMarker") or "")
+    if root.tag != "EnumerationResults":
+        raise ValueError(f"unexpected XML element {root.tag[:40]}")
+    blobs = [blob for blob in root.iter("Blob") if _blob_property(blob, "ResourceType") != "directory"]
+    return ListingPage([_parse_blob(blob) for blob in blobs], root.findtext("NextMarker") or "")
 
 
-def _stored(blob: ET.Element) -> Stored:
+def _parse_blob(blob: ET.Element) -> Stored:
     name = blob.find("Name")
     key = "" if name is None else name.text or ""
     # Only names with characters that XML does not allow are encoded.
     is_encoded = name is not None and name.get("Encoded") == "true"
     return Stored(
         key=unquote(key) if is_encoded else key,
-        size=bounded_size(_property(blob, "Content-Length")),
-        modified=listed_time(parsedate_to_datetime(_property(blob, "Last-Modified"))),
-        etag=read_etag(_property(blob, "Etag")),
-        archived=_property(blob, "AccessTier") in AZURE.archive_classes,
+        size=parse_bounded_size(_blob_property(blob, "Content-Length")),
+        modified=clamp_listed_time(parsedate_to_datetime(_blob_property(blob, "Last-Modified"))),
+        etag=normalize_etag(_blob_property(blob, "Etag")),
+        archived=_blob_property(blob, "AccessTier") in AZURE.archive_classes,
     )
 
 
-def _property(blob: ET.Element, name: str) -> str:
+def _blob_property(blob: ET.Element, name: str) -> str:
     return blob.findtext(f"Properties/{name}") or ""
 
 
@@ -65,19 +65,19 @@ class AzureTiers(NamedTuple):
 
     account: str
     container: str
-    translator: Translator
+    translator: ErrorTranslator
     #: Sends a request from verb, method, key (empty: the container), query and body. Raises StorageError.
-    ask: Callable[[str, str, str, Mapping[str, str], bytes], HttpAnswer]
+    request: Callable[[str, str, str, Mapping[str, str], bytes], HttpResponse]
 
-    def list(self, beginning: str) -> Iterator[Stored]:
+    def list(self, prefix: str) -> Iterator[Stored]:
         """List the blobs whose keys start with `prefix`, with their `archived` flag."""
         return list_pages(
-            partial(self._page, beginning), self.translator.named("list", beginning.rstrip("/"))
+            partial(self._fetch_page, prefix), self.translator.format_action("list", prefix.rstrip("/"))
         )
 
     def thaw_command(self, key: str) -> Sequence[str]:
         """Return the Azure CLI command that rehydrates a blob, or () if it is already being rehydrated."""
-        if self.ask("inspect", "HEAD", key, {}, b"").headers.get("x-ms-archive-status"):
+        if self.request("inspect", "HEAD", key, {}, b"").headers.get("x-ms-archive-status"):
             return ()
         return (
             "az",
@@ -97,16 +97,16 @@ class AzureTiers(NamedTuple):
     def exempt(self, key: str, until: datetime | None) -> bool:
         """Implement `Store.exempt` by changing the tag that a lifecycle rule may filter on."""
         try:
-            tags = read_xml(self.ask("inspect", "GET", key, {"comp": "tags"}, b"").body)
+            tags = parse_xml(self.request("inspect", "GET", key, {"comp": "tags"}, b"").body)
         except ValueError as error:
-            raise StorageError(self.translator.named("inspect", key), str(error)) from error
-        if not retag(tags, until):
+            raise StorageError(self.translator.format_action("inspect", key), str(error)) from error
+        if not update_expiry_tag(tags, until):
             return False
-        self.ask("tag", "PUT", key, {"comp": "tags"}, ET.tostring(tags, "utf-8", xml_declaration=True))
+        self.request("tag", "PUT", key, {"comp": "tags"}, ET.tostring(tags, "utf-8", xml_declaration=True))
         return True
 
-    def _page(self, beginning: str, token: str) -> ListingPage:
+    def _fetch_page(self, prefix: str, token: str) -> ListingPage:
         query = blobs_query("", token)
-        if beginning:
-            query["prefix"] = beginning
-        return read_blobs(read_xml(self.ask("list", "GET", "", query, b"").body))
+        if prefix:
+            query["prefix"] = prefix
+        return parse_blob_listing(parse_xml(self.request("list", "GET", "", query, b"").body))

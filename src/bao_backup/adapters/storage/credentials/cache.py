@@ -8,18 +8,18 @@ from datetime import UTC, datetime, timedelta
 from threading import Lock
 from typing import Generic, Protocol, TypeVar
 
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError
 
 #: A credential is renewed this long before it expires, or when a quarter of its lifetime is left. In its last
 #: five minutes, the library requests it again for each request.
-EARLY = timedelta(minutes=5)
+RENEWAL_MARGIN = timedelta(minutes=5)
 #: The number of attempts to reach an unavailable service, and the seconds before the first retry.
-TRIES = 3
-WAIT = 0.5
+MAX_ATTEMPTS = 3
+FIRST_RETRY_DELAY = 0.5
 #: After a failed renewal, the service is not contacted for this long while the cached credential is valid.
-PAUSE = timedelta(seconds=15)
+RENEWAL_BACKOFF = timedelta(seconds=15)
 
 
 class ExpiringCredential(Protocol):
@@ -45,7 +45,7 @@ class CredentialCache(Generic[T]):
     def __init__(
         self,
         fetch: Callable[[], T],
-        translator: Translator,
+        translator: ErrorTranslator,
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
         wait: Callable[[float], None] = time.sleep,
     ) -> None:
@@ -55,7 +55,7 @@ class CredentialCache(Generic[T]):
         self._now = now
         self._wait = wait
         self._lock = Lock()
-        self._issued: T | None = None
+        self._credential: T | None = None
         self._renew_at: datetime | None = None
 
     def current(self) -> T:
@@ -65,7 +65,7 @@ class CredentialCache(Generic[T]):
         `fetch` is raised.
         """
         with self._lock:
-            credential = self._issued
+            credential = self._credential
             if credential is not None and (self._renew_at is None or self._now() < self._renew_at):
                 return credential
             try:
@@ -73,29 +73,29 @@ class CredentialCache(Generic[T]):
             except BaoBackupError as error:
                 if credential is None or credential.expires is None or credential.expires <= self._now():
                     # obstore keeps only the message of this exception, so save it for the translator.
-                    self._translator.no_keys = error
+                    self._translator.login_error = error
                     raise
-                self._renew_at = min(self._now() + PAUSE, credential.expires)
+                self._renew_at = min(self._now() + RENEWAL_BACKOFF, credential.expires)
                 return credential
-            self._translator.no_keys = None
-            self._translator.hide(*credential.secrets)
-            self._renew_at = _renewal(credential, self._now())
-            self._issued = credential
+            self._translator.login_error = None
+            self._translator.add_secrets(*credential.secrets)
+            self._renew_at = _renewal_time(credential, self._now())
+            self._credential = credential
             return credential
 
     def _fetch_with_retries(self) -> T:
-        for attempt in range(1, TRIES):
+        for attempt in range(1, MAX_ATTEMPTS):
             try:
                 return self._fetch()
             except StorageError as error:
                 if not error.transient:
                     raise
-                self._wait(WAIT * 2 ** (attempt - 1))
+                self._wait(FIRST_RETRY_DELAY * 2 ** (attempt - 1))
         return self._fetch()
 
 
-def _renewal(issued: ExpiringCredential, now: datetime) -> datetime | None:
-    if issued.expires is None:
+def _renewal_time(credential: ExpiringCredential, now: datetime) -> datetime | None:
+    if credential.expires is None:
         return None
-    quarter_of_lifetime = max((issued.expires - now) / 4, timedelta())
-    return issued.expires - min(EARLY, quarter_of_lifetime)
+    quarter_of_lifetime = max((credential.expires - now) / 4, timedelta())
+    return credential.expires - min(RENEWAL_MARGIN, quarter_of_lifetime)

@@ -10,13 +10,13 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import find_credentials
 
 #: Rereads the credentials from their source. Raises ConfigurationError.
-Again = Callable[[], Mapping[str, str]]
+CredentialReloader = Callable[[], Mapping[str, str]]
 #: How long credentials are cached. The time is short, since old keys are often revoked soon after a rotation,
 #: and reading three small files is cheap.
-LIFE = timedelta(seconds=10)
+RELOAD_INTERVAL = timedelta(seconds=10)
 
 #: Entries among the credentials that do not select an identity.
-_OF_NOBODY = frozenset({"region", "caCert"})
+_NON_IDENTITY_NAMES = frozenset({"region", "caCert"})
 
 T = TypeVar("T")
 
@@ -30,39 +30,39 @@ class ReloadedCredentials(Generic[T]):
 
     def __init__(
         self,
-        first: T,
+        initial: T,
         choose: Callable[[Mapping[str, str]], T],
-        again: Again | None,
-        given: Mapping[str, str],
+        reload: CredentialReloader | None,
+        credentials: Mapping[str, str],
     ) -> None:
         """`choose` maps credentials to an identity. `initial` is the identity for `credentials`."""
-        self._now = first
-        self._somebody = _names_somebody(given)
+        self._identity = initial
+        self._had_identity = _has_identity(credentials)
         self._choose = choose
-        self._again = again
+        self._reload = reload
 
     def __call__(self) -> T:
         """Reload the credentials if possible, and return the current identity."""
-        if self._again is None:
-            return self._now
+        if self._reload is None:
+            return self._identity
         try:
-            files = self._again()
+            files = self._reload()
             credentials = find_credentials(files)
-            is_complete = _names_somebody(credentials) or not self._somebody
+            is_complete = _has_identity(credentials) or not self._had_identity
             # The files of a Secret may be replaced between two reads.
-            if is_complete and files == self._again():
+            if is_complete and files == self._reload():
                 identity = self._choose(credentials)
-                if type(identity) is type(self._now):
-                    self._now = identity
+                if type(identity) is type(self._identity):
+                    self._identity = identity
         except ConfigurationError:
             pass
-        return self._now
+        return self._identity
 
-    def until(self) -> datetime | None:
+    def next_reload_time(self) -> datetime | None:
         """Return when to reload the credentials next, or None if they cannot be reloaded."""
-        return None if self._again is None else datetime.now(UTC) + LIFE
+        return None if self._reload is None else datetime.now(UTC) + RELOAD_INTERVAL
 
 
-def _names_somebody(given: Mapping[str, str]) -> bool:
+def _has_identity(credentials: Mapping[str, str]) -> bool:
     """Return whether the credentials select an identity, for example with a key."""
-    return bool(given.keys() - _OF_NOBODY)
+    return bool(credentials.keys() - _NON_IDENTITY_NAMES)

@@ -14,7 +14,7 @@ from typing import TypeVar
 from urllib.parse import urlsplit
 
 from bao_backup.adapters.storage.credentials.request import RequestContext
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask
+from bao_backup.adapters.storage.http.request import HttpResponse, send_request
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
@@ -23,33 +23,38 @@ from bao_backup.core.errors.storage import (
     StorageUnavailableError,
     StorageUnreachableError,
 )
-from bao_backup.core.plain_http import is_exposed
+from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.net.client import Client
 
 T = TypeVar("T")
 #: Seconds to connect to a metadata service. Outside its cloud, the address may never respond.
-NEARBY = 2.0
+METADATA_CONNECT_TIMEOUT = 2.0
 
 
 class Transport:
     """Sends the requests of one login, and records the outcome of the last one."""
 
     def __init__(
-        self, asking: RequestContext, doing: str, *, nearby: bool = False, pauses: Sequence[float] = ()
+        self,
+        context: RequestContext,
+        doing: str,
+        *,
+        is_local: bool = False,
+        retry_delays: Sequence[float] = (),
     ) -> None:
         """`is_local` marks a service of this machine, which bypasses the proxy and may use plain HTTP.
 
         `retry_delays` are the seconds before each retry of a request that gets no response.
         """
-        self.asking = asking
+        self.context = context
         self.doing = doing
-        self._nearby = nearby
-        self._pauses = pauses
-        self._last: HttpAnswer | BaoBackupError | None = None
+        self._is_local = is_local
+        self._retry_delays = retry_delays
+        self._last_outcome: HttpResponse | BaoBackupError | None = None
 
     def send(
         self, method: str, url: str, headers: Mapping[str, str | bytes], body: bytes | str | None = None
-    ) -> HttpAnswer:
+    ) -> HttpResponse:
         """Send a request, and return the response whatever its status. Raises BaoBackupError without one."""
         data = body.encode() if isinstance(body, str) else body
         text_headers = {
@@ -58,20 +63,20 @@ class Transport:
         # An error response may quote the token that the SDK has just obtained.
         for name, text in text_headers.items():
             if name.lower() == "authorization":
-                self.asking.translator.hide(text.rpartition(" ")[2])
+                self.context.translator.add_secrets(text.rpartition(" ")[2])
         try:
-            self._check(url)
-            self._last = self._ask(method, url, text_headers, data)
+            self._require_secure_url(url)
+            self._last_outcome = self._send_with_retries(method, url, text_headers, data)
         except BaoBackupError as error:
-            self._last = error
+            self._last_outcome = error
             raise
-        return self._last
+        return self._last_outcome
 
     def run(
         self,
         login: Callable[[], T],
-        refusal: Callable[[HttpAnswer], StorageError],
-        wanted: str,
+        to_error: Callable[[HttpResponse], StorageError],
+        expected: str,
         hint: str = "",
     ) -> T:
         """Call an SDK's login, and translate a failure using the outcome of its last request.
@@ -88,89 +93,93 @@ class Transport:
             raise
         except Exception as error:  # noqa: BLE001 - SDKs raise KeyError and more for a malformed response
             error_name = type(error).__name__
-        if isinstance(self._last, BaoBackupError):
-            raise self._last
-        if self._last is None:
+        if isinstance(self._last_outcome, BaoBackupError):
+            raise self._last_outcome
+        if self._last_outcome is None:
             why = f"the cloud SDK rejected this identity's settings ({error_name})"
             raise StorageLoginError(
                 self.doing, why, hint=hint or "check the identity's file and environment variables"
             )
-        if self._last.status == 200:
-            raise self.nothing_in_answer(wanted)
-        raise refusal(self._last)
+        if self._last_outcome.status == 200:
+            raise self.incomplete_response_error(expected)
+        raise to_error(self._last_outcome)
 
     @property
-    def answer(self) -> HttpAnswer | None:
+    def last_response(self) -> HttpResponse | None:
         """The response to the last request, if it got one."""
-        return self._last if isinstance(self._last, HttpAnswer) else None
+        return self._last_outcome if isinstance(self._last_outcome, HttpResponse) else None
 
-    def nothing_in_answer(self, wanted: str) -> StorageLoginError:
+    def incomplete_response_error(self, expected: str) -> StorageLoginError:
         """Return the error for a successful response that does not contain `expected`."""
         hint = "check that this address belongs to the right service"
-        return StorageLoginError(self.doing, f"the response contains no {wanted}", hint=hint)
+        return StorageLoginError(self.doing, f"the response contains no {expected}", hint=hint)
 
-    def checked(self, token: object) -> str:
+    def validate_token(self, token: object) -> str:
         """Check that an SDK's token is a valid header value, register it for redaction, and return it.
 
         Raises StorageLoginError if it is not.
         """
         if not isinstance(token, str) or not token or not token.isascii() or not token.isprintable():
-            raise self.nothing_in_answer("token")
-        self.asking.translator.hide(token)
+            raise self.incomplete_response_error("token")
+        self.context.translator.add_secrets(token)
         return token
 
-    def _check(self, url: str) -> None:
-        if urlsplit(url).scheme not in ("http", "https") or (is_exposed(url) and not self._nearby):
+    def _require_secure_url(self, url: str) -> None:
+        if urlsplit(url).scheme not in ("http", "https") or (
+            is_remote_plain_http(url) and not self._is_local
+        ):
             why = f"a secret would be sent to {urlsplit(url).hostname} without TLS"
             raise ConfigurationError(self.doing, why, hint="use an https URL for the service")
 
-    def _ask(self, method: str, url: str, headers: Mapping[str, str], body: bytes | None) -> HttpAnswer:
-        context = self.asking
-        is_local_http = self._nearby and url.startswith("http:")
+    def _send_with_retries(
+        self, method: str, url: str, headers: Mapping[str, str], body: bytes | None
+    ) -> HttpResponse:
+        context = self.context
+        is_local_http = self._is_local and url.startswith("http:")
         client = Client(
-            context.context,
-            proxy=None if self._nearby else context.proxy,
-            connect_timeout=NEARBY if is_local_http else 0,
+            context.tls_context,
+            proxy=None if self._is_local else context.proxy,
+            connect_timeout=METADATA_CONNECT_TIMEOUT if is_local_http else 0,
         )
-        attempt = partial(ask, client, self.doing, method, url, headers, body, context.timeout)
-        for delay in self._pauses:
+        attempt = partial(send_request, client, self.doing, method, url, headers, body, context.timeout)
+        for delay in self._retry_delays:
             try:
                 return attempt()
             except (StorageUnreachableError, StorageUnavailableError) as error:
-                if _is_unknown_name(error):
+                if _is_unknown_host(error):
                     raise
             context.wait(delay)
         return attempt()
 
 
-def none_found(doing: str, answer: str, remedy: str) -> StorageLoginError:
+def no_credentials_error(doing: str, reason: str, hint: str) -> StorageLoginError:
     """Return the error for a metadata service, the last resort, that is absent or has no identity."""
     why = (
         "no credentials were found: none are configured, and the instance metadata service provided none: "
-        f"{answer}"
+        f"{reason}"
     )
-    return StorageLoginError(doing, why, hint=remedy)
+    return StorageLoginError(doing, why, hint=hint)
 
 
-def of_machine(
+def run_metadata_login(
     transport: Transport,
     login: Callable[[], T],
-    refusal: Callable[[HttpAnswer], StorageError],
-    wanted: str,
-    remedy: str,
+    to_error: Callable[[HttpResponse], StorageError],
+    expected: str,
+    hint: str,
 ) -> T:
     """Log in to a metadata service with `Transport.run`, reporting no response as missing credentials.
 
     The service does not exist outside its cloud.
     """
     try:
-        return transport.run(login, refusal, wanted)
+        return transport.run(login, to_error, expected)
     except (StorageUnreachableError, StorageUnavailableError) as error:
-        if transport.answer is not None:
+        if transport.last_response is not None:
             raise
-        raise none_found(transport.doing, error.why, remedy) from error
+        raise no_credentials_error(transport.doing, error.why, hint) from error
 
 
-def _is_unknown_name(error: StorageError) -> bool:
+def _is_unknown_host(error: StorageError) -> bool:
     """Return whether DNS reported that the host does not exist, which a retry would not change."""
     return isinstance(error.__cause__, gaierror) and error.__cause__.errno == EAI_NONAME

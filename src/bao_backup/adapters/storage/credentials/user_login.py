@@ -13,18 +13,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from bao_backup.core.errors.storage import StorageError
-from bao_backup.core.storage.settings import USER_LOGIN
+from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 
 if TYPE_CHECKING:  # it loads the storage library, which folders do not need
-    from bao_backup.adapters.storage.errors.translate import Translator
+    from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 
 #: Process-wide, like the variable, because obstore logs in from its own threads.
 _LISTENERS: list[Callable[[str], None]] = []
 
 
-def is_allowed(environment: Mapping[str, str]) -> bool:
+def is_user_login_allowed(environment: Mapping[str, str]) -> bool:
     """Return whether the user's own cloud login may be used."""
-    return environment.get(USER_LOGIN, "").strip().lower() in ("true", "1")
+    return environment.get(USER_LOGIN_VARIABLE, "").strip().lower() in ("true", "1")
 
 
 def home_file(environment: Mapping[str, str], *path: str) -> Path:
@@ -32,13 +32,13 @@ def home_file(environment: Mapping[str, str], *path: str) -> Path:
     return Path(environment.get("HOME") or "/nonexistent").joinpath(*path)
 
 
-def has_file(file: Path) -> bool:
+def login_file_exists(file: Path) -> bool:
     """Return whether a login file exists. An inaccessible home folder counts as having none."""
     return os.path.isfile(file)
 
 
 @contextmanager
-def telling(listener: Callable[[str], None]) -> Iterator[None]:
+def listen_for_logins(listener: Callable[[str], None]) -> Iterator[None]:
     """Within the block, call `listener` with the name of a user login whenever one is used."""
     _LISTENERS.append(listener)
     try:
@@ -47,22 +47,22 @@ def telling(listener: Callable[[str], None]) -> Iterator[None]:
         _LISTENERS.remove(listener)
 
 
-def tell(login: str) -> None:
+def report_login(login: str) -> None:
     """Notify the listeners of the login that is being used."""
     for listener in _LISTENERS:
         listener(login)
 
 
 @contextmanager
-def using(login: str, translator: Translator) -> Iterator[None]:
+def use_user_login(login: str, translator: ErrorTranslator) -> Iterator[None]:
     """Report that a user login is used, and add a hint on how to disable it to access errors.
 
     The hint is added to errors raised in the block, and to later errors of the store.
     """
-    translator.other_login = f"to stop using {login}, set {USER_LOGIN}=false"
-    tell(login)
+    translator.user_login_hint = f"to stop using {login}, set {USER_LOGIN_VARIABLE}=false"
+    report_login(login)
     try:
         yield
     except StorageError as error:
-        translator.add_other_login(error)
+        translator.add_user_login_hint(error)
         raise

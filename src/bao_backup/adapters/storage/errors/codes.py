@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from bao_backup.adapters.storage.errors.patterns import SignMeaning
+from bao_backup.adapters.storage.errors.patterns import ErrorMeaning
 from bao_backup.core.errors.storage import StorageError
 
 
@@ -16,9 +16,9 @@ class CodeRow(NamedTuple):
     status: int
     #: As the service spells it: <Code> in an XML response, `reason` or `error` in a JSON response.
     code: str
-    meaning: SignMeaning
+    meaning: ErrorMeaning
     #: Text in the response that distinguishes it from others with the same code. Such rows come first.
-    says: str = ""
+    phrase: str = ""
 
 
 class StoreErrors(NamedTuple):
@@ -30,17 +30,17 @@ class StoreErrors(NamedTuple):
 
 
 #: For requests to services other than stores.
-NO_STORE = StoreErrors()
+NO_STORE_ERRORS = StoreErrors()
 
 
-def rows(status: int, meaning: SignMeaning, *codes: str) -> tuple[CodeRow, ...]:
+def rows(status: int, meaning: ErrorMeaning, *codes: str) -> tuple[CodeRow, ...]:
     """Build the rows for several codes with the same meaning."""
     return tuple(CodeRow(status, code, meaning) for code in codes)
 
 
 def row(status: int, code: str, type_: type[StorageError], why: str, hint: str | None = None) -> CodeRow:
     """Build the row for a single code."""
-    return CodeRow(status, code, SignMeaning(type_, why, hint))
+    return CodeRow(status, code, ErrorMeaning(type_, why, hint))
 
 
 def find_row(table: Iterable[CodeRow], code: str, text: str) -> CodeRow | None:
@@ -51,4 +51,4 @@ def find_row(table: Iterable[CodeRow], code: str, text: str) -> CodeRow | None:
         code: the error code of the response. Empty if it has none.
         text: the response body, or obstore's description of it.
     """
-    return next((row for row in table if row.code == code and row.says in text), None)
+    return next((row for row in table if row.code == code and row.phrase in text), None)

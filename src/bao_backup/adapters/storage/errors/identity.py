@@ -8,9 +8,9 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from bao_backup.adapters.storage.errors.codes import CodeRow
-from bao_backup.adapters.storage.errors.patterns import CLOCK, SignMeaning, clock_words
-from bao_backup.adapters.storage.errors.translate import MAX_DETAILS, Translator
-from bao_backup.adapters.storage.http.request import HttpAnswer
+from bao_backup.adapters.storage.errors.patterns import CLOCK_SKEW, ErrorMeaning, format_skew
+from bao_backup.adapters.storage.errors.translate import MAX_DETAILS_LENGTH, ErrorTranslator
+from bao_backup.adapters.storage.http.request import HttpResponse
 from bao_backup.core.errors.storage import (
     StorageClockError,
     StorageError,
@@ -20,22 +20,22 @@ from bao_backup.core.errors.storage import (
     StorageUnavailableError,
 )
 
-UNAVAILABLE = SignMeaning(StorageUnavailableError, "the token service is unavailable")
-BUSY = SignMeaning(StorageThrottledError, "the token service is throttling requests")
-EXPIRED = SignMeaning(
+UNAVAILABLE = ErrorMeaning(StorageUnavailableError, "the token service is unavailable")
+THROTTLED = ErrorMeaning(StorageThrottledError, "the token service is throttling requests")
+EXPIRED = ErrorMeaning(
     StorageExpiredError,
     "the token has expired",
     "find out why the token file is not renewed, and check the clocks of this machine and the token service",
 )
 
 
-def refused(
+def identity_service_error(
     row: CodeRow | None,
-    otherwise: SignMeaning,
-    answer: HttpAnswer,
+    default: ErrorMeaning,
+    response: HttpResponse,
     code: str,
     doing: str,
-    translator: Translator,
+    translator: ErrorTranslator,
 ) -> StorageError:
     """Return the error for an identity service's error response, detecting overload and clock skew.
 
@@ -47,15 +47,18 @@ def refused(
         doing: the action and the service, for the error.
         translator: removes secrets.
     """
-    error_type, why, hint = row.meaning if row else otherwise
-    if row is None and (answer.status == 429 or answer.status >= 500):
-        error_type, why, hint = BUSY if answer.status == 429 else UNAVAILABLE
-    clock_skew = clock_words(answer.text, answer.headers, datetime.now(UTC))
+    error_type, why, hint = row.meaning if row else default
+    if row is None and (response.status == 429 or response.status >= 500):
+        error_type, why, hint = THROTTLED if response.status == 429 else UNAVAILABLE
+    clock_skew = format_skew(response.text, response.headers, datetime.now(UTC))
     if issubclass(error_type, StorageLoginError) and clock_skew:
         error_type = StorageClockError
         why = clock_skew
-        hint = CLOCK.hint
-    status_and_code = " ".join(part for part in (str(answer.status), code) if part)
+        hint = CLOCK_SKEW.hint
+    status_and_code = " ".join(part for part in (str(response.status), code) if part)
     return error_type(
-        doing, f"{why} ({status_and_code})", hint=hint, details=translator.redact(answer.text)[:MAX_DETAILS]
+        doing,
+        f"{why} ({status_and_code})",
+        hint=hint,
+        details=translator.redact(response.text)[:MAX_DETAILS_LENGTH],
     )

@@ -15,37 +15,37 @@ from typing import NamedTuple
 
 from obstore import exceptions
 
-from bao_backup.adapters.storage.http.connection import NOWHERE
+from bao_backup.adapters.storage.http.connection import BLACKHOLE_PROXY_URL
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageError
 
 #: How Amazon and Google name a missing permission: "... is not authorized to perform: s3:PutObject on
 #: resource ...", "... does not have storage.objects.create access to ...", "Permission 'storage.objects.get'
 #: denied on ...".
-_PERMISSIONS = (
+_PERMISSION_PATTERNS = (
     re.compile(r"not authorized to perform: ([a-z0-9-]{2,40}:[A-Za-z]{2,60})"),
     re.compile(r"does not have ([a-z]{2,40}\.[A-Za-z.]{2,60}) access"),
     re.compile(r"Permission \\?'([a-z]{2,40}\.[A-Za-z.]{2,60})\\?' denied"),
 )
 #: The texts in which Amazon and MinIO name a bucket's region.
-_REGIONS = (
+_REGION_PATTERNS = (
     re.compile(r"<Region>([a-z0-9-]{2,40})</Region>"),
     re.compile(r"expecting \\?'([a-z0-9-]{2,40})\\?'"),
     # The location constraint in this message is the bucket's region.
     re.compile(r"The ([a-z0-9-]{2,40}) location constraint is incompatible"),
     re.compile(r"<Endpoint>([A-Za-z0-9.:-]{4,255})</Endpoint>"),
 )
-_REGION = re.compile(r"[a-z0-9-]{2,40}")
+_REGION_NAME_PATTERN = re.compile(r"[a-z0-9-]{2,40}")
 #: A larger skew is reported as the cause of a rejected login. Stores allow at most 15 minutes, and this
 #: leaves time for the response.
-APART = timedelta(minutes=10)
+MAX_CLOCK_SKEW = timedelta(minutes=10)
 #: The time of the request, by this machine's clock.
-_OURS = re.compile(r"<RequestTime>([^<]{1,40})</RequestTime>")
+_REQUEST_TIME_PATTERN = re.compile(r"<RequestTime>([^<]{1,40})</RequestTime>")
 #: The time of the server: an element, or at the end of the message.
-_THEIRS = re.compile(r"(?:<ServerTime>|\bTime:)([0-9T:.-]{10,40}Z)")
+_SERVER_TIME_PATTERN = re.compile(r"(?:<ServerTime>|\bTime:)([0-9T:.-]{10,40}Z)")
 
 
-class SignMeaning(NamedTuple):
+class ErrorMeaning(NamedTuple):
     """The error type, reason and hint that a code, status or phrase translates to."""
 
     type: type[StorageError]
@@ -53,63 +53,69 @@ class SignMeaning(NamedTuple):
     hint: str | None = None
 
 
-_TRUST = (
+_TRUST_HINT = (
     "add the store's CA certificate to the credentials as caCert, and use a host name that matches the "
     "store's certificate"
 )
-_CERTIFICATE = "renew the store's certificate, and check this machine's clock"
-PART_SIZE = "change spec.backup.target.partSize"
-_AGAIN = "take another backup; if it fails again, check the network"
+_CERTIFICATE_HINT = "renew the store's certificate, and check this machine's clock"
+PART_SIZE_HINT = "change spec.backup.target.partSize"
+_RETRY_HINT = "take another backup; if it fails again, check the network"
 
-# No hint here: `Translator` names the missing permission.
-DENIED = SignMeaning(storage_errors.StorageDeniedError, "the store denied access")
-LOGIN = SignMeaning(storage_errors.StorageLoginError, "the store rejected the credentials")
-EXPIRED = SignMeaning(storage_errors.StorageExpiredError, "the credentials have expired")
-CLOCK = SignMeaning(storage_errors.StorageClockError, "this machine's clock is wrong")
-ELSEWHERE = SignMeaning(
+# No hint here: `ErrorTranslator` names the missing permission.
+DENIED = ErrorMeaning(storage_errors.StorageDeniedError, "the store denied access")
+LOGIN_REJECTED = ErrorMeaning(storage_errors.StorageLoginError, "the store rejected the credentials")
+EXPIRED = ErrorMeaning(storage_errors.StorageExpiredError, "the credentials have expired")
+CLOCK_SKEW = ErrorMeaning(storage_errors.StorageClockError, "this machine's clock is wrong")
+WRONG_REGION = ErrorMeaning(
     storage_errors.StorageRegionError, "the bucket is in another region or at another endpoint"
 )
-NO_BUCKET = SignMeaning(storage_errors.BucketNotFoundError, "the bucket does not exist")
-NO_OBJECT = SignMeaning(storage_errors.ObjectNotFoundError, "the object does not exist")
+NO_BUCKET = ErrorMeaning(storage_errors.BucketNotFoundError, "the bucket does not exist")
+NO_OBJECT = ErrorMeaning(storage_errors.ObjectNotFoundError, "the object does not exist")
 #: A 404 without a known code to anything but a request for one object.
-NO_ADDRESS = SignMeaning(
+WRONG_ADDRESS = ErrorMeaning(
     storage_errors.StorageRegionError,
     "no bucket was found at this address",
     "check the endpoint, region and bucket in spec.backup.target or --target; the endpoint must be the "
     "address of the store's API",
 )
-EXISTS = SignMeaning(storage_errors.ObjectExistsError, "the object already exists")
-CHANGED = SignMeaning(storage_errors.ObjectChangedError, "the object was replaced")
-UNAVAILABLE = SignMeaning(storage_errors.StorageUnavailableError, "the store is unavailable")
-THROTTLED = SignMeaning(storage_errors.StorageThrottledError, "the store is throttling requests")
-FULL = SignMeaning(storage_errors.StorageFullError, "the store has no space left")
-QUOTA = SignMeaning(storage_errors.StorageQuotaError, "the quota is exceeded")
-LOCKED = SignMeaning(
+EXISTS = ErrorMeaning(storage_errors.ObjectExistsError, "the object already exists")
+CHANGED = ErrorMeaning(storage_errors.ObjectChangedError, "the object was replaced")
+UNAVAILABLE = ErrorMeaning(storage_errors.StorageUnavailableError, "the store is unavailable")
+THROTTLED = ErrorMeaning(storage_errors.StorageThrottledError, "the store is throttling requests")
+FULL = ErrorMeaning(storage_errors.StorageFullError, "the store has no space left")
+QUOTA = ErrorMeaning(storage_errors.StorageQuotaError, "the quota is exceeded")
+LOCKED = ErrorMeaning(
     storage_errors.ObjectLockedError, "the object is protected by an object lock or a retention policy"
 )
-ACCOUNT = SignMeaning(
+ACCOUNT_DISABLED = ErrorMeaning(
     storage_errors.StorageDeniedError,
     "the account is disabled or has a billing problem",
     "check the account and its billing",
 )
-DROPPED = SignMeaning(storage_errors.StorageUnavailableError, "the store discarded the upload", _AGAIN)
-GARBLED = SignMeaning(storage_errors.StorageUnavailableError, "the data was corrupted in transit", _AGAIN)
-LARGE = SignMeaning(StorageError, "the object is larger than the store allows", PART_SIZE)
-ARCHIVED = SignMeaning(storage_errors.ObjectArchivedError, "the object is in an archive tier")
-KEY = SignMeaning(storage_errors.StorageKeyError, "the encryption key is disabled or does not exist")
-KEY_DENIED = SignMeaning(storage_errors.StorageKeyError, "access to the encryption key is denied")
-_CONFLICT = SignMeaning(StorageError, "the request conflicts with the state of the bucket or object")
+UPLOAD_DISCARDED = ErrorMeaning(
+    storage_errors.StorageUnavailableError, "the store discarded the upload", _RETRY_HINT
+)
+CORRUPTED = ErrorMeaning(
+    storage_errors.StorageUnavailableError, "the data was corrupted in transit", _RETRY_HINT
+)
+TOO_LARGE = ErrorMeaning(StorageError, "the object is larger than the store allows", PART_SIZE_HINT)
+ARCHIVED = ErrorMeaning(storage_errors.ObjectArchivedError, "the object is in an archive tier")
+KEY_UNAVAILABLE = ErrorMeaning(
+    storage_errors.StorageKeyError, "the encryption key is disabled or does not exist"
+)
+KEY_DENIED = ErrorMeaning(storage_errors.StorageKeyError, "access to the encryption key is denied")
+_CONFLICT = ErrorMeaning(StorageError, "the request conflicts with the state of the bucket or object")
 
 #: Exception classes of the library and of Python. None: the message decides.
-BY_CLASS: Mapping[type[BaseException], SignMeaning | None] = {
+BY_CLASS: Mapping[type[BaseException], ErrorMeaning | None] = {
     exceptions.AlreadyExistsError: EXISTS,
     exceptions.PreconditionError: CHANGED,
     exceptions.NotModifiedError: CHANGED,
     exceptions.PermissionDeniedError: DENIED,
-    exceptions.UnauthenticatedError: LOGIN,
+    exceptions.UnauthenticatedError: LOGIN_REJECTED,
     exceptions.NotFoundError: NO_OBJECT,
     FileNotFoundError: NO_OBJECT,
-    exceptions.NotSupportedError: SignMeaning(StorageError, "the store does not support this operation"),
+    exceptions.NotSupportedError: ErrorMeaning(StorageError, "the store does not support this operation"),
     exceptions.GenericError: None,
     exceptions.BaseError: None,
     # The library was called with wrong arguments: a defect of this program.
@@ -118,7 +124,7 @@ BY_CLASS: Mapping[type[BaseException], SignMeaning | None] = {
     exceptions.UnknownConfigurationKeyError: None,
 }
 
-DEFECTS = (
+PROGRAMMING_ERRORS = (
     exceptions.InvalidPathError,
     exceptions.JoinError,
     exceptions.UnknownConfigurationKeyError,
@@ -127,10 +133,10 @@ DEFECTS = (
     ValueError,
 )
 
-BY_STATUS: Mapping[int, SignMeaning] = {
-    301: ELSEWHERE,
-    307: ELSEWHERE,
-    401: LOGIN,
+BY_STATUS: Mapping[int, ErrorMeaning] = {
+    301: WRONG_REGION,
+    307: WRONG_REGION,
+    401: LOGIN_REJECTED,
     403: DENIED,
     404: NO_OBJECT,
     409: _CONFLICT,
@@ -139,7 +145,7 @@ BY_STATUS: Mapping[int, SignMeaning] = {
     408: UNAVAILABLE,
     429: THROTTLED,
     500: UNAVAILABLE,
-    501: SignMeaning(
+    501: ErrorMeaning(
         StorageError,
         "the store does not support this operation",
         "check that the store supports the options in spec.backup.target; bao-backup check tests each "
@@ -151,112 +157,117 @@ BY_STATUS: Mapping[int, SignMeaning] = {
     507: FULL,
 }
 
-_LOOK_UP = "look up this code in the store's documentation"
-UNKNOWN = SignMeaning(StorageError, "the store rejected the request", _LOOK_UP)
+_LOOK_UP_HINT = "look up this code in the store's documentation"
+UNKNOWN = ErrorMeaning(StorageError, "the store rejected the request", _LOOK_UP_HINT)
 #: For responses with a code that no table has. With these statuses, the code could mean anything.
-WITH_UNKNOWN_CODE: Mapping[int, SignMeaning] = {
+WITH_UNKNOWN_CODE: Mapping[int, ErrorMeaning] = {
     400: UNKNOWN,
-    403: DENIED._replace(hint=f"{_LOOK_UP}, and check the permissions"),
+    403: DENIED._replace(hint=f"{_LOOK_UP_HINT}, and check the permissions"),
     404: UNKNOWN,
     409: UNKNOWN,
     412: UNKNOWN,
     416: UNKNOWN,
 }
 #: The names that compatible stores have for NoSuchKey.
-MISSING = re.compile(r"(?i)no_?such_?(key|object|file)|(key|object|file)?_?not_?found")
+NOT_FOUND_CODE_PATTERN = re.compile(r"(?i)no_?such_?(key|object|file)|(key|object|file)?_?not_?found")
 
 #: Responses without a body, such as those to HEAD: only their status is known.
-WITHOUT_BODY: Mapping[int, SignMeaning] = {
-    400: SignMeaning(
+WITHOUT_BODY: Mapping[int, ErrorMeaning] = {
+    400: ErrorMeaning(
         StorageError,
         "the store rejected the request without giving a reason",
         "check the region, this machine's clock, and whether the credentials have expired",
     ),
-    403: SignMeaning(
+    403: ErrorMeaning(
         storage_errors.StorageDeniedError,
         "access denied, invalid credentials or clock skew: the response has no body that says which",
     ),
-    404: SignMeaning(storage_errors.ObjectNotFoundError, "the object or the bucket does not exist"),
+    404: ErrorMeaning(storage_errors.ObjectNotFoundError, "the object or the bucket does not exist"),
 }
 
-OTHER = SignMeaning(StorageError, "the store rejected the request, or sent an invalid response")
+OTHER = ErrorMeaning(StorageError, "the store rejected the request, or sent an invalid response")
 
-_UNTRUSTED = SignMeaning(
-    storage_errors.StorageUntrustedError, "the store's certificate failed verification", _TRUST
+_UNTRUSTED = ErrorMeaning(
+    storage_errors.StorageUntrustedError, "the store's certificate failed verification", _TRUST_HINT
 )
 
 #: Phrases in the debug output, in the order of the search: errors of Rust, hyper, reqwest and rustls.
-BY_WORDS: tuple[tuple[str, SignMeaning], ...] = (
+BY_PHRASE: tuple[tuple[str, ErrorMeaning], ...] = (
     (
         "UnknownIssuer",
-        SignMeaning(
-            storage_errors.StorageUntrustedError, "the store's certificate is signed by an unknown CA", _TRUST
+        ErrorMeaning(
+            storage_errors.StorageUntrustedError,
+            "the store's certificate is signed by an unknown CA",
+            _TRUST_HINT,
         ),
     ),
     (
         "NotValidForName",
-        SignMeaning(
+        ErrorMeaning(
             storage_errors.StorageUntrustedError,
             "the store's certificate does not match the host name",
-            _TRUST,
+            _TRUST_HINT,
         ),
     ),
     (
         "certificate expired",
-        SignMeaning(
-            storage_errors.StorageUntrustedError, "the store's certificate has expired", _CERTIFICATE
+        ErrorMeaning(
+            storage_errors.StorageUntrustedError, "the store's certificate has expired", _CERTIFICATE_HINT
         ),
     ),
     ("InvalidCertificate(", _UNTRUSTED),
     # The proxy that does not exist: see `adapters.storage.http.connection`.
     (
-        NOWHERE.removeprefix("http://") + ",",
-        SignMeaning(
+        BLACKHOLE_PROXY_URL.removeprefix("http://") + ",",
+        ErrorMeaning(
             storage_errors.StorageRegionError,
             "the store redirected to another host, and bao-backup does not follow such redirects",
             "set the target's endpoint to the host that the store redirects to",
         ),
     ),
     # A redirect without a location, as from Amazon S3: the library keeps neither status nor body.
-    ("BareRedirect", ELSEWHERE),
+    ("BareRedirect", WRONG_REGION),
     (
         "InvalidContentType",
-        SignMeaning(storage_errors.StorageUnreachableError, "the store does not use TLS on this port"),
+        ErrorMeaning(storage_errors.StorageUnreachableError, "the store does not use TLS on this port"),
     ),
-    ("dns error", SignMeaning(storage_errors.StorageUnreachableError, "the host name does not resolve")),
-    ("ConnectionRefused", SignMeaning(storage_errors.StorageUnreachableError, "the connection was refused")),
-    ("NetworkUnreachable", SignMeaning(storage_errors.StorageUnreachableError, "no route to host")),
-    ("HostUnreachable", SignMeaning(storage_errors.StorageUnreachableError, "no route to host")),
-    ("TimedOut", SignMeaning(storage_errors.StorageUnavailableError, "the request timed out")),
-    ("ConnectionReset", SignMeaning(storage_errors.StorageUnavailableError, "the connection was reset")),
-    ("BrokenPipe", SignMeaning(storage_errors.StorageUnavailableError, "the connection closed unexpectedly")),
+    ("dns error", ErrorMeaning(storage_errors.StorageUnreachableError, "the host name does not resolve")),
+    ("ConnectionRefused", ErrorMeaning(storage_errors.StorageUnreachableError, "the connection was refused")),
+    ("NetworkUnreachable", ErrorMeaning(storage_errors.StorageUnreachableError, "no route to host")),
+    ("HostUnreachable", ErrorMeaning(storage_errors.StorageUnreachableError, "no route to host")),
+    ("TimedOut", ErrorMeaning(storage_errors.StorageUnavailableError, "the request timed out")),
+    ("ConnectionReset", ErrorMeaning(storage_errors.StorageUnavailableError, "the connection was reset")),
+    (
+        "BrokenPipe",
+        ErrorMeaning(storage_errors.StorageUnavailableError, "the connection closed unexpectedly"),
+    ),
     (
         "IncompleteMessage",
-        SignMeaning(storage_errors.StorageUnavailableError, "the connection closed unexpectedly"),
+        ErrorMeaning(storage_errors.StorageUnavailableError, "the connection closed unexpectedly"),
     ),
     (
         "UnexpectedEof",
-        SignMeaning(storage_errors.StorageUnavailableError, "the connection closed unexpectedly"),
+        ErrorMeaning(storage_errors.StorageUnavailableError, "the connection closed unexpectedly"),
     ),
     (
         "response body error",
-        SignMeaning(storage_errors.StorageUnavailableError, "the response was truncated"),
+        ErrorMeaning(storage_errors.StorageUnavailableError, "the response was truncated"),
     ),
-    ("error sending request", SignMeaning(storage_errors.StorageUnreachableError, "the connection failed")),
+    ("error sending request", ErrorMeaning(storage_errors.StorageUnreachableError, "the connection failed")),
 )
 
 
-def permission_of(text: str) -> str:
+def parse_missing_permission(text: str) -> str:
     """Return the missing permission that a response names, or ""."""
-    return _first_match(_PERMISSIONS, text)
+    return _first_match(_PERMISSION_PATTERNS, text)
 
 
-def region_of(text: str, headers: Mapping[str, str]) -> str:
+def parse_region(text: str, headers: Mapping[str, str]) -> str:
     """Return the bucket's region or endpoint if the response names it, or ""."""
     header = headers.get("x-amz-bucket-region", "")
-    if _REGION.fullmatch(header):
+    if _REGION_NAME_PATTERN.fullmatch(header):
         return header
-    return _first_match(_REGIONS, text)
+    return _first_match(_REGION_PATTERNS, text)
 
 
 def _first_match(patterns: tuple[re.Pattern[str], ...], text: str) -> str:
@@ -267,7 +278,7 @@ def _first_match(patterns: tuple[re.Pattern[str], ...], text: str) -> str:
     return ""
 
 
-def clock_difference(text: str, headers: Mapping[str, str], now: datetime) -> timedelta | None:
+def measure_clock_skew(text: str, headers: Mapping[str, str], now: datetime) -> timedelta | None:
     """Return how far this machine's clock is ahead of the store's: negative if behind, None if unknown.
 
     Args:
@@ -275,21 +286,21 @@ def clock_difference(text: str, headers: Mapping[str, str], now: datetime) -> ti
         headers: the response headers, keyed by lowercase name.
         now: the local time at which the response arrived.
     """
-    server_time = _moment(_THEIRS, text) or _date(headers.get("date", ""))
+    server_time = _find_timestamp(_SERVER_TIME_PATTERN, text) or _parse_http_date(headers.get("date", ""))
     if server_time is None:
         return None
-    request_time = _moment(_OURS, text) or now
+    request_time = _find_timestamp(_REQUEST_TIME_PATTERN, text) or now
     return request_time - server_time
 
 
-def clock_words(text: str, headers: Mapping[str, str], now: datetime) -> str:
+def format_skew(text: str, headers: Mapping[str, str], now: datetime) -> str:
     """Describe the clock skew if it is large enough to explain a rejected login. Otherwise return "".
 
     For example: "this machine's clock is 20 min ahead of the store's". The arguments are those of
     `measure_clock_skew`.
     """
-    skew = clock_difference(text, headers, now)
-    if skew is None or abs(skew) <= APART:
+    skew = measure_clock_skew(text, headers, now)
+    if skew is None or abs(skew) <= MAX_CLOCK_SKEW:
         return ""
     minutes = abs(skew.total_seconds()) / 60
     amount = f"{minutes:.0f} min"
@@ -298,7 +309,7 @@ def clock_words(text: str, headers: Mapping[str, str], now: datetime) -> str:
     return f"this machine's clock is {amount} {'ahead of' if skew > timedelta() else 'behind'} the store's"
 
 
-def _moment(pattern: re.Pattern[str], text: str) -> datetime | None:
+def _find_timestamp(pattern: re.Pattern[str], text: str) -> datetime | None:
     """Parse the ISO 8601 time that `pattern` captures, by default in UTC. None if absent or invalid."""
     match = pattern.search(text)
     if match is None:
@@ -310,7 +321,7 @@ def _moment(pattern: re.Pattern[str], text: str) -> datetime | None:
     return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
 
 
-def _date(text: str) -> datetime | None:
+def _parse_http_date(text: str) -> datetime | None:
     try:
         moment = parsedate_to_datetime(text)
     except ValueError:

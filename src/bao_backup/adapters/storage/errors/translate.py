@@ -15,29 +15,29 @@ from typing import NamedTuple
 
 from obstore import exceptions
 
-from bao_backup.adapters.storage.errors.codes import NO_STORE, StoreErrors, find_row
+from bao_backup.adapters.storage.errors.codes import NO_STORE_ERRORS, StoreErrors, find_row
 from bao_backup.adapters.storage.errors.patterns import (
     BY_CLASS,
+    BY_PHRASE,
     BY_STATUS,
-    BY_WORDS,
     CHANGED,
-    CLOCK,
-    DEFECTS,
+    CLOCK_SKEW,
     DENIED,
-    ELSEWHERE,
     EXISTS,
-    MISSING,
-    NO_ADDRESS,
     NO_OBJECT,
+    NOT_FOUND_CODE_PATTERN,
     OTHER,
+    PROGRAMMING_ERRORS,
     UNAVAILABLE,
     UNKNOWN,
     WITH_UNKNOWN_CODE,
     WITHOUT_BODY,
-    SignMeaning,
-    clock_words,
-    permission_of,
-    region_of,
+    WRONG_ADDRESS,
+    WRONG_REGION,
+    ErrorMeaning,
+    format_skew,
+    parse_missing_permission,
+    parse_region,
 )
 from bao_backup.adapters.storage.http.request import PROXY_HINT
 from bao_backup.core.errors.base import BaoBackupError, InternalError
@@ -52,23 +52,23 @@ from bao_backup.core.errors.storage import (
     StorageUntrustedError,
 )
 
-MAX_DETAILS = 4000
-_STATUS = re.compile(r"status code: (\d{3})")
-_CODE = re.compile(r"<Code>([A-Za-z0-9][A-Za-z0-9.:_-]{0,63})</Code>")
+MAX_DETAILS_LENGTH = 4000
+_STATUS_PATTERN = re.compile(r"status code: (\d{3})")
+_CODE_PATTERN = re.compile(r"<Code>([A-Za-z0-9][A-Za-z0-9.:_-]{0,63})</Code>")
 #: Headers of conditional writes, in the message of a store that does not support them.
-_CONDITION = re.compile(r"(?i)if-(?:none-)?match")
+_CONDITION_PATTERN = re.compile(r"(?i)if-(?:none-)?match")
 #: Some responses repeat the request's signature, which names every header that it covers.
 _SIGNED_HEADERS = re.compile(r"(?i)SignedHeaders=[^,\s]*")
 #: Errors without a status that a proxy may have caused.
-_NO_ANSWER = (StorageUnreachableError, StorageUntrustedError, StorageUnavailableError)
+_CONNECTION_ERRORS = (StorageUnreachableError, StorageUntrustedError, StorageUnavailableError)
 #: The actions on a single object that may be missing.
-_OF_ONE_OBJECT = ("read", "inspect", "delete")
+_SINGLE_OBJECT_VERBS = ("read", "inspect", "delete")
 #: Errors that a different login may avoid. Their other subclasses (locks, clock skew) affect every login.
-_OF_THE_LOGIN = (StorageDeniedError, StorageLoginError, StorageExpiredError, StorageKeyError)
+_LOGIN_DEPENDENT_ERRORS = (StorageDeniedError, StorageLoginError, StorageExpiredError, StorageKeyError)
 #: Marks the error of a HEAD request, whose response has no body.
-_BODILESS = "Error performing HEAD "
+_HEAD_ERROR_MARKER = "Error performing HEAD "
 #: The reason in Google's JSON responses.
-_REASON = re.compile(r'"reason":\s*"([A-Za-z]+)"')
+_REASON_PATTERN = re.compile(r'"reason":\s*"([A-Za-z]+)"')
 #: Secrets in signed URLs, and in responses about signatures.
 _SECRET_QUERY = re.compile(r"(?i)\b(x-amz-(?:signature|credential|security-token)|sig|token)=[^&\s\"'>]*")
 _SECRET_ELEMENT = re.compile(
@@ -79,10 +79,10 @@ _SECRET_ELEMENT = re.compile(
 #: The rejected value that some messages quote.
 _SECRET_QUOTE = re.compile(r"(?<=found in the HTTP request \\')[^']*|(?<=found in the HTTP request ')[^']*")
 #: How often the library has retried the request.
-_RETRIES = re.compile(r", after (\d+) retries, ")
+_RETRIES_PATTERN = re.compile(r", after (\d+) retries, ")
 
 
-class _Answer(NamedTuple):
+class _ErrorResponse(NamedTuple):
     """A store's error response, with the operation that caused it."""
 
     verb: str
@@ -92,35 +92,37 @@ class _Answer(NamedTuple):
     headers: Mapping[str, str]
 
 
-class Translator:
+class ErrorTranslator:
     """Translates obstore's exceptions and error responses into our errors, redacting secrets."""
 
-    def __init__(self, location: str, store: StoreErrors = NO_STORE, secrets: tuple[str, ...] = ()) -> None:
+    def __init__(
+        self, location: str, store: StoreErrors = NO_STORE_ERRORS, secrets: tuple[str, ...] = ()
+    ) -> None:
         """`store` has the codes of this provider. `secrets` are the values that must not appear anywhere."""
         self._location = location
         self._store = store
         self._secrets: tuple[str, ...] = ()
-        self.hide(*secrets)
+        self.add_secrets(*secrets)
         #: The error of the last failed login. None if there are credentials, or none were needed yet.
-        self.no_keys: BaoBackupError | None = None
+        self.login_error: BaoBackupError | None = None
         #: The proxy that the library's requests go through, by host and port; empty: none.
         self.proxy = ""
         #: How to disable the user's own login, if the credentials come from it.
-        self.other_login = ""
+        self.user_login_hint = ""
 
-    def add_other_login(self, error: StorageError) -> StorageError:
+    def add_user_login_hint(self, error: StorageError) -> StorageError:
         """Append `user_login_hint` to the hint of a login or access error, and return the error."""
-        if type(error) in _OF_THE_LOGIN and self.other_login not in error.hint:
-            error.hint = f"{error.hint}; {self.other_login}"
+        if type(error) in _LOGIN_DEPENDENT_ERRORS and self.user_login_hint not in error.hint:
+            error.hint = f"{error.hint}; {self.user_login_hint}"
         return error
 
-    def hide(self, *secrets: str | None) -> None:
+    def add_secrets(self, *secrets: str | None) -> None:
         """Register secrets to redact from all later errors. Values under four characters are ignored."""
         new_secrets = {secret for secret in secrets if secret and len(secret) > 3} - set(self._secrets)
         self._secrets += tuple(new_secrets)
 
     @contextmanager
-    def doing(self, verb: str, key: str = "") -> Iterator[None]:
+    def translate_errors(self, verb: str, key: str = "") -> Iterator[None]:
         """Translate exceptions raised in the block. `verb` and `key` name the operation in the error."""
         try:
             yield
@@ -131,22 +133,24 @@ class Translator:
 
     def translate(self, error: BaseException, verb: str, key: str = "") -> BaoBackupError:
         """Return our error for an obstore exception, with the redacted message as its details."""
-        if self.no_keys is not None:
-            return self.no_keys
-        doing = self.named(verb, key)
+        if self.login_error is not None:
+            return self.login_error
+        doing = self.format_action(verb, key)
         text = str(error)
-        details = self.redact(text)[:MAX_DETAILS]
-        if not isinstance(error, tuple(BY_CLASS)) or isinstance(error, DEFECTS):
+        details = self.redact(text)[:MAX_DETAILS_LENGTH]
+        if not isinstance(error, tuple(BY_CLASS)) or isinstance(error, PROGRAMMING_ERRORS):
             return InternalError(
                 doing, f"the storage library failed ({type(error).__name__})", details=details
             )
-        response = _Answer(verb, _found(_STATUS, text), _found(_CODE, text), text, {})
-        meaning = self._located(self._meaning(error, response), response, key)
-        translated = self._error(doing, meaning, response, details)
-        translated.retries = int(_found(_RETRIES, text) or 0)
+        response = _ErrorResponse(
+            verb, _first_group(_STATUS_PATTERN, text), _first_group(_CODE_PATTERN, text), text, {}
+        )
+        meaning = self._refine_not_found(self._classify(error, response), response, key)
+        translated = self._build_error(doing, meaning, response, details)
+        translated.retries = int(_first_group(_RETRIES_PATTERN, text) or 0)
         return translated
 
-    def answered(
+    def response_error(
         self,
         status: int,
         text: str,
@@ -166,24 +170,26 @@ class Translator:
             headers: keyed by lowercase name. They contain the store's time and the bucket's region.
             creating: the request had the condition that the object does not exist.
         """
-        code = _found(_CODE, text) or _found(_REASON, text)
-        response = _Answer(verb, str(status or ""), code, text, headers or {})
+        code = _first_group(_CODE_PATTERN, text) or _first_group(_REASON_PATTERN, text)
+        response = _ErrorResponse(verb, str(status or ""), code, text, headers or {})
         row = find_row(self._store.codes, code, text)
-        meaning = row.meaning if row else _by_status(response.status, code)
+        meaning = row.meaning if row else _classify_status(response.status, code)
         if creating and meaning is CHANGED:
             meaning = EXISTS
-        meaning = self._located(meaning, response, key)
-        return self._error(self.named(verb, key), meaning, response, self.redact(text)[:MAX_DETAILS])
+        meaning = self._refine_not_found(meaning, response, key)
+        return self._build_error(
+            self.format_action(verb, key), meaning, response, self.redact(text)[:MAX_DETAILS_LENGTH]
+        )
 
     @staticmethod
-    def refuses_conditions(error: Exception) -> bool:
+    def is_condition_unsupported(error: Exception) -> bool:
         """Return whether an error means that the store does not support conditional writes."""
         text = str(error)
-        status = _found(_STATUS, text)
+        status = _first_group(_STATUS_PATTERN, text)
         message = _SIGNED_HEADERS.sub("", text)
-        return status == "501" or (status == "400" and _CONDITION.search(message) is not None)
+        return status == "501" or (status == "400" and _CONDITION_PATTERN.search(message) is not None)
 
-    def named(self, verb: str, key: str = "") -> str:
+    def format_action(self, verb: str, key: str = "") -> str:
         """Format an operation and its object for errors, such as "read s3://bucket/key"."""
         return f"{verb} {self._location}/{key}" if key else f"{verb} {self._location}"
 
@@ -196,61 +202,69 @@ class Translator:
             text = text.replace(secret, "REDACTED")
         return text
 
-    def _located(self, meaning: SignMeaning, answer: _Answer, key: str) -> SignMeaning:
+    def _refine_not_found(self, meaning: ErrorMeaning, response: _ErrorResponse, key: str) -> ErrorMeaning:
         """Reinterpret an unrecognized 404 as a wrong address, unless the request was for a single object."""
-        is_not_found = meaning in (NO_OBJECT, WITHOUT_BODY[404], UNKNOWN) and answer.status == "404"
-        if not is_not_found or (key and answer.verb in _OF_ONE_OBJECT):
+        is_not_found = meaning in (NO_OBJECT, WITHOUT_BODY[404], UNKNOWN) and response.status == "404"
+        if not is_not_found or (key and response.verb in _SINGLE_OBJECT_VERBS):
             return meaning
-        return meaning if find_row(self._store.codes, answer.code, answer.text) else NO_ADDRESS
+        return meaning if find_row(self._store.codes, response.code, response.text) else WRONG_ADDRESS
 
-    def _meaning(self, error: BaseException, answer: _Answer) -> SignMeaning:
+    def _classify(self, error: BaseException, response: _ErrorResponse) -> ErrorMeaning:
         """Classify an obstore exception by its error code, status, class or message."""
-        if answer.status and _BODILESS in answer.text:
-            return WITHOUT_BODY.get(int(answer.status)) or _by_status(answer.status)
-        row = find_row(self._store.codes, answer.code, answer.text)
-        if row is None and not answer.status:
-            by_phrase = (meaning for phrase, meaning in BY_WORDS if phrase in answer.text)
+        if response.status and _HEAD_ERROR_MARKER in response.text:
+            return WITHOUT_BODY.get(int(response.status)) or _classify_status(response.status)
+        row = find_row(self._store.codes, response.code, response.text)
+        if row is None and not response.status:
+            by_phrase = (meaning for phrase, meaning in BY_PHRASE if phrase in response.text)
             return BY_CLASS.get(type(error)) or next(by_phrase, OTHER)
-        meaning = row.meaning if row else _by_status(answer.status, answer.code)
+        meaning = row.meaning if row else _classify_status(response.status, response.code)
         # A failed create gets a 304, or the same response as a stale ETag. obstore's exception class
         # distinguishes them, but is also used for every 409.
-        precondition_failed = meaning is CHANGED or answer.status == "304"
+        precondition_failed = meaning is CHANGED or response.status == "304"
         if precondition_failed and isinstance(error, exceptions.AlreadyExistsError):
             return EXISTS
         return CHANGED if precondition_failed else meaning
 
-    def _error(self, doing: str, meaning: SignMeaning, answer: _Answer, details: str) -> StorageError:
+    def _build_error(
+        self, doing: str, meaning: ErrorMeaning, response: _ErrorResponse, details: str
+    ) -> StorageError:
         """Build the error for a meaning, adding the clock skew, region, permission or proxy involved."""
         error_type, why, hint = meaning
-        clock_skew = clock_words(answer.text, answer.headers, datetime.now(UTC))
+        clock_skew = format_skew(response.text, response.headers, datetime.now(UTC))
         if issubclass(error_type, StorageLoginError) and clock_skew:
-            error_type = CLOCK.type
+            error_type = CLOCK_SKEW.type
             why = clock_skew
-            hint = CLOCK.hint
-        elif meaning is ELSEWHERE and (region := region_of(answer.text, answer.headers)):
+            hint = CLOCK_SKEW.hint
+        elif meaning is WRONG_REGION and (region := parse_region(response.text, response.headers)):
             why = f"{why}: {region}"
         elif error_type is DENIED.type and hint is None:
-            required_permission = permission_of(answer.text) or self._store.permissions.get(answer.verb)
+            required_permission = parse_missing_permission(response.text) or self._store.permissions.get(
+                response.verb
+            )
             hint = f"grant these credentials {required_permission}" if required_permission else None
-        elif error_type is StorageKeyError and (permission := permission_of(answer.text)):
+        elif error_type is StorageKeyError and (permission := parse_missing_permission(response.text)):
             hint = f"grant {permission} on the key, and check the key's state"
-        elif self.proxy and not answer.status and issubclass(error_type, _NO_ANSWER):
+        elif self.proxy and not response.status and issubclass(error_type, _CONNECTION_ERRORS):
             why = f"{why}, through the proxy {self.proxy}"
             hint = PROXY_HINT
-        codes = " ".join(part for part in (answer.status, answer.code) if part)
+        codes = " ".join(part for part in (response.status, response.code) if part)
         why = f"{why} ({codes})" if codes else why
-        return self.add_other_login(error_type(doing, why, hint=hint, details=details))
+        return self.add_user_login_hint(error_type(doing, why, hint=hint, details=details))
 
 
-def _found(pattern: re.Pattern[str], text: str) -> str:
+def _first_group(pattern: re.Pattern[str], text: str) -> str:
     match = pattern.search(text)
     return match.group(1) if match else ""
 
 
-def _by_status(status: str, code: str = "") -> SignMeaning:
+def _classify_status(status: str, code: str = "") -> ErrorMeaning:
     """Classify a response by its status, when it has no code or one missing from the store's table."""
     if not status:
         return UNKNOWN
-    if code and int(status) in WITH_UNKNOWN_CODE and not (status == "404" and MISSING.fullmatch(code)):
+    if (
+        code
+        and int(status) in WITH_UNKNOWN_CODE
+        and not (status == "404" and NOT_FOUND_CODE_PATTERN.fullmatch(code))
+    ):
         return WITH_UNKNOWN_CODE[int(status)]
     return BY_STATUS.get(int(status)) or (UNAVAILABLE if status >= "500" else OTHER)

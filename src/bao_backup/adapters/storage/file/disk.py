@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageError, StorageQuotaError
-from bao_backup.ownership import foreign_file, make_folder
+from bao_backup.ownership import describe_foreign_owner, make_folder
 
 #: Permissions for the owner and its group. The umask may remove some.
 FOLDER_MODE = 0o750
@@ -22,11 +22,11 @@ FILE_MODE = 0o640
 
 _FULL = (storage_errors.StorageFullError, "no space left on the disk")
 _DENIED = (storage_errors.StorageDeniedError, "permission denied")
-_WHO_MAY = (
+_PERMISSION_HINT = (
     "this user needs read and write access to the folder and its contents: check the owner, mode and mount "
     "options"
 )
-_AWAY = (storage_errors.StorageUnavailableError, "the file system is not responding")
+_UNRESPONSIVE = (storage_errors.StorageUnavailableError, "the file system is not responding")
 
 #: errno(3) -> error type and cause.
 BY_ERRNO: Mapping[int, tuple[type[StorageError], str]] = {
@@ -51,11 +51,11 @@ BY_ERRNO: Mapping[int, tuple[type[StorageError], str]] = {
     errno.EISDIR: (StorageError, "a folder with this name exists"),
     errno.ENOTEMPTY: (StorageError, "a folder with this name exists"),
     errno.EIO: (StorageError, "the disk reported an I/O error"),
-    errno.ESTALE: _AWAY,
-    errno.ETIMEDOUT: _AWAY,
-    errno.EHOSTDOWN: _AWAY,
-    errno.EHOSTUNREACH: _AWAY,
-    errno.ENOTCONN: _AWAY,
+    errno.ESTALE: _UNRESPONSIVE,
+    errno.ETIMEDOUT: _UNRESPONSIVE,
+    errno.EHOSTDOWN: _UNRESPONSIVE,
+    errno.EHOSTUNREACH: _UNRESPONSIVE,
+    errno.ENOTCONN: _UNRESPONSIVE,
     errno.EMFILE: (storage_errors.StorageUnavailableError, "too many open files"),
     errno.ENFILE: (storage_errors.StorageUnavailableError, "too many open files"),
 }
@@ -77,10 +77,10 @@ class Disk:
         self.location = f"file://{path}"
         self._require_mount = require_mount
         #: Keeps other threads from writing into a new folder before its owner is set.
-        self._creating = threading.Lock()
+        self._create_lock = threading.Lock()
 
     @contextmanager
-    def doing(self, verb: str, key: str = "") -> Iterator[None]:
+    def translate_errors(self, verb: str, key: str = "") -> Iterator[None]:
         """Translate an OSError raised in the block. `verb` and `key` name the operation in the error."""
         try:
             yield
@@ -89,9 +89,11 @@ class Disk:
             error_type, why = BY_ERRNO.get(
                 error.errno or 0, (StorageError, "the file system returned an error")
             )
-            hint = _WHO_MAY if error_type is storage_errors.StorageDeniedError else None
+            hint = _PERMISSION_HINT if error_type is storage_errors.StorageDeniedError else None
             if error.errno in {errno.EACCES, errno.EPERM}:
-                why += foreign_file(Path(self.path, key))  # not in the hint, which retention does not report
+                why += describe_foreign_owner(
+                    Path(self.path, key)
+                )  # not in the hint, which retention does not report
             raise error_type(doing, why, hint=hint, details=str(error)) from error
 
     def open(self, names: Sequence[str], *, create: bool = False) -> int:
@@ -103,17 +105,17 @@ class Disk:
             BucketNotFoundError: the root folder does not exist, or the required disk is not mounted.
             OSError: another failure, which `translate_errors` translates.
         """
-        folder = self._open_first()
+        folder = self._open_root()
         for name in names:
             try:
-                with self._creating if create else nullcontext():
-                    subfolder = _open_inner(folder, name, self.path, create=create)
+                with self._create_lock if create else nullcontext():
+                    subfolder = _open_subfolder(folder, name, self.path, create=create)
             finally:
                 os.close(folder)
             folder = subfolder
         return folder
 
-    def entries(self, names: Sequence[str]) -> list[FolderEntry]:
+    def list_entries(self, names: Sequence[str]) -> list[FolderEntry]:
         """Return a folder's entries in key order, or [] if the folder does not exist.
 
         Only regular files and folders with valid UTF-8 names are included.
@@ -124,12 +126,12 @@ class Disk:
             return []
         try:
             with os.scandir(folder) as dir_entries:
-                entries = [entry for entry in map(_entry, dir_entries) if entry is not None]
+                entries = [entry for entry in map(_stat_entry, dir_entries) if entry is not None]
         finally:
             os.close(folder)
         return sorted(entries, key=lambda entry: entry.name + "/" if entry.is_folder else entry.name)
 
-    def _open_first(self) -> int:
+    def _open_root(self) -> int:
         try:
             folder = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         except (FileNotFoundError, NotADirectoryError):
@@ -141,7 +143,7 @@ class Disk:
                     f"backups: mkdir -p {shlex.quote(str(self.path))}"
                 ),
             ) from None
-        if self._require_mount and not _is_mounted(folder):
+        if self._require_mount and not _is_mount_point(folder):
             os.close(folder)
             raise storage_errors.BucketNotFoundError(
                 f"open {self.location}",
@@ -154,7 +156,7 @@ class Disk:
         return folder
 
 
-def _is_mounted(folder: int) -> bool:
+def _is_mount_point(folder: int) -> bool:
     """Return whether an open folder is on a different file system than its parent.
 
     A bind mount does not count: systemd creates one for each path of a service, whether or not a disk is
@@ -164,7 +166,7 @@ def _is_mounted(folder: int) -> bool:
     return os.fstat(folder).st_dev != parent.st_dev
 
 
-def _open_inner(folder: int, name: str, where: str, *, create: bool) -> int:
+def _open_subfolder(folder: int, name: str, root_path: str, *, create: bool) -> int:
     flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
     try:
         return os.open(name, flags, dir_fd=folder)
@@ -172,16 +174,16 @@ def _open_inner(folder: int, name: str, where: str, *, create: bool) -> int:
         if not create:
             raise
     # Always sync: another process may have created the folder and not synced it yet.
-    make_folder(folder, name, FOLDER_MODE, where)
+    make_folder(folder, name, FOLDER_MODE, root_path)
     os.fsync(folder)
     return os.open(name, flags, dir_fd=folder)
 
 
-def _entry(each: os.DirEntry[str]) -> FolderEntry | None:
+def _stat_entry(dir_entry: os.DirEntry[str]) -> FolderEntry | None:
     """Stat a directory entry. Return None if it has vanished, or cannot be an object or folder."""
     try:
-        each.name.encode()
-        status = each.stat(follow_symlinks=False)
+        dir_entry.name.encode()
+        status = dir_entry.stat(follow_symlinks=False)
     except UnicodeEncodeError:
         # No key has such a name, so the file is not ours.
         return None
@@ -190,4 +192,4 @@ def _entry(each: os.DirEntry[str]) -> FolderEntry | None:
         return None
     if not (stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode)):
         return None
-    return FolderEntry(each.name, stat.S_ISDIR(status.st_mode), status)
+    return FolderEntry(dir_entry.name, stat.S_ISDIR(status.st_mode), status)

@@ -16,15 +16,15 @@ from enum import Enum
 from typing import NamedTuple
 
 from bao_backup.adapters.storage.file.disk import FILE_MODE
-from bao_backup.ownership import hand_over
+from bao_backup.ownership import chown_to_folder_owner
 
-_NAME = re.compile(r"\.bao-backup-[0-9a-f]{16}\.partial")
+_PARTIAL_NAME_PATTERN = re.compile(r"\.bao-backup-[0-9a-f]{16}\.partial")
 #: flock(2) on file systems that have no locks.
-_NO_LOCKS = (errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS, errno.EINVAL)
+_NO_LOCKS_ERRNOS = (errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS, errno.EINVAL)
 #: link(2) on file systems that have no hard links.
-_NO_LINKS = (errno.EPERM, errno.ENOTSUP, errno.ENOSYS, errno.EMLINK)
+_NO_LINKS_ERRNOS = (errno.EPERM, errno.ENOTSUP, errno.ENOSYS, errno.EMLINK)
 #: After this many bytes, the kernel is told to start writing them to the disk.
-_WRITE_BEHIND = 16 << 20
+_WRITE_BEHIND_BYTES = 16 << 20
 
 
 class SystemCalls(NamedTuple):
@@ -37,37 +37,37 @@ class SystemCalls(NamedTuple):
     flock: Callable[[int, int], None] = fcntl.flock
 
 
-SYSTEM = SystemCalls()
+SYSTEM_CALLS = SystemCalls()
 
 
-class _PartialFileLock(Enum):
+class _LockResult(Enum):
     """The result of trying to lock a file."""
 
-    OURS = "ours"
-    TAKEN = "another's"
+    ACQUIRED = "ours"
+    BUSY = "another's"
     #: Unknown: the file system has no locks.
     UNKNOWN = "unknown"
 
 
 def is_partial(name: str) -> bool:
     """Return whether this is the name of a partial file."""
-    return _NAME.fullmatch(name) is not None
+    return _PARTIAL_NAME_PATTERN.fullmatch(name) is not None
 
 
 class PartialFile:
     """A partial file in an open folder. All methods raise OSError."""
 
-    def __init__(self, folder: int, calls: SystemCalls = SYSTEM) -> None:
+    def __init__(self, folder: int, calls: SystemCalls = SYSTEM_CALLS) -> None:
         self._folder = folder
         self._calls = calls
-        self._name, self._file = _new(folder, calls)
+        self._name, self._file = _create_locked_file(folder, calls)
         self.has_links = True
         self._size = 0
-        self._advised = 0
+        self._writeback_offset = 0
 
-    def hand_over(self, where: str) -> None:
+    def match_folder_owner(self, location: str) -> None:
         """Change the file's owner to the folder's owner. `location` names the store in a warning."""
-        hand_over(self._file, self._folder, where)
+        chown_to_folder_owner(self._file, self._folder, location)
 
     def write(self, chunk: bytes) -> None:
         """Append a chunk."""
@@ -75,11 +75,11 @@ class PartialFile:
         while rest:
             rest = rest[self._calls.write(self._file, rest) :]
         self._size += len(chunk)
-        if self._size - self._advised >= _WRITE_BEHIND and hasattr(os, "posix_fadvise"):
+        if self._size - self._writeback_offset >= _WRITE_BEHIND_BYTES and hasattr(os, "posix_fadvise"):
             # This makes Linux start writeback, so little is left for fsync, which reports all errors.
             with suppress(OSError):
-                os.posix_fadvise(self._file, self._advised, 0, os.POSIX_FADV_DONTNEED)
-            self._advised = self._size
+                os.posix_fadvise(self._file, self._writeback_offset, 0, os.POSIX_FADV_DONTNEED)
+            self._writeback_offset = self._size
 
     def rename(self, name: str) -> os.stat_result:
         """Rename the file to `name`, replacing any existing object. It is on disk when this returns."""
@@ -89,13 +89,13 @@ class PartialFile:
         os.fsync(self._folder)
         return os.fstat(self._file)
 
-    def replace(self, name: str, expected: Callable[[os.stat_result], bool]) -> os.stat_result | None:
+    def replace(self, name: str, is_expected: Callable[[os.stat_result], bool]) -> os.stat_result | None:
         """Replace the object `name` with this file, if `is_expected` accepts the existing one.
 
         Returns None if it is a different object, or another writer is about to replace it. Raises
         FileNotFoundError if it does not exist.
         """
-        with _expected(self._folder, name, expected, self._calls) as matches:
+        with _lock_and_compare(self._folder, name, is_expected, self._calls) as matches:
             return self.rename(name) if matches else None
 
     def link(self, name: str) -> os.stat_result:
@@ -108,7 +108,7 @@ class PartialFile:
         try:
             self._calls.link(self._name, name, src_dir_fd=self._folder, dst_dir_fd=self._folder)
         except OSError as error:
-            if error.errno not in _NO_LINKS:
+            if error.errno not in _NO_LINKS_ERRNOS:
                 raise
             self.has_links = False
             with suppress(FileNotFoundError):
@@ -130,24 +130,24 @@ class PartialFile:
 
 
 def unlink_expected(
-    folder: int, name: str, expected: Callable[[os.stat_result], bool], calls: SystemCalls = SYSTEM
+    folder: int, name: str, is_expected: Callable[[os.stat_result], bool], calls: SystemCalls = SYSTEM_CALLS
 ) -> bool:
     """Remove the object `name` if it is the expected one. Returns whether it was removed. Raises OSError."""
-    with _expected(folder, name, expected, calls) as matches:
+    with _lock_and_compare(folder, name, is_expected, calls) as matches:
         if matches:
             calls.unlink(name, dir_fd=folder)
             os.fsync(folder)
     return matches
 
 
-def remove_if_dead(folder: int, name: str, calls: SystemCalls = SYSTEM) -> bool:
+def remove_if_abandoned(folder: int, name: str, calls: SystemCalls = SYSTEM_CALLS) -> bool:
     """Remove a partial file unless a process may be writing it. Return True if removed. Raises OSError."""
     try:
         file = calls.open(name, os.O_RDWR | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)
     except FileNotFoundError:
         return False
     try:
-        if _lock(file, calls) is not _PartialFileLock.OURS:
+        if _try_lock(file, calls) is not _LockResult.ACQUIRED:
             return False
         calls.unlink(name, dir_fd=folder)
     except FileNotFoundError:
@@ -158,39 +158,39 @@ def remove_if_dead(folder: int, name: str, calls: SystemCalls = SYSTEM) -> bool:
 
 
 @contextmanager
-def _expected(
-    folder: int, name: str, expected: Callable[[os.stat_result], bool], calls: SystemCalls
+def _lock_and_compare(
+    folder: int, name: str, is_expected: Callable[[os.stat_result], bool], calls: SystemCalls
 ) -> Iterator[bool]:
     """Lock the object `name`, and yield whether it is the expected one."""
     file = calls.open(name, os.O_RDWR | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)
     try:
-        is_uncontended = _lock(file, calls) is not _PartialFileLock.TAKEN
+        is_uncontended = _try_lock(file, calls) is not _LockResult.BUSY
         # Another file may have taken the name before this one was locked.
-        yield is_uncontended and expected(os.stat(name, dir_fd=folder, follow_symlinks=False))
+        yield is_uncontended and is_expected(os.stat(name, dir_fd=folder, follow_symlinks=False))
     finally:
         os.close(file)
 
 
-def _new(folder: int, calls: SystemCalls) -> tuple[str, int]:
+def _create_locked_file(folder: int, calls: SystemCalls) -> tuple[str, int]:
     """Create and lock a partial file with a random name. Return its name and descriptor."""
     while True:
         name = f".bao-backup-{os.urandom(8).hex()}.partial"
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
         file = calls.open(name, flags, FILE_MODE, dir_fd=folder)
         # A sweep may have seen the file just before it was locked, and removed it as abandoned.
-        if _lock(file, calls) is not _PartialFileLock.TAKEN and os.fstat(file).st_nlink:
+        if _try_lock(file, calls) is not _LockResult.BUSY and os.fstat(file).st_nlink:
             return name, file
         os.close(file)
 
 
-def _lock(file: int, calls: SystemCalls) -> _PartialFileLock:
+def _try_lock(file: int, calls: SystemCalls) -> _LockResult:
     """Try to lock a file without blocking. If the file system has no locks, partial files are never swept."""
     try:
         calls.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        return _PartialFileLock.TAKEN
+        return _LockResult.BUSY
     except OSError as error:
-        if error.errno in _NO_LOCKS:
-            return _PartialFileLock.UNKNOWN
+        if error.errno in _NO_LOCKS_ERRNOS:
+            return _LockResult.UNKNOWN
         raise
-    return _PartialFileLock.OURS
+    return _LockResult.ACQUIRED

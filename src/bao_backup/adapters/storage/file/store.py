@@ -13,14 +13,14 @@ from datetime import UTC, datetime
 
 from bao_backup.adapters.storage.file.disk import Disk, FolderEntry
 from bao_backup.adapters.storage.file.partial_file import (
-    SYSTEM,
+    SYSTEM_CALLS,
     PartialFile,
     SystemCalls,
     is_partial,
-    remove_if_dead,
+    remove_if_abandoned,
     unlink_expected,
 )
-from bao_backup.adapters.storage.object_store.chunks import close
+from bao_backup.adapters.storage.object_store.chunks import close_iterator
 from bao_backup.core.catalog.names import is_object_name
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
@@ -31,17 +31,17 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.storage.settings import DEAD_AFTER, MIB, check_key, check_prefix
+from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS, MIB, check_key, check_prefix
 
-CHUNK = MIB
+CHUNK_BYTES = MIB
 #: Modification times are clamped to the year 2200, since a file's owner can set any time.
-_LATEST = datetime(2200, 1, 1, tzinfo=UTC).timestamp()
+_MAX_TIMESTAMP = datetime(2200, 1, 1, tzinfo=UTC).timestamp()
 
 
 class FolderStore:
     """Stores objects as files below one folder. Safe for use by several threads and processes."""
 
-    def __init__(self, path: str, *, require_mount: bool = False, calls: SystemCalls = SYSTEM) -> None:
+    def __init__(self, path: str, *, require_mount: bool = False, calls: SystemCalls = SYSTEM_CALLS) -> None:
         """With `require_mount`, every operation fails unless a disk is mounted at `path`."""
         self._disk = Disk(path, require_mount=require_mount)
         self._calls = calls
@@ -60,22 +60,25 @@ class FolderStore:
     def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
         """Write a partial file, sync it, rename it, and sync the folder."""
         try:
-            with self._partial("write", key) as (partial, name):
+            with self._open_partial_file("write", key) as (partial, name):
                 for chunk in chunks:  # errors of the source are passed on unchanged
-                    with self._disk.doing("write", key):
+                    with self._disk.translate_errors("write", key):
                         partial.write(chunk)
-                with self._disk.doing("write", key):
-                    return _stored(key, partial.rename(name))
+                with self._disk.translate_errors("write", key):
+                    return _stored_from_stat(key, partial.rename(name))
         finally:
-            close(chunks)
+            close_iterator(chunks)
 
     def create(self, key: str, body: bytes) -> Stored:
         """Write a new file like `put`, but publish it with link(2), which never overwrites a file."""
-        with self._partial("create", key) as (partial, name), self._disk.doing("create", key):
+        with (
+            self._open_partial_file("create", key) as (partial, name),
+            self._disk.translate_errors("create", key),
+        ):
             partial.write(body)
             status = partial.link(name)
             self._conditional = partial.has_links
-            return _stored(key, status)
+            return _stored_from_stat(key, status)
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
         """Replace the file that `stored` describes, if it is unchanged.
@@ -86,8 +89,8 @@ class FolderStore:
         doing = f"replace {self.location}/{key}"
         try:
             with (
-                self._partial("replace", key, create=False) as (partial, name),
-                self._disk.doing("replace", key),
+                self._open_partial_file("replace", key, create=False) as (partial, name),
+                self._disk.translate_errors("replace", key),
             ):
                 partial.write(body)
                 status = partial.replace(name, lambda current: _etag(current) == stored.etag)
@@ -95,27 +98,27 @@ class FolderStore:
             raise ObjectChangedError(doing, "the file was deleted in the meantime") from error
         if status is None:
             raise ObjectChangedError(doing, "the file was replaced in the meantime")
-        return _stored(key, status)
+        return _stored_from_stat(key, status)
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
         """Stream a file. Once it is open, replacing it does not affect the read."""
-        return self._read(key, _names(key), etag)
+        return self._read(key, _split_key(key), etag)
 
     def head(self, key: str) -> Stored:
         """Return a file's metadata, from stat(2)."""
-        *folders, name = _names(key)
-        with self._disk.doing("inspect", key), self._folder(folders) as folder:
+        *folders, name = _split_key(key)
+        with self._disk.translate_errors("inspect", key), self._open_folder(folders) as folder:
             status = os.stat(name, dir_fd=folder, follow_symlinks=False)
         if not stat.S_ISREG(status.st_mode):
             raise ObjectNotFoundError(f"inspect {self.location}/{key}", "the path is not a regular file")
-        return _stored(key, status)
+        return _stored_from_stat(key, status)
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
         """List the objects, one folder at a time."""
-        for names, entry in self._walk(_folders(prefix)):
+        for names, entry in self._walk(_split_prefix(prefix)):
             key = "/".join((*names, entry.name))
             if key > after and not is_partial(entry.name):
-                yield _stored(key, entry.status)
+                yield _stored_from_stat(key, entry.status)
 
     def list_tiers(self, prefix: str) -> Iterator[Stored]:
         """List the objects like `list`, since a folder has no tiers."""
@@ -127,9 +130,9 @@ class FolderStore:
 
     def delete(self, key: str) -> None:
         """Remove the file; its folders stay."""
-        *folders, name = _names(key)
+        *folders, name = _split_key(key)
         try:
-            with self._disk.doing("delete", key), self._folder(folders) as folder:
+            with self._disk.translate_errors("delete", key), self._open_folder(folders) as folder:
                 os.unlink(name, dir_fd=folder)
                 os.fsync(folder)
         except ObjectNotFoundError:
@@ -140,9 +143,9 @@ class FolderStore:
 
         The lock excludes `replace`, but not a simultaneous `put`.
         """
-        *folders, name = _names(stored.key)
+        *folders, name = _split_key(stored.key)
         try:
-            with self._disk.doing("delete", stored.key), self._folder(folders) as folder:
+            with self._disk.translate_errors("delete", stored.key), self._open_folder(folders) as folder:
                 deleted = unlink_expected(
                     folder, name, lambda current: _etag(current) == stored.etag, self._calls
                 )
@@ -157,12 +160,15 @@ class FolderStore:
         """Delete files, syncing each folder only once. Return the errors by key."""
         keys_by_folder: dict[tuple[str, ...], list[str]] = {}
         for key in keys:
-            keys_by_folder.setdefault(tuple(_names(key)[:-1]), []).append(key)
+            keys_by_folder.setdefault(tuple(_split_key(key)[:-1]), []).append(key)
         errors: dict[str, StorageError] = {}
         for folders, folder_keys in keys_by_folder.items():
             try:
-                with self._disk.doing("delete", "/".join(folders)), self._folder(folders) as folder:
-                    errors |= self._delete_in(folder, folder_keys)
+                with (
+                    self._disk.translate_errors("delete", "/".join(folders)),
+                    self._open_folder(folders) as folder,
+                ):
+                    errors |= self._unlink_files(folder, folder_keys)
                     os.fsync(folder)
             except ObjectNotFoundError:  # there is no such folder
                 continue
@@ -170,16 +176,16 @@ class FolderStore:
                 errors |= dict.fromkeys(folder_keys, error)
         return errors
 
-    def sweep(self, prefix: str, _abandoned_after: float = DEAD_AFTER) -> int:
+    def sweep(self, prefix: str, _abandoned_after: float = ABANDONED_AFTER_SECONDS) -> int:
         """Remove the partial files whose writer has exited, and return their number."""
         swept = 0
-        for names, entry in self._walk(_folders(prefix)):
+        for names, entry in self._walk(_split_prefix(prefix)):
             if is_partial(entry.name):
                 with (
-                    self._disk.doing("clean up", "/".join((*names, entry.name))),
-                    self._folder(names) as folder,
+                    self._disk.translate_errors("clean up", "/".join((*names, entry.name))),
+                    self._open_folder(names) as folder,
                 ):
-                    swept += remove_if_dead(folder, entry.name, self._calls)
+                    swept += remove_if_abandoned(folder, entry.name, self._calls)
         return swept
 
     def now(self, prefix: str) -> datetime:
@@ -187,13 +193,16 @@ class FolderStore:
 
         That needs no free block or inode. A network share takes the time from its server.
         """
-        with self._disk.doing("read the clock of", prefix), self._folder(_folders(prefix)) as folder:
+        with (
+            self._disk.translate_errors("read the clock of", prefix),
+            self._open_folder(_split_prefix(prefix)) as folder,
+        ):
             os.utime(folder)
-            return _stored(prefix, os.fstat(folder)).modified
+            return _stored_from_stat(prefix, os.fstat(folder)).modified
 
     def describe(self) -> StoreFacts:
         """Return the folder's owner and mode, and the free space on its disk."""
-        with self._disk.doing("inspect"), self._folder([]) as folder:
+        with self._disk.translate_errors("inspect"), self._open_folder([]) as folder:
             status = os.fstat(folder)
             disk = os.fstatvfs(folder)
         mode = stat.S_IMODE(status.st_mode)
@@ -202,12 +211,12 @@ class FolderStore:
             access=f"owner {status.st_uid}, group {status.st_gid}, mode {mode:04o}",
         )
 
-    def _delete_in(self, folder: int, keys: Sequence[str]) -> dict[str, StorageError]:
+    def _unlink_files(self, folder: int, keys: Sequence[str]) -> dict[str, StorageError]:
         errors: dict[str, StorageError] = {}
         for key in keys:
             try:
-                with self._disk.doing("delete", key):
-                    os.unlink(_names(key)[-1], dir_fd=folder)
+                with self._disk.translate_errors("delete", key):
+                    os.unlink(_split_key(key)[-1], dir_fd=folder)
             except ObjectNotFoundError:
                 continue
             except StorageError as error:
@@ -215,7 +224,7 @@ class FolderStore:
         return errors
 
     def _read(self, key: str, names: Sequence[str], etag: str | None) -> Iterator[bytes]:
-        with self._disk.doing("read", key), self._folder(names[:-1]) as folder:
+        with self._disk.translate_errors("read", key), self._open_folder(names[:-1]) as folder:
             # Without O_NONBLOCK, opening a named pipe would wait for ever.
             flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
             file = os.open(names[-1], flags, dir_fd=folder)
@@ -229,8 +238,8 @@ class FolderStore:
                 )
             remaining = status.st_size
             while remaining:
-                with self._disk.doing("read", key):
-                    chunk = os.read(file, min(CHUNK, remaining))
+                with self._disk.translate_errors("read", key):
+                    chunk = os.read(file, min(CHUNK_BYTES, remaining))
                 if not chunk:
                     raise ObjectChangedError(
                         f"read {self.location}/{key}", "the file was truncated while it was being read"
@@ -242,7 +251,7 @@ class FolderStore:
 
     def _walk(self, names: Sequence[str]) -> Iterator[tuple[Sequence[str], FolderEntry]]:
         """Yield each file below a folder with its parent's path, in key order."""
-        stack = [(tuple(names), self._entries(names))]
+        stack = [(tuple(names), self._list_entries(names))]
         while stack:
             folder, entries = stack[-1]
             entry = next(entries, None)
@@ -250,23 +259,23 @@ class FolderStore:
                 stack.pop()
             elif entry.is_folder:
                 subfolder = (*folder, entry.name)
-                stack.append((subfolder, self._entries(subfolder, below=True)))
+                stack.append((subfolder, self._list_entries(subfolder, is_subfolder=True)))
             else:
                 yield folder, entry
 
-    def _entries(self, names: Sequence[str], *, below: bool = False) -> Iterator[FolderEntry]:
+    def _list_entries(self, names: Sequence[str], *, is_subfolder: bool = False) -> Iterator[FolderEntry]:
         """List a folder. An unreadable system subfolder counts as empty."""
         try:
-            with self._disk.doing("list", "/".join(names)):
-                return iter(self._disk.entries(names))
+            with self._disk.translate_errors("list", "/".join(names)):
+                return iter(self._disk.list_entries(names))
         except StorageDeniedError:
             # "lost+found", "@eaDir", ".snapshot": no namespace or cluster has such a name.
-            if below and not is_object_name(names[-1]):
+            if is_subfolder and not is_object_name(names[-1]):
                 return iter(())
             raise
 
     @contextmanager
-    def _folder(self, names: Sequence[str], *, create: bool = False) -> Iterator[int]:
+    def _open_folder(self, names: Sequence[str], *, create: bool = False) -> Iterator[int]:
         folder = self._disk.open(names, create=create)
         try:
             yield folder
@@ -274,17 +283,19 @@ class FolderStore:
             os.close(folder)
 
     @contextmanager
-    def _partial(self, verb: str, key: str, *, create: bool = True) -> Iterator[tuple[PartialFile, str]]:
+    def _open_partial_file(
+        self, verb: str, key: str, *, create: bool = True
+    ) -> Iterator[tuple[PartialFile, str]]:
         """Yield a new partial file in the key's folder, and the file's final name."""
-        *folders, name = _names(key)
-        with self._disk.doing(verb, key):
+        *folders, name = _split_key(key)
+        with self._disk.translate_errors(verb, key):
             folder = self._disk.open(folders, create=create)
         try:
-            with self._disk.doing(verb, key):
+            with self._disk.translate_errors(verb, key):
                 partial = PartialFile(folder, self._calls)
             try:
-                with self._disk.doing(verb, key):
-                    partial.hand_over(self._disk.path)
+                with self._disk.translate_errors(verb, key):
+                    partial.match_folder_owner(self._disk.path)
                 yield partial, name
             finally:
                 partial.close()
@@ -292,14 +303,14 @@ class FolderStore:
             os.close(folder)
 
 
-def _names(key: str) -> list[str]:
+def _split_key(key: str) -> list[str]:
     names = check_key(key).split("/")
     if is_partial(names[-1]):
         raise ConfigurationError(f"use the object key {key!r}", "this name is reserved for unfinished files")
     return names
 
 
-def _folders(prefix: str) -> list[str]:
+def _split_prefix(prefix: str) -> list[str]:
     folder = check_prefix(prefix)
     return folder.split("/") if folder else []
 
@@ -308,10 +319,10 @@ def _etag(status: os.stat_result) -> str:
     return f"{status.st_ino:x}-{status.st_mtime_ns:x}-{status.st_size:x}"
 
 
-def _stored(key: str, status: os.stat_result) -> Stored:
+def _stored_from_stat(key: str, status: os.stat_result) -> Stored:
     return Stored(
         key=key,
         size=status.st_size,
-        modified=datetime.fromtimestamp(min(max(status.st_mtime, 0), _LATEST), UTC),
+        modified=datetime.fromtimestamp(min(max(status.st_mtime, 0), _MAX_TIMESTAMP), UTC),
         etag=_etag(status),
     )

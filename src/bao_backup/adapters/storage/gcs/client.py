@@ -8,10 +8,10 @@ from math import inf
 from typing import NamedTuple
 from urllib.parse import quote
 
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs.token_services import GoogleCredentialProvider
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask, client_for
+from bao_backup.adapters.storage.http.request import HttpResponse, create_http_client, send_request
 from bao_backup.core.documents.target import Target
 from bao_backup.net.client import Client
 
@@ -22,7 +22,7 @@ class GcsClient(NamedTuple):
     #: The service's URL, without a trailing slash.
     endpoint: str
     login: GoogleCredentialProvider
-    translator: Translator
+    translator: ErrorTranslator
     target: Target
     #: Returns the TLS context. It is called for every new connection, so it should cache its result.
     tls_context: Callable[[], ssl.SSLContext]
@@ -36,17 +36,17 @@ class GcsClient(NamedTuple):
         """Return the path of an object in the JSON API."""
         return f"/storage/v1/b/{self.quoted_bucket}/o/{quote(key, safe='')}"
 
-    def get(self, verb: str, path: str) -> HttpAnswer:
+    def get(self, verb: str, path: str) -> HttpResponse:
         """Fetch a resource, with retries. `verb` names the operation in errors. Raises StorageError."""
         return self._send_with_retries(verb, "GET", path)
 
-    def patch(self, verb: str, path: str, body: bytes) -> HttpAnswer:
+    def patch(self, verb: str, path: str, body: bytes) -> HttpResponse:
         """Update a resource with a JSON body, with retries. Raises StorageError."""
         return self._send_with_retries(verb, "PATCH", path, body, {"Content-Type": "application/json"})
 
     def persistent_connection(self) -> Client:
         """Return an HTTP client for `send` that reuses one connection. The caller must close it."""
-        return client_for(self.target, self.tls_context, keep=inf)
+        return create_http_client(self.target, self.tls_context, keep_alive=inf)
 
     def send(
         self,
@@ -56,7 +56,7 @@ class GcsClient(NamedTuple):
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
         connection: Client | None = None,
-    ) -> HttpAnswer:
+    ) -> HttpResponse:
         """Send one request without retries, and return the response whatever its status.
 
         Args:
@@ -71,9 +71,9 @@ class GcsClient(NamedTuple):
             StorageError: the login failed, or no response arrived.
         """
         all_headers = {"Authorization": f"Bearer {self.login.current().token}", **(headers or {})}
-        http = connection or client_for(self.target, self.tls_context)
+        http = connection or create_http_client(self.target, self.tls_context)
         url = f"{self.endpoint}{path}"
-        return ask(http, doing, method, url, all_headers, body, self.target.request_timeout_seconds)
+        return send_request(http, doing, method, url, all_headers, body, self.target.request_timeout_seconds)
 
     def _send_with_retries(
         self,
@@ -82,11 +82,13 @@ class GcsClient(NamedTuple):
         path: str,
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
-    ) -> HttpAnswer:
-        def attempt() -> HttpAnswer:
-            response = self.send(self.translator.named(verb), method, path, body, headers)
+    ) -> HttpResponse:
+        def attempt() -> HttpResponse:
+            response = self.send(self.translator.format_action(verb), method, path, body, headers)
             if response.status >= 300:
-                raise self.translator.answered(response.status, response.text, verb, "", response.headers)
+                raise self.translator.response_error(
+                    response.status, response.text, verb, "", response.headers
+                )
             return response
 
         return call_with_retries(attempt, self.target)

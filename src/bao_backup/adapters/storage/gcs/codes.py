@@ -10,13 +10,15 @@ from __future__ import annotations
 from bao_backup.adapters.storage.errors import identity
 from bao_backup.adapters.storage.errors import patterns as m
 from bao_backup.adapters.storage.errors.codes import CodeRow, StoreErrors, row, rows
-from bao_backup.adapters.storage.errors.patterns import SignMeaning
-from bao_backup.adapters.storage.s3.codes import STORE as S3_STORE
+from bao_backup.adapters.storage.errors.patterns import ErrorMeaning
+from bao_backup.adapters.storage.s3.codes import STORE_ERRORS as S3_STORE
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageDeniedError, StorageLoginError
 
-_HELD = SignMeaning(storage_errors.ObjectLockedError, "the object is protected by a hold", "release the hold")
-_PROJECT = SignMeaning(
+_HELD = ErrorMeaning(
+    storage_errors.ObjectLockedError, "the object is protected by a hold", "release the hold"
+)
+_REQUESTER_PAYS = ErrorMeaning(
     StorageDeniedError,
     "the bucket uses Requester Pays, and the billing project is missing, not allowed, or has billing "
     "disabled",
@@ -25,13 +27,13 @@ _PROJECT = SignMeaning(
 
 _CODES: tuple[CodeRow, ...] = (
     CodeRow(401, "authError", m.EXPIRED, "expired"),
-    CodeRow(400, "required", _PROJECT, "requester pays"),
-    *rows(401, m.LOGIN, "authError", "required", "AuthenticationRequired"),
+    CodeRow(400, "required", _REQUESTER_PAYS, "requester pays"),
+    *rows(401, m.LOGIN_REJECTED, "authError", "required", "AuthenticationRequired"),
     CodeRow(403, "AccessDenied", m.LOCKED, "retention policy"),
     CodeRow(403, "AccessDenied", _HELD, "hold"),
     CodeRow(403, "AccessDenied", m.KEY_DENIED, "Cloud KMS key"),
     CodeRow(403, "forbidden", m.KEY_DENIED, "Cloud KMS key"),
-    CodeRow(403, "forbidden", m.ACCOUNT, "billing account"),
+    CodeRow(403, "forbidden", m.ACCOUNT_DISABLED, "billing account"),
     *rows(403, m.DENIED, "forbidden", "insufficientPermissions"),
     row(
         403,
@@ -40,11 +42,11 @@ _CODES: tuple[CodeRow, ...] = (
         "the project's storage API is disabled",
         "enable the Cloud Storage API in the project",
     ),
-    *rows(403, m.ACCOUNT, "accountDisabled"),
+    *rows(403, m.ACCOUNT_DISABLED, "accountDisabled"),
     *rows(403, m.LOCKED, "retentionPolicyNotMet", "RetentionPolicyNotMet"),
     *rows(403, _HELD, "objectUnderActiveHold", "ObjectUnderActiveHold"),
-    *rows(403, _PROJECT, "UserProjectAccountProblem", "UserProjectAccessDenied"),
-    *rows(400, _PROJECT, "UserProjectMissing", "userProjectMissing", "UserProjectInvalid"),
+    *rows(403, _REQUESTER_PAYS, "UserProjectAccountProblem", "UserProjectAccessDenied"),
+    *rows(400, _REQUESTER_PAYS, "UserProjectMissing", "userProjectMissing", "UserProjectInvalid"),
     *rows(404, m.NO_BUCKET, "notFound"),
     *rows(412, m.CHANGED, "conditionNotMet"),
     row(
@@ -59,12 +61,12 @@ _CODES: tuple[CodeRow, ...] = (
     *rows(408, m.UNAVAILABLE, "uploadBrokenConnection"),
     *rows(429, m.THROTTLED, "rateLimitExceeded", "userRateLimitExceeded"),
     *rows(403, m.QUOTA, "quotaExceeded"),
-    *rows(400, m.KEY, "cloudKmsDisabledKey", "cloudKmsBadKey", "cloudKmsKeyLocationNotAllowed"),
-    *rows(400, m.KEY, "cloudKmsEncryptionKeyNotFound", "cloudKmsDecryptionKeyNotFound"),
-    *rows(413, m.LARGE, "uploadTooLarge"),
+    *rows(400, m.KEY_UNAVAILABLE, "cloudKmsDisabledKey", "cloudKmsBadKey", "cloudKmsKeyLocationNotAllowed"),
+    *rows(400, m.KEY_UNAVAILABLE, "cloudKmsEncryptionKeyNotFound", "cloudKmsDecryptionKeyNotFound"),
+    *rows(413, m.TOO_LARGE, "uploadTooLarge"),
 )
 
-STORE = StoreErrors(
+STORE_ERRORS = StoreErrors(
     # The XML API also uses codes of Amazon.
     (*_CODES, *S3_STORE.codes),
     {
@@ -77,16 +79,16 @@ STORE = StoreErrors(
     },
 )
 
-_POOL = (
+_POOL_HINT = (
     "check the workload identity pool's provider and attribute condition, and who may impersonate the "
     "service account"
 )
-NOT_GIVEN = SignMeaning(StorageLoginError, "the token request was denied", _POOL)
+TOKEN_DENIED = ErrorMeaning(StorageLoginError, "the token request was denied", _POOL_HINT)
 
-TOKEN_SERVICE: tuple[CodeRow, ...] = (
+TOKEN_SERVICE_CODES: tuple[CodeRow, ...] = (
     CodeRow(400, "invalid_grant", identity.EXPIRED, "expired"),
     CodeRow(400, "invalid_grant", identity.EXPIRED, "stale"),
-    row(400, "invalid_grant", StorageLoginError, "the token was rejected", _POOL),
+    row(400, "invalid_grant", StorageLoginError, "the token was rejected", _POOL_HINT),
     row(
         400,
         "invalid_target",
@@ -99,11 +101,11 @@ TOKEN_SERVICE: tuple[CodeRow, ...] = (
         "unauthorized_client",
         StorageLoginError,
         "the token does not meet the provider's attribute condition",
-        _POOL,
+        _POOL_HINT,
     ),
-    *rows(403, NOT_GIVEN, "access_denied"),
-    *rows(400, NOT_GIVEN, "invalid_request"),
-    *rows(401, NOT_GIVEN, "UNAUTHENTICATED"),
+    *rows(403, TOKEN_DENIED, "access_denied"),
+    *rows(400, TOKEN_DENIED, "invalid_request"),
+    *rows(401, TOKEN_DENIED, "UNAUTHENTICATED"),
     row(
         403,
         "PERMISSION_DENIED",
@@ -114,5 +116,5 @@ TOKEN_SERVICE: tuple[CodeRow, ...] = (
     row(
         404, "NOT_FOUND", StorageLoginError, "the service account does not exist", "correct credentials.json"
     ),
-    *rows(429, identity.BUSY, "RESOURCE_EXHAUSTED"),
+    *rows(429, identity.THROTTLED, "RESOURCE_EXHAUSTED"),
 )

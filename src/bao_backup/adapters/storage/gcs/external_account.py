@@ -21,9 +21,9 @@ if TYPE_CHECKING:
     from bao_backup.adapters.storage.s3.identity import Identity as AmazonIdentity
 
 #: The region of the token service if none is configured. EKS always sets one.
-_ANY_REGION = "us-east-1"
+_DEFAULT_STS_REGION = "us-east-1"
 #: A valid header. RFC 9110, section 5.1, allows some more names.
-_HEADER = re.compile(r"[A-Za-z0-9_-]{1,64}\n[ -~]*")
+_HEADER_PATTERN = re.compile(r"[A-Za-z0-9_-]{1,64}\n[ -~]*")
 
 
 class _Format(msgspec.Struct):
@@ -43,7 +43,7 @@ class CredentialSource(msgspec.Struct):
     executable: dict[str, object] | None = None
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The source's name in errors, without the URL's query."""
         return f"the token in {self.file}" if self.file else f"the token from {self.url.partition('?')[0]}"
 
@@ -55,8 +55,8 @@ class AmazonToken(NamedTuple):
     identity: AmazonIdentity
     #: Empty: fetch it from the instance metadata service at `metadata_url`.
     region: str
-    metadata: str
-    in_words: str = "the AWS identity"
+    metadata_url: str
+    description: str = "the AWS identity"
 
 
 Subject = CredentialSource | AmazonToken
@@ -76,17 +76,17 @@ def choose_subject(
             why,
             hint="have the executable write its token to a file, and use that file as credential_source",
         )
-    problem = _fault_at_amazon(source) if source.environment_id else _fault(source)
+    problem = _find_aws_source_problem(source) if source.environment_id else _find_source_problem(source)
     if problem:
         raise ConfigurationError(
             doing, f"{name}: credential_source {problem}", hint="generate the credentials file again"
         )
-    return _of_amazon(source, environment, doing) if source.environment_id else source
+    return _build_aws_subject(source, environment, doing) if source.environment_id else source
 
 
-def is_local(url: str) -> bool:
+def is_local_url(url: str) -> bool:
     """Return whether a URL's host is localhost, or a loopback or link-local address."""
-    host = _parts(url).hostname or ""
+    host = _split_url(url).hostname or ""
     try:
         address = ip_address(host)
     except ValueError:
@@ -94,10 +94,10 @@ def is_local(url: str) -> bool:
     return address.is_loopback or address.is_link_local
 
 
-def _fault(source: CredentialSource) -> str:
+def _find_source_problem(source: CredentialSource) -> str:
     """Return what is wrong with a file or URL source, or "". Values are omitted: they may be secret."""
     token_format = source.format
-    parts = _parts(source.url)
+    parts = _split_url(source.url)
     if token_format.type != "text" and not (
         token_format.type == "json" and token_format.subject_token_field_name
     ):
@@ -106,21 +106,21 @@ def _fault(source: CredentialSource) -> str:
         return ""
     if not source.url:
         return "has no file, url or environment_id"
-    is_secure = parts.scheme == "https" or (parts.scheme == "http" and is_local(source.url))
+    is_secure = parts.scheme == "https" or (parts.scheme == "http" and is_local_url(source.url))
     if not (parts.hostname and is_secure) or parts.username or parts.fragment:
         return "has a url that is neither https nor local to this machine"
-    has_valid_headers = all(_HEADER.fullmatch("\n".join(header)) for header in source.headers.items())
+    has_valid_headers = all(_HEADER_PATTERN.fullmatch("\n".join(header)) for header in source.headers.items())
     return "" if has_valid_headers else "has an invalid header"
 
 
-def _fault_at_amazon(source: CredentialSource) -> str:
-    parts = _parts(source.regional_cred_verification_url)
+def _find_aws_source_problem(source: CredentialSource) -> str:
+    parts = _split_url(source.regional_cred_verification_url)
     if parts.scheme != "https" or not (parts.hostname or "").startswith("sts.") or parts.username:
         return "has a regional_cred_verification_url that is not an AWS STS URL"
     return "" if source.environment_id == "aws1" else "has an environment_id other than aws1"
 
 
-def _parts(url: str) -> SplitResult:
+def _split_url(url: str) -> SplitResult:
     """Split a URL. An invalid one gives empty parts."""
     try:
         parts = urlsplit(url)
@@ -129,15 +129,15 @@ def _parts(url: str) -> SplitResult:
         return urlsplit("")
 
 
-def _of_amazon(source: CredentialSource, environment: Mapping[str, str], doing: str) -> AmazonToken:
+def _build_aws_subject(source: CredentialSource, environment: Mapping[str, str], doing: str) -> AmazonToken:
     """Build an AWS subject token source, choosing the identity by the rules of `s3.identity`."""
     # Imported lazily: using an AWS identity for Google Cloud is rare.
-    from bao_backup.adapters.storage.s3.endpoints import instance_service  # noqa: PLC0415
+    from bao_backup.adapters.storage.s3.endpoints import instance_metadata_url  # noqa: PLC0415
     from bao_backup.adapters.storage.s3.identity import choose_identity  # noqa: PLC0415
 
     region = environment.get("AWS_REGION", "").strip() or environment.get("AWS_DEFAULT_REGION", "").strip()
-    metadata_url = instance_service(environment)
+    metadata_url = instance_metadata_url(environment)
     if not region and not metadata_url:
         raise ConfigurationError(doing, "the AWS region is unknown", hint="set AWS_REGION")
-    identity = choose_identity(Target(), {}, region or _ANY_REGION, environment, doing)
+    identity = choose_identity(Target(), {}, region or _DEFAULT_STS_REGION, environment, doing)
     return AmazonToken(source.regional_cred_verification_url, identity, region, metadata_url)

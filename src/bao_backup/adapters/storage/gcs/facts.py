@@ -12,19 +12,19 @@ from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts, Un
 from bao_backup.core.values import prepare_for_threads
 
 _FIELDS = "versioning,retentionPolicy,objectRetention,lifecycle,encryption"
-_DAY = 24 * 3600
+_SECONDS_PER_DAY = 24 * 3600
 #: Google removes unfinished uploads after this number of days.
-_ABANDONED = (ExpiryRule(id="of Google", days=7),)
+_ABANDONED_UPLOAD_RULES = (ExpiryRule(id="of Google", days=7),)
 #: Conditions of a rule about age and prefix. All others limit it to some objects.
-_PLAIN = {"age", "matchesPrefix", "isLive"}
-_AT_ONCE = _PLAIN | {"createdBefore", "matchesSuffix", "matchesStorageClass"}
+_BASIC_CONDITIONS = {"age", "matchesPrefix", "isLive"}
+_IMMEDIATE_CONDITIONS = _BASIC_CONDITIONS | {"createdBefore", "matchesSuffix", "matchesStorageClass"}
 
 
-class _On(msgspec.Struct):
+class _Versioning(msgspec.Struct):
     enabled: bool = False
 
 
-class _Kept(msgspec.Struct, rename="camel"):
+class _Retention(msgspec.Struct, rename="camel"):
     #: In seconds, as text.
     retention_period: str = "0"
     mode: str = ""
@@ -39,26 +39,26 @@ class _Rule(msgspec.Struct):
     condition: dict[str, object] = msgspec.field(default_factory=dict)
 
 
-class _Rules(msgspec.Struct):
+class _Lifecycle(msgspec.Struct):
     rule: list[_Rule] = msgspec.field(default_factory=list)
 
 
-class _Key(msgspec.Struct, rename="camel"):
+class _Encryption(msgspec.Struct, rename="camel"):
     default_kms_key_name: str = ""
 
 
 class _Bucket(msgspec.Struct, rename="camel"):
-    versioning: _On = msgspec.field(default_factory=_On)
-    retention_policy: _Kept | None = None
-    object_retention: _Kept | None = None
-    lifecycle: _Rules = msgspec.field(default_factory=_Rules)
-    encryption: _Key = msgspec.field(default_factory=_Key)
+    versioning: _Versioning = msgspec.field(default_factory=_Versioning)
+    retention_policy: _Retention | None = None
+    object_retention: _Retention | None = None
+    lifecycle: _Lifecycle = msgspec.field(default_factory=_Lifecycle)
+    encryption: _Encryption = msgspec.field(default_factory=_Encryption)
 
 
 prepare_for_threads(_Bucket)
 
 
-def ask_facts(client: GcsClient) -> StoreFacts:
+def fetch_facts(client: GcsClient) -> StoreFacts:
     """Fetch the bucket's facts. Without the permission storage.buckets.get, they are unknown.
 
     Raises StorageError for any other failure.
@@ -69,37 +69,41 @@ def ask_facts(client: GcsClient) -> StoreFacts:
     except StorageDeniedError:
         unknown = UnknownFact.NOT_PERMITTED
         return StoreFacts(
-            versioning=unknown, lock=unknown, lifecycle=unknown, abandoned=_ABANDONED, encryption=unknown
+            versioning=unknown,
+            lock=unknown,
+            lifecycle=unknown,
+            abandoned=_ABANDONED_UPLOAD_RULES,
+            encryption=unknown,
         )
     try:
         bucket = msgspec.json.decode(response.body, type=_Bucket)
     except msgspec.MsgspecError as error:
         raise StorageError(
-            client.translator.named("inspect"), "the response is not valid bucket metadata"
+            client.translator.format_action("inspect"), "the response is not valid bucket metadata"
         ) from error
-    return _facts(bucket)
+    return _to_store_facts(bucket)
 
 
-def _facts(bucket: _Bucket) -> StoreFacts:
+def _to_store_facts(bucket: _Bucket) -> StoreFacts:
     policy = bucket.retention_policy
     seconds = policy.retention_period if policy else "0"
-    days = int(seconds) / _DAY if seconds.isdecimal() else 0
+    days = int(seconds) / _SECONDS_PER_DAY if seconds.isdecimal() else 0
     has_object_retention = bucket.object_retention is not None and bucket.object_retention.mode == "Enabled"
     return StoreFacts(
         versioning=bucket.versioning.enabled,
         lock=bool(days) or has_object_retention,
         lock_default=f"for {days:g} days, by the bucket's retention policy" if days else "",
-        lifecycle=tuple(expiry for rule in bucket.lifecycle.rule for expiry in _expiries(rule)),
-        abandoned=_ABANDONED,
+        lifecycle=tuple(expiry for rule in bucket.lifecycle.rule for expiry in _to_expiry_rules(rule)),
+        abandoned=_ABANDONED_UPLOAD_RULES,
         encryption=bucket.encryption.default_kms_key_name or "Google-managed keys",
     )
 
 
-def _expiries(rule: _Rule) -> list[ExpiryRule]:
+def _to_expiry_rules(rule: _Rule) -> list[ExpiryRule]:
     """Convert a lifecycle rule that deletes live objects into one ExpiryRule per prefix."""
     date = "" if "age" in rule.condition else str(rule.condition.get("createdBefore", ""))
     # Without an age, a rule acts immediately, unless a condition is about old versions or a custom time.
-    age = rule.condition.get("age", 0 if rule.condition.keys() <= _AT_ONCE else None)
+    age = rule.condition.get("age", 0 if rule.condition.keys() <= _IMMEDIATE_CONDITIONS else None)
     if rule.action.type != "Delete" or not isinstance(age, int) or rule.condition.get("isLive") is False:
         return []
     matches_prefix = rule.condition.get("matchesPrefix")
@@ -108,7 +112,7 @@ def _expiries(rule: _Rule) -> list[ExpiryRule]:
         if isinstance(matches_prefix, list) and matches_prefix
         else [""]
     )
-    conditional = bool(rule.condition.keys() - _PLAIN)
+    conditional = bool(rule.condition.keys() - _BASIC_CONDITIONS)
     return [
         ExpiryRule(prefix=prefix, days=age, conditional=conditional, date=date, spares=SparedPins.ENDLESS)
         for prefix in prefixes

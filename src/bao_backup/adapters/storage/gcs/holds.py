@@ -14,10 +14,10 @@ from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.errors.storage import StorageError
 
 #: The metadata key that marks a hold as set by `pin`. Other holds are never released.
-MARK = "bao_backup_hold"
+HOLD_METADATA_KEY = "bao_backup_hold"
 
 
-class _Held(msgspec.Struct, rename="camel"):
+class _HoldState(msgspec.Struct, rename="camel"):
     temporary_hold: bool = False
     metadata: dict[str, str | None] = msgspec.field(default_factory=dict)
 
@@ -32,13 +32,21 @@ def exempt(client: GcsClient, key: str, until: datetime | None) -> bool:
         return False
     path = client.object_path(key)
     try:
-        state = msgspec.json.decode(client.get("inspect", path).body, type=_Held)
+        state = msgspec.json.decode(client.get("inspect", path).body, type=_HoldState)
     except msgspec.MsgspecError as error:
         raise StorageError(
-            client.translator.named("inspect", key), "the response is not valid object metadata"
+            client.translator.format_action("inspect", key), "the response is not valid object metadata"
         ) from error
     if until is not None and not state.temporary_hold:
-        client.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=True, metadata={MARK: "pin"})))
-    elif until is None and state.metadata.get(MARK):
-        client.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=False, metadata={MARK: None})))
+        client.patch(
+            "hold",
+            path,
+            msgspec.json.encode(_HoldState(temporary_hold=True, metadata={HOLD_METADATA_KEY: "pin"})),
+        )
+    elif until is None and state.metadata.get(HOLD_METADATA_KEY):
+        client.patch(
+            "hold",
+            path,
+            msgspec.json.encode(_HoldState(temporary_hold=False, metadata={HOLD_METADATA_KEY: None})),
+        )
     return True

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from bao_backup.adapters.storage.credentials.user_login import home_file, is_allowed
+from bao_backup.adapters.storage.credentials.user_login import home_file, is_user_login_allowed
 from bao_backup.adapters.storage.gcs.external_account import CredentialSource, Subject, choose_subject
 from bao_backup.adapters.storage.http.connection import split_endpoint
 from bao_backup.core.decoding import LimitError
@@ -27,22 +27,29 @@ if TYPE_CHECKING:
 
 #: The metadata service of Google's machines and pods. `GCE_METADATA_HOST` can replace it.
 METADATA_HOST = "metadata.google.internal"
-VARIABLE = "GOOGLE_APPLICATION_CREDENTIALS"
+CREDENTIALS_VARIABLE = "GOOGLE_APPLICATION_CREDENTIALS"
 #: The types of the files that gcloud writes for a user.
-_OF_PEOPLE = ("authorized_user", "external_account_authorized_user", "impersonated_service_account")
+_USER_CREDENTIAL_TYPES = (
+    "authorized_user",
+    "external_account_authorized_user",
+    "impersonated_service_account",
+)
 #: The hint for every invalid credentials file.
-WHOLE_FILE = "use the complete, unmodified JSON file from Google, not just the private key"
-REMEDY = f"add credentials.json to the credentials, set {VARIABLE}, or give the pod a workload identity"
-_URLS = ("token_url", "service_account_impersonation_url")
+INVALID_FILE_HINT = "use the complete, unmodified JSON file from Google, not just the private key"
+NO_CREDENTIALS_HINT = (
+    "add credentials.json to the credentials, "
+    f"set {CREDENTIALS_VARIABLE}, or give the pod a workload identity"
+)
+_URL_FIELDS = ("token_url", "service_account_impersonation_url")
 #: The fields of an external account that google-auth gets. None names a program, and the URLs are validated.
-_FIELDS = (
+_EXTERNAL_ACCOUNT_FIELDS = (
     "audience",
     "subject_token_type",
     "client_id",
     "client_secret",
     "service_account_impersonation",
     "workforce_pool_user_project",
-    *_URLS,
+    *_URL_FIELDS,
 )
 
 
@@ -53,7 +60,7 @@ class ServiceAccount(NamedTuple):
     signer: Signer
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages, without the key."""
         return f"a key of the service account {self.email}"
 
@@ -66,18 +73,18 @@ class ExternalAccount(NamedTuple):
     subject: Subject
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages."""
         return "an external account"
 
 
-class Machine(NamedTuple):
+class MachineIdentity(NamedTuple):
     """The identity of the machine or pod, from its metadata service."""
 
     url: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages."""
         return "the machine's service account"
 
@@ -89,12 +96,12 @@ class GcloudLogin(NamedTuple):
     info: Mapping[str, Any]
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages."""
         return "the gcloud login (application default credentials)"
 
 
-Identity = ServiceAccount | ExternalAccount | GcloudLogin | Machine
+Identity = ServiceAccount | ExternalAccount | GcloudLogin | MachineIdentity
 
 
 class _Credentials(msgspec.Struct):
@@ -126,23 +133,23 @@ def choose_identity(credentials: Mapping[str, str], environment: Mapping[str, st
     """
     text = credentials.get("credentials.json", "")
     name = "credentials.json"
-    file = environment.get(VARIABLE, "").strip()
-    if not text and (login := _login(environment, file, doing)):
+    file = environment.get(CREDENTIALS_VARIABLE, "").strip()
+    if not text and (login := _find_gcloud_login(environment, file, doing)):
         return login
     if not text and file:
-        name = f"{VARIABLE}, {file},"
+        name = f"{CREDENTIALS_VARIABLE}, {file},"
         text = read_text(file, f"{doing} with {name.removesuffix(',')}")
     if text:
-        return _of_file(text, name, environment, doing)
+        return _parse_credentials_file(text, name, environment, doing)
     host_variable = "GCE_METADATA_HOST" if environment.get("GCE_METADATA_HOST") else "GCE_METADATA_ROOT"
     host = environment.get(host_variable, "").strip() or METADATA_HOST
     split_endpoint(f"http://{host}", host_variable)
-    return Machine(f"http://{host}")
+    return MachineIdentity(f"http://{host}")
 
 
-def _login(environment: Mapping[str, str], file: str, doing: str) -> GcloudLogin | None:
+def _find_gcloud_login(environment: Mapping[str, str], file: str, doing: str) -> GcloudLogin | None:
     """Return the user's gcloud login, if there is one and it may be used."""
-    if not is_allowed(environment):
+    if not is_user_login_allowed(environment):
         return None
     folder = environment.get("CLOUDSDK_CONFIG")
     config_folder = Path(folder) if folder else home_file(environment, ".config", "gcloud")
@@ -153,34 +160,38 @@ def _login(environment: Mapping[str, str], file: str, doing: str) -> GcloudLogin
     except (ConfigurationError, LimitError, ValueError, AttributeError):
         return None  # errors in an explicitly named file are reported when it is read
     if source:  # the account that impersonates another is an external one
-        choose_subject(_source(source, doing), "the gcloud login", environment, doing)
-    return GcloudLogin(info) if credential_type in _OF_PEOPLE else None
+        choose_subject(_parse_credential_source(source, doing), "the gcloud login", environment, doing)
+    return GcloudLogin(info) if credential_type in _USER_CREDENTIAL_TYPES else None
 
 
-def _source(source: object, doing: str) -> CredentialSource:
+def _parse_credential_source(source: object, doing: str) -> CredentialSource:
     try:
         return msgspec.convert(source, type=CredentialSource)
     except msgspec.MsgspecError:
         why = "the gcloud login has an invalid credential_source"
-        raise ConfigurationError(doing, why, hint=WHOLE_FILE) from None
+        raise ConfigurationError(doing, why, hint=INVALID_FILE_HINT) from None
 
 
-def _of_file(
+def _parse_credentials_file(
     text: str, name: str, environment: Mapping[str, str], doing: str
 ) -> ServiceAccount | ExternalAccount:
     try:
-        info = _parsed(text)
+        info = _parse_json_or_base64(text)
         credentials = msgspec.convert(info, type=_Credentials)
     except (msgspec.MsgspecError, ValueError, RecursionError):
         # The cause could show a part of the credentials.
-        raise ConfigurationError(doing, f"{name} is not a JSON credentials file", hint=WHOLE_FILE) from None
+        raise ConfigurationError(
+            doing, f"{name} is not a JSON credentials file", hint=INVALID_FILE_HINT
+        ) from None
     match credentials.type:
         case "service_account":
-            return _service_account(credentials, name, doing)
+            return _load_service_account(credentials, name, doing)
         case "external_account":
             subject = choose_subject(credentials.credential_source, name, environment, doing)
-            _check_external(credentials, name, doing)
-            return ExternalAccount({field: info[field] for field in _FIELDS if info.get(field)}, subject)
+            _validate_external_account(credentials, name, doing)
+            return ExternalAccount(
+                {field: info[field] for field in _EXTERNAL_ACCOUNT_FIELDS if info.get(field)}, subject
+            )
     raise ConfigurationError(
         doing,
         f"{name} has an unknown type",
@@ -188,7 +199,7 @@ def _of_file(
     )
 
 
-def _parsed(text: str) -> Any:
+def _parse_json_or_base64(text: str) -> Any:
     """Parse JSON that may be wrapped in base64. Raises ValueError.
 
     Newlines inside strings are accepted, because some editors and terminals insert them.
@@ -200,19 +211,19 @@ def _parsed(text: str) -> Any:
         return json.loads(decoded, strict=False)
 
 
-def _service_account(given: _Credentials, name: str, doing: str) -> ServiceAccount:
-    if not given.client_email:
-        raise ConfigurationError(doing, f"{name} has no client_email", hint=WHOLE_FILE)
-    email = "".join(given.client_email.split())
-    key_id = "".join(given.private_key_id.split())
+def _load_service_account(credentials: _Credentials, name: str, doing: str) -> ServiceAccount:
+    if not credentials.client_email:
+        raise ConfigurationError(doing, f"{name} has no client_email", hint=INVALID_FILE_HINT)
+    email = "".join(credentials.client_email.split())
+    key_id = "".join(credentials.private_key_id.split())
     try:
         # A PEM contains no backslash. Templates and shells sometimes escape newlines twice.
-        return ServiceAccount(email, _signer(given.private_key.replace("\\n", "\n"), key_id))
+        return ServiceAccount(email, _create_signer(credentials.private_key.replace("\\n", "\n"), key_id))
     except ValueError as error:
-        raise ConfigurationError(doing, f"{name}: {error}", hint=WHOLE_FILE) from None
+        raise ConfigurationError(doing, f"{name}: {error}", hint=INVALID_FILE_HINT) from None
 
 
-def _signer(pem: str, key_id: str) -> Signer:
+def _create_signer(pem: str, key_id: str) -> Signer:
     """Create a signer from an RSA private key in PEM. Raises a ValueError that omits the key."""
     from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - only for a key
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey  # noqa: PLC0415
@@ -228,15 +239,15 @@ def _signer(pem: str, key_id: str) -> Signer:
     return RSASigner(key, key_id)
 
 
-def _check_external(given: _Credentials, name: str, doing: str) -> None:
-    if not given.audience or not given.subject_token_type:
+def _validate_external_account(credentials: _Credentials, name: str, doing: str) -> None:
+    if not credentials.audience or not credentials.subject_token_type:
         raise ConfigurationError(
             doing,
             f"{name} is missing audience or subject_token_type",
             hint="generate the credentials file again",
         )
-    for field in _URLS:
-        url = getattr(given, field)
+    for field in _URL_FIELDS:
+        url = getattr(credentials, field)
         if (url or field == "token_url") and split_endpoint(url, f"{field} of {name}").scheme != "https":
             raise ConfigurationError(
                 doing, f"{field} of {name} must use https, because a token is sent to it"

@@ -15,78 +15,89 @@ from urllib.parse import quote, urlencode
 from obstore.store import GCSStore
 
 from bao_backup.adapters.storage.adapter import StoreAdapter
-from bao_backup.adapters.storage.credentials.reload import Again, ReloadedCredentials
+from bao_backup.adapters.storage.credentials.reload import CredentialReloader, ReloadedCredentials
 from bao_backup.adapters.storage.credentials.request import RequestContext
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs.client import GcsClient
-from bao_backup.adapters.storage.gcs.codes import STORE
+from bao_backup.adapters.storage.gcs.codes import STORE_ERRORS
 from bao_backup.adapters.storage.gcs.holds import exempt
 from bao_backup.adapters.storage.gcs.identity import Identity, choose_identity
-from bao_backup.adapters.storage.gcs.token_services import METADATA_SCOPE, GoogleCredentialProvider, fetch
-from bao_backup.adapters.storage.gcs.uploads import LARGEST, CreatedObject, GcsUploads
+from bao_backup.adapters.storage.gcs.token_services import (
+    FULL_CONTROL_SCOPE,
+    GoogleCredentialProvider,
+    fetch_token,
+)
+from bao_backup.adapters.storage.gcs.uploads import MAX_OBJECT_BYTES, CreatedObject, GcsUploads
 from bao_backup.adapters.storage.http.connection import (
-    checked_authorities,
     client_options,
-    refuse_variables,
+    reject_variables,
     retry_options,
     split_endpoint,
+    validate_ca_certificates,
 )
-from bao_backup.adapters.storage.http.request import read_xml
-from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close
-from bao_backup.adapters.storage.object_store.conditional_writes import write_once
-from bao_backup.adapters.storage.object_store.pages import ListingPage, page_query, read_page
+from bao_backup.adapters.storage.http.request import parse_xml
+from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close_iterator
+from bao_backup.adapters.storage.object_store.conditional_writes import write_idempotently
+from bao_backup.adapters.storage.object_store.pages import ListingPage, page_query, parse_listing_page
 from bao_backup.adapters.storage.object_store.store import CloudStore, ObjectStoreHandle
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectChangedError
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
-from bao_backup.net.tls import trusting
+from bao_backup.net.tls import create_tls_context
 
-SERVICE = "https://storage.googleapis.com"
+DEFAULT_ENDPOINT = "https://storage.googleapis.com"
 #: The library would look for a key in these variables, and fail without one.
-INTERFERING = ("GOOGLE_SERVICE_ACCOUNT", "GOOGLE_SERVICE_ACCOUNT_PATH", "GOOGLE_SERVICE_ACCOUNT_KEY")
+INTERFERING_VARIABLES = (
+    "GOOGLE_SERVICE_ACCOUNT",
+    "GOOGLE_SERVICE_ACCOUNT_PATH",
+    "GOOGLE_SERVICE_ACCOUNT_KEY",
+)
 
 
 class GoogleBucket(CloudStore):
     """One bucket. Safe for use by several threads."""
 
-    def __init__(self, place: ObjectStoreHandle, target: Target, uploads: GcsUploads) -> None:
-        super().__init__(place, target)
+    def __init__(self, handle: ObjectStoreHandle, target: Target, uploads: GcsUploads) -> None:
+        super().__init__(handle, target)
         self._uploads = uploads
 
     def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
         """Upload in parts, one after the other. The object appears after the last one."""
-        self._check(key)
-        source = ChunkSource(chunks, LARGEST)
+        self._validate_key(key)
+        source = ChunkSource(chunks, MAX_OBJECT_BYTES)
         try:
             created = self._uploads.put(key, source)
         finally:
-            close(chunks)
-        return self._sent(key, source.size, created)
+            close_iterator(chunks)
+        return self._describe_upload(key, source.size, created)
 
     def create(self, key: str, body: bytes) -> Stored:
         """Write a small object with one conditional request, which fails if the object exists."""
-        self._check(key)
-        return write_once(
-            self, key, body, lambda: self._sent(key, len(body), self._uploads.create(key, body))
+        self._validate_key(key)
+        return write_idempotently(
+            self, key, body, lambda: self._describe_upload(key, len(body), self._uploads.create(key, body))
         )
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
         """Replace a small object with one conditional request, which fails if its generation has changed."""
-        key = self._check(stored.key)
+        key = self._validate_key(stored.key)
         generation = stored.version or ""
-        return write_once(
-            self, key, body, lambda: self._sent(key, len(body), self._uploads.replace(key, body, generation))
+        return write_idempotently(
+            self,
+            key,
+            body,
+            lambda: self._describe_upload(key, len(body), self._uploads.replace(key, body, generation)),
         )
 
-    def _sent(self, key: str, size: int, made: CreatedObject) -> Stored:
+    def _describe_upload(self, key: str, size: int, created: CreatedObject) -> Stored:
         """Describe an uploaded object, fetching the XML API's ETag so that it matches `head` and `list`.
 
         Raises ObjectChangedError if another object has replaced it.
         """
         current = self.head(key)
-        if made.generation and current.version not in (None, made.generation):
+        if created.generation and current.version not in (None, created.generation):
             raise ObjectChangedError(
                 f"upload {self.location}/{key}", "the object was replaced after the upload"
             )
@@ -94,13 +105,15 @@ class GoogleBucket(CloudStore):
             key=key,
             size=size,
             modified=datetime.now(UTC),
-            etag=current.etag if current.version == made.generation else None,
-            version=made.generation,
-            locked_until=made.retention.retain_until_time if made.retention else None,
+            etag=current.etag if current.version == created.generation else None,
+            version=created.generation,
+            locked_until=created.retention.retain_until_time if created.retention else None,
         )
 
 
-def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> CloudStore:
+def open_gcs(
+    target: Target, credentials: Mapping[str, str], reload: CredentialReloader | None = None
+) -> CloudStore:
     """Open a bucket without sending any request.
 
     `credentials` come from `find_credentials`, and `reload` rereads them. Without credentials, the
@@ -112,24 +125,24 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
     location = f"gs://{target.bucket}"
     if not target.bucket:
         raise ConfigurationError(f"open {location}", "spec.backup.target.bucket is empty")
-    endpoint = (target.endpoint or SERVICE).rstrip("/")
+    endpoint = (target.endpoint or DEFAULT_ENDPOINT).rstrip("/")
     split_endpoint(endpoint)
-    refuse_variables(INTERFERING, os.environ, f"open {location}")
+    reject_variables(INTERFERING_VARIABLES, os.environ, f"open {location}")
 
     def choose(current_credentials: Mapping[str, str]) -> Identity:
         return choose_identity(current_credentials, os.environ, f"open {location}")
 
-    current_identity = ReloadedCredentials(choose(credentials), choose, again, credentials)
-    ca_certificates = checked_authorities(
+    current_identity = ReloadedCredentials(choose(credentials), choose, reload, credentials)
+    ca_certificates = validate_ca_certificates(
         credentials.get("caCert", ""), "read caCert from the storage credentials"
     )
-    translator = Translator(location, STORE)
+    translator = ErrorTranslator(location, STORE_ERRORS)
     # The token service is not the store, so its certificate is always verified.
     context = RequestContext(
-        f"log in to {location}", partial(trusting, ca_certificates), translator, target.proxy
+        f"log in to {location}", partial(create_tls_context, ca_certificates), translator, target.proxy
     )
-    login = GoogleCredentialProvider(lambda: fetch(current_identity(), context), translator)
-    with translator.doing("open"):
+    login = GoogleCredentialProvider(lambda: fetch_token(current_identity(), context), translator)
+    with translator.translate_errors("open"):
         store = GCSStore(
             target.bucket,
             config={"base_url": endpoint, "skip_signature": False},
@@ -137,27 +150,27 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
             retry_config=retry_options(target),
             credential_provider=login,
         )
-    tls_context = cache(partial(trusting, ca_certificates, unverified=target.insecure_skip_verify))
+    tls_context = cache(partial(create_tls_context, ca_certificates, unverified=target.insecure_skip_verify))
     client = GcsClient(endpoint, login, translator, target, tls_context)
     uploads = GcsUploads(client)
 
     # Holds get their own translator: it records a failed login, and would report that for unrelated errors.
-    hold_translator = Translator(location, STORE)
+    hold_translator = ErrorTranslator(location, STORE_ERRORS)
     hold_login = GoogleCredentialProvider(
-        lambda: fetch(current_identity(), context, METADATA_SCOPE), hold_translator
+        lambda: fetch_token(current_identity(), context, FULL_CONTROL_SCOPE), hold_translator
     )
 
     def describe() -> StoreFacts:
-        from bao_backup.adapters.storage.gcs.facts import ask_facts  # noqa: PLC0415 - rarely needed
+        from bao_backup.adapters.storage.gcs.facts import fetch_facts  # noqa: PLC0415 - rarely needed
 
-        return ask_facts(client)
+        return fetch_facts(client)
 
     handle = ObjectStoreHandle(
         store,
         location,
         translator,
         sweep=lambda _prefix, _abandoned_after: 0,
-        delete_exactly=uploads.delete,
+        delete_if_unchanged=uploads.delete,
         list_page=partial(_list_page, client),
         describe=describe,
         exempt=partial(exempt, client._replace(login=hold_login, translator=hold_translator)),
@@ -168,11 +181,11 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
 def _list_page(client: GcsClient, folder: str, token: str) -> ListingPage:
     """Fetch one page of a listing with the XML API. Raises ValueError or StorageError."""
     query = urlencode(page_query(folder, token), quote_via=quote)
-    return read_page(read_xml(client.get("list", f"/{client.quoted_bucket}?{query}").body))
+    return parse_listing_page(parse_xml(client.get("list", f"/{client.quoted_bucket}?{query}").body))
 
 
-def _login_in_words(_target: Target, credentials: Mapping[str, str], doing: str) -> str:
-    return choose_identity(credentials, os.environ, doing).in_words
+def _describe_login(_target: Target, credentials: Mapping[str, str], doing: str) -> str:
+    return choose_identity(credentials, os.environ, doing).description
 
 
-ADAPTER = StoreAdapter(open_gcs, _login_in_words)
+ADAPTER = StoreAdapter(open_gcs, _describe_login)

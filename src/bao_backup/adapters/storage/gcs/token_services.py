@@ -13,21 +13,25 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from bao_backup.adapters.storage.credentials.cache import CredentialCache
 from bao_backup.adapters.storage.credentials.request import RequestContext
-from bao_backup.adapters.storage.credentials.transport import Transport, none_found, of_machine
-from bao_backup.adapters.storage.credentials.user_login import using
+from bao_backup.adapters.storage.credentials.transport import (
+    Transport,
+    no_credentials_error,
+    run_metadata_login,
+)
+from bao_backup.adapters.storage.credentials.user_login import use_user_login
 from bao_backup.adapters.storage.errors.codes import find_row
-from bao_backup.adapters.storage.errors.identity import refused
+from bao_backup.adapters.storage.errors.identity import identity_service_error
 from bao_backup.adapters.storage.gcs.auth_transport import GoogleRequest
-from bao_backup.adapters.storage.gcs.codes import NOT_GIVEN, TOKEN_SERVICE
+from bao_backup.adapters.storage.gcs.codes import TOKEN_DENIED, TOKEN_SERVICE_CODES
 from bao_backup.adapters.storage.gcs.identity import (
-    REMEDY,
+    NO_CREDENTIALS_HINT,
     ExternalAccount,
     GcloudLogin,
     Identity,
-    Machine,
+    MachineIdentity,
     ServiceAccount,
 )
-from bao_backup.adapters.storage.http.request import HttpAnswer
+from bao_backup.adapters.storage.http.request import HttpResponse
 from bao_backup.core.errors.storage import StorageError, StorageLoginError
 
 if TYPE_CHECKING:
@@ -36,15 +40,15 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 #: The scope of the tokens: read, write and delete objects, without changing permissions.
-SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"
+READ_WRITE_SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"
 #: Google changes an object's metadata, such as a hold, only for a token with this scope.
-METADATA_SCOPE = "https://www.googleapis.com/auth/devstorage.full_control"
+FULL_CONTROL_SCOPE = "https://www.googleapis.com/auth/devstorage.full_control"
 #: Seconds before each retry of the metadata service, as in google-auth. On GKE it refuses a new pod's first
 #: connections, and every run is a new pod.
-MACHINE_PAUSES = (1.0, 2.0, 4.0, 8.0)
+METADATA_RETRY_DELAYS = (1.0, 2.0, 4.0, 8.0)
 
 #: The error code in a response of the token service or the Service Account Credentials API.
-_CODE = re.compile(r'"(?:error|status)":\s*"([A-Za-z_]{1,60})"')
+_ERROR_CODE_PATTERN = re.compile(r'"(?:error|status)":\s*"([A-Za-z_]{1,60})"')
 
 
 class GoogleToken(NamedTuple):
@@ -68,45 +72,45 @@ class GoogleCredentialProvider(CredentialCache[GoogleToken]):
         return {"token": current.token, "expires_at": current.expires}
 
 
-def fetch(identity: Identity, asking: RequestContext, scope: str = SCOPE) -> GoogleToken:
+def fetch_token(identity: Identity, context: RequestContext, scope: str = READ_WRITE_SCOPE) -> GoogleToken:
     """Fetch a token for this identity. Raises StorageError on failure."""
     match identity:
         case ServiceAccount():
-            return _by_key(identity, scope)
+            return _sign_token(identity, scope)
         case ExternalAccount():
-            return _by_exchange(identity, asking, scope)
+            return _exchange_subject_token(identity, context, scope)
         case GcloudLogin():
-            with using(identity.in_words, asking.translator):
-                return _by_gcloud(identity, asking, scope)
-        case Machine():
-            return _by_machine(identity, asking, scope)
+            with use_user_login(identity.description, context.translator):
+                return _fetch_for_gcloud_login(identity, context, scope)
+        case MachineIdentity():
+            return _fetch_from_metadata(identity, context, scope)
 
 
-def ask_machine(
-    machine: Machine, asking: RequestContext, login: Callable[[GoogleRequest], T], remedy: str
+def query_metadata_service(
+    machine: MachineIdentity, context: RequestContext, login: Callable[[GoogleRequest], T], hint: str
 ) -> T:
     """Call `login` with a google-auth transport to the metadata service. Raises StorageError."""
-    doing = f"{asking.doing} with the machine's identity from {machine.url}"
-    transport = Transport(asking, doing, nearby=True, pauses=MACHINE_PAUSES)
+    doing = f"{context.doing} with the machine's identity from {machine.url}"
+    transport = Transport(context, doing, is_local=True, retry_delays=METADATA_RETRY_DELAYS)
 
-    def to_error(response: HttpAnswer) -> StorageError:
+    def to_error(response: HttpResponse) -> StorageError:
         if response.status in (400, 403, 404):
-            return none_found(doing, f"access was refused ({response.status})", remedy)
-        return _refused(transport, response)
+            return no_credentials_error(doing, f"access was refused ({response.status})", hint)
+        return _token_service_error(transport, response)
 
     request = GoogleRequest(transport, machine.url)
-    return of_machine(transport, partial(login, request), to_error, "token", remedy)
+    return run_metadata_login(transport, partial(login, request), to_error, "token", hint)
 
 
-def refreshed(credentials: Any, request: GoogleRequest) -> GoogleToken:
+def refresh_credentials(credentials: Any, request: GoogleRequest) -> GoogleToken:
     """Refresh google-auth credentials, and return their new token."""
     credentials.refresh(request)
     expiry = credentials.expiry  # in UTC, without a zone
-    token = request.transport.checked(credentials.token)
+    token = request.transport.validate_token(credentials.token)
     return GoogleToken(token, expiry.replace(tzinfo=UTC) if expiry else None)
 
 
-def _by_key(identity: ServiceAccount, scope: str) -> GoogleToken:
+def _sign_token(identity: ServiceAccount, scope: str) -> GoogleToken:
     """Create a self-signed JWT with the account's key. Google accepts it without a token exchange."""
     from google.auth import jwt  # noqa: PLC0415
 
@@ -116,27 +120,31 @@ def _by_key(identity: ServiceAccount, scope: str) -> GoogleToken:
     return GoogleToken(credentials.token.decode(), credentials.expiry.replace(tzinfo=UTC))
 
 
-def _by_machine(identity: Machine, asking: RequestContext, scope: str) -> GoogleToken:
+def _fetch_from_metadata(identity: MachineIdentity, context: RequestContext, scope: str) -> GoogleToken:
     from google.auth.compute_engine import Credentials  # noqa: PLC0415
 
-    return ask_machine(identity, asking, partial(refreshed, Credentials(scopes=[scope])), REMEDY)
+    return query_metadata_service(
+        identity, context, partial(refresh_credentials, Credentials(scopes=[scope])), NO_CREDENTIALS_HINT
+    )
 
 
-def _by_exchange(identity: ExternalAccount, asking: RequestContext, scope: str) -> GoogleToken:
-    from bao_backup.adapters.storage.gcs.federation import federated  # noqa: PLC0415
+def _exchange_subject_token(identity: ExternalAccount, context: RequestContext, scope: str) -> GoogleToken:
+    from bao_backup.adapters.storage.gcs.federation import create_federated_credentials  # noqa: PLC0415
 
-    doing = f"{asking.doing} with {identity.subject.in_words} via {identity.info['token_url']}"
+    doing = f"{context.doing} with {identity.subject.description} via {identity.info['token_url']}"
     if url := identity.info.get("service_account_impersonation_url"):
         doing += f", impersonating the service account at {url}"
-    transport = Transport(asking, doing)
+    transport = Transport(context, doing)
 
     def exchange() -> GoogleToken:
-        return refreshed(federated(identity, asking, scope), GoogleRequest(transport))
+        return refresh_credentials(
+            create_federated_credentials(identity, context, scope), GoogleRequest(transport)
+        )
 
-    return transport.run(exchange, partial(_refused, transport), "token")
+    return transport.run(exchange, partial(_token_service_error, transport), "token")
 
 
-def _by_gcloud(identity: GcloudLogin, asking: RequestContext, scope: str) -> GoogleToken:
+def _fetch_for_gcloud_login(identity: GcloudLogin, context: RequestContext, scope: str) -> GoogleToken:
     """Fetch a token for the user who is logged in with gcloud."""
     from google.auth import external_account_authorized_user, impersonated_credentials  # noqa: PLC0415
     from google.oauth2 import credentials  # noqa: PLC0415
@@ -149,22 +157,26 @@ def _by_gcloud(identity: GcloudLogin, asking: RequestContext, scope: str) -> Goo
         ),
     }
     load_credentials = loaders[identity.info["type"]]
-    transport = Transport(asking, f"{asking.doing} with {identity.in_words}")
+    transport = Transport(context, f"{context.doing} with {identity.description}")
 
-    def to_error(response: HttpAnswer) -> StorageError:
+    def to_error(response: HttpResponse) -> StorageError:
         # The body is omitted: the translator does not know this login's secrets, so it cannot redact them.
         if response.status == 429 or response.status >= 500:
-            return _refused(transport, response._replace(body=b""))
+            return _token_service_error(transport, response._replace(body=b""))
         hint = "log in again: gcloud auth application-default login"
         return StorageLoginError(transport.doing, f"Google rejected the login ({response.status})", hint=hint)
 
     return transport.run(
-        lambda: refreshed(load_credentials(identity.info), GoogleRequest(transport)), to_error, "token"
+        lambda: refresh_credentials(load_credentials(identity.info), GoogleRequest(transport)),
+        to_error,
+        "token",
     )
 
 
-def _refused(transport: Transport, answer: HttpAnswer) -> StorageError:
-    match = _CODE.search(answer.text)
-    row = find_row(TOKEN_SERVICE, match.group(1) if match else "", answer.text)
+def _token_service_error(transport: Transport, response: HttpResponse) -> StorageError:
+    match = _ERROR_CODE_PATTERN.search(response.text)
+    row = find_row(TOKEN_SERVICE_CODES, match.group(1) if match else "", response.text)
     code = row.code if row else ""
-    return refused(row, NOT_GIVEN, answer, code, transport.doing, transport.asking.translator)
+    return identity_service_error(
+        row, TOKEN_DENIED, response, code, transport.doing, transport.context.translator
+    )

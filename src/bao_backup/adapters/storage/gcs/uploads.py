@@ -21,7 +21,7 @@ import msgspec
 
 from bao_backup.adapters.storage.gcs.client import GcsClient
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.http.request import HttpAnswer
+from bao_backup.adapters.storage.http.request import HttpResponse
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
@@ -31,7 +31,7 @@ from bao_backup.core.values import prepare_for_threads
 from bao_backup.net.client import Client
 
 #: Google's size limit for one object.
-LARGEST = 5 * 1024**4
+MAX_OBJECT_BYTES = 5 * 1024**4
 
 #: Google's names for the modes.
 LOCK_MODES = {LockMode.GOVERNANCE: "Unlocked", LockMode.COMPLIANCE: "Locked"}
@@ -40,10 +40,10 @@ _LOCK_HINT = (
     "permission"
 )
 
-_RANGE = re.compile(r"bytes=0-(\d+)")
+_RANGE_PATTERN = re.compile(r"bytes=0-(\d+)")
 
 #: All parts but the last are multiples of this many bytes.
-QUANTUM = 256 * 1024
+PART_ALIGNMENT_BYTES = 256 * 1024
 
 
 class ObjectRetention(msgspec.Struct, rename="camel"):
@@ -70,7 +70,7 @@ class _Session(NamedTuple):
     key: str
     path: str
     #: Reused for all parts.
-    link: Client
+    connection: Client
 
 
 class GcsUploads:
@@ -83,37 +83,37 @@ class GcsUploads:
 
     def put(self, key: str, chunks: Iterator[bytes]) -> CreatedObject:
         """Stream chunks as a resumable upload, with one part in memory. A failure leaves no object."""
-        metadata = self._about(datetime.now(UTC))
+        metadata = self._build_metadata(datetime.now(UTC))
         digest = hashlib.md5(usedforsecurity=False)
-        part_size = max(self._target.part_size // QUANTUM, 1) * QUANTUM
+        part_size = max(self._target.part_size // PART_ALIGNMENT_BYTES, 1) * PART_ALIGNMENT_BYTES
         created = None
         with closing(self._client.persistent_connection()) as connection:
-            session = call_with_retries(lambda: self._begin(key, metadata, connection), self._target)
+            session = call_with_retries(lambda: self._start_session(key, metadata, connection), self._target)
             try:
-                for part in parts(chunks, part_size):
+                for part in _split_into_parts(chunks, part_size):
                     digest.update(part.body)
-                    created = self._send(session, part)
+                    created = self._upload_part(session, part)
                     del part  # free its memory before the next part is collected
             except BaseException:
                 # Cancel the upload, and report the original error. If this fails, Google removes the upload
                 # after a week.
                 with suppress(StorageError):
-                    self._client.send(self._doing(key), "DELETE", session.path, connection=connection)
+                    self._client.send(self._format_action(key), "DELETE", session.path, connection=connection)
                 raise
         if created is None:
             raise StorageUnavailableError(
-                self._doing(key), "the store did not confirm that the upload is complete"
+                self._format_action(key), "the store did not confirm that the upload is complete"
             )
-        self._check(created, key, digest.digest())
+        self._verify_created(created, key, digest.digest())
         return created
 
     def create(self, key: str, body: bytes) -> CreatedObject:
         """Upload in one request. Raises ObjectExistsError if the object exists."""
-        return self._upload(key, body, "0")
+        return self._upload_conditionally(key, body, "0")
 
     def replace(self, key: str, body: bytes, generation: str) -> CreatedObject:
         """Upload in one request. Raises ObjectChangedError if the object has another generation."""
-        return self._upload(key, body, generation)
+        return self._upload_conditionally(key, body, generation)
 
     def delete(self, stored: Stored) -> None:
         """Delete the object. Raises ObjectChangedError if it has another generation."""
@@ -122,39 +122,39 @@ class GcsUploads:
         path = self._client.object_path(key) + condition
 
         def attempt() -> None:
-            response = self._client.send(self._doing(key), "DELETE", path)
+            response = self._client.send(self._format_action(key), "DELETE", path)
             if response.status >= 300:
-                raise self._translator.answered(
+                raise self._translator.response_error(
                     response.status, response.text, "delete", key, response.headers
                 )
 
         call_with_retries(attempt, self._target)
 
-    def _upload(self, key: str, body: bytes, generation: str) -> CreatedObject:
+    def _upload_conditionally(self, key: str, body: bytes, generation: str) -> CreatedObject:
         """Upload in one request if the object has this generation. "0" means that it must not exist."""
         path = self._upload_path(
             f"uploadType=multipart&ifGenerationMatch={generation}&name={quote(key, safe='')}"
         )
         digest = hashlib.md5(body, usedforsecurity=False).digest()
-        metadata = {**self._about(datetime.now(UTC)), "md5Hash": _base64(digest)}
+        metadata = {**self._build_metadata(datetime.now(UTC)), "md5Hash": _base64(digest)}
         boundary = secrets.token_hex(16)
         headers = {"Content-Type": f"multipart/related; boundary={boundary}"}
-        request_body = multipart(boundary, msgspec.json.encode(metadata), body)
+        request_body = _encode_multipart(boundary, msgspec.json.encode(metadata), body)
 
         def attempt() -> CreatedObject:
-            response = self._client.send(self._doing(key), "POST", path, request_body, headers)
+            response = self._client.send(self._format_action(key), "POST", path, request_body, headers)
             if response.status == 412:
                 creating = generation == "0"
-                raise self._translator.answered(
+                raise self._translator.response_error(
                     response.status, response.text, "upload", key, response.headers, creating=creating
                 )
-            return self._made(response, key)
+            return self._parse_created(response, key)
 
         created = call_with_retries(attempt, self._target)
-        self._check(created, key, digest)
+        self._verify_created(created, key, digest)
         return created
 
-    def _about(self, moment: datetime) -> dict[str, object]:
+    def _build_metadata(self, now: datetime) -> dict[str, object]:
         """Build a new object's metadata. Source: Cloud Storage documentation, "Objects: insert"."""
         target = self._target
         metadata: dict[str, object] = {}
@@ -165,47 +165,55 @@ class GcsUploads:
         if target.object_lock:
             metadata["retention"] = {
                 "mode": LOCK_MODES[target.object_lock.mode],
-                "retainUntilTime": f"{target.locked_until(moment):%Y-%m-%dT%H:%M:%SZ}",
+                "retainUntilTime": f"{target.locked_until(now):%Y-%m-%dT%H:%M:%SZ}",
             }
         return metadata
 
-    def _check(self, made: CreatedObject, key: str, digest: bytes) -> None:
+    def _verify_created(self, created: CreatedObject, key: str, digest: bytes) -> None:
         """Check the checksum and the lock of a new object. If one is wrong, delete the object.
 
         Raises StoredDiffersError, or StorageError if it is not locked.
         """
         error: BaoBackupError | None = None
-        if made.md5_hash and made.md5_hash != _base64(digest):
-            error = StoredDiffersError(self._doing(key), "the store's MD5 does not match the uploaded data")
-        elif self._target.object_lock and (made.retention is None or not made.retention.retain_until_time):
-            error = StorageError(self._doing(key), "the store did not lock the object", hint=_LOCK_HINT)
+        if created.md5_hash and created.md5_hash != _base64(digest):
+            error = StoredDiffersError(
+                self._format_action(key), "the store's MD5 does not match the uploaded data"
+            )
+        elif self._target.object_lock and (
+            created.retention is None or not created.retention.retain_until_time
+        ):
+            error = StorageError(
+                self._format_action(key), "the store did not lock the object", hint=_LOCK_HINT
+            )
         if error is None:
             return
         with suppress(StorageError):
-            query = f"?generation={made.generation}" if made.generation else ""
-            self._client.send(self._doing(key), "DELETE", self._client.object_path(key) + query)
+            query = f"?generation={created.generation}" if created.generation else ""
+            self._client.send(self._format_action(key), "DELETE", self._client.object_path(key) + query)
         raise error
 
-    def _begin(self, key: str, about: Mapping[str, object], link: Client) -> _Session:
+    def _start_session(self, key: str, metadata: Mapping[str, object], connection: Client) -> _Session:
         path = self._upload_path(f"uploadType=resumable&name={quote(key, safe='')}")
         headers = {
             "Content-Type": "application/json",
             "X-Upload-Content-Type": "application/octet-stream",
         }
         response = self._client.send(
-            self._doing(key), "POST", path, msgspec.json.encode(about), headers, link
+            self._format_action(key), "POST", path, msgspec.json.encode(metadata), headers, connection
         )
         location = response.headers.get("location", "")
         if response.status not in (200, 201):
-            raise self._translator.answered(response.status, response.text, "upload", key, response.headers)
+            raise self._translator.response_error(
+                response.status, response.text, "upload", key, response.headers
+            )
         if not location:
-            raise StorageError(self._doing(key), "the store returned no upload URL")
+            raise StorageError(self._format_action(key), "the store returned no upload URL")
         # The URL itself grants write access, so it is a secret. Its host is replaced by the configured one.
         session_url = urlsplit(location)
-        self._translator.hide(session_url.query, *parse_qs(session_url.query).get("upload_id", []))
-        return _Session(key, f"{session_url.path}?{session_url.query}", link)
+        self._translator.add_secrets(session_url.query, *parse_qs(session_url.query).get("upload_id", []))
+        return _Session(key, f"{session_url.path}?{session_url.query}", connection)
 
-    def _send(self, session: _Session, part: UploadPart) -> CreatedObject | None:
+    def _upload_part(self, session: _Session, part: UploadPart) -> CreatedObject | None:
         """Send a part until the service has received all of it. Returns the object after the last part."""
         offset = part.offset
         is_offset_confirmed = True
@@ -216,61 +224,69 @@ class GcsUploads:
                 sends_data = is_offset_confirmed
                 is_offset_confirmed = False  # until the service responds
                 if sends_data:
-                    response = self._piece(session, part, offset)
+                    response = self._send_from_offset(session, part, offset)
                 else:
                     # The last request failed. Query how many bytes the service has received.
                     response = self._send_range(session, "*/*")
                 if response.status in (200, 201):
-                    return self._made(response, session.key, part.end if part.last else None)
+                    return self._parse_created(response, session.key, part.end if part.last else None)
                 previous_offset = offset
-                offset = self._reached(response, session, part)
+                offset = self._parse_resume_offset(response, session, part)
                 is_offset_confirmed = True
                 if offset == part.end and not part.last:
                     return None
                 if sends_data and offset == previous_offset:
                     raise StorageUnavailableError(
-                        self._doing(session.key), "the store stopped accepting data"
+                        self._format_action(session.key), "the store stopped accepting data"
                     )
 
         return call_with_retries(attempt, self._target)
 
-    def _piece(self, session: _Session, part: UploadPart, at: int) -> HttpAnswer:
+    def _send_from_offset(self, session: _Session, part: UploadPart, offset: int) -> HttpResponse:
         """Send the rest of a part, starting at `offset` within the object."""
         total = str(part.end) if part.last else "*"
-        byte_range = f"{at}-{part.end - 1}" if at < part.end else "*"
-        body = part.body[at - part.offset :] if at > part.offset else part.body
+        byte_range = f"{offset}-{part.end - 1}" if offset < part.end else "*"
+        body = part.body[offset - part.offset :] if offset > part.offset else part.body
         return self._send_range(session, f"{byte_range}/{total}", body)
 
-    def _send_range(self, session: _Session, extent: str, body: bytes = b"") -> HttpAnswer:
-        headers = {"Content-Type": "application/octet-stream", "Content-Range": f"bytes {extent}"}
-        return self._client.send(self._doing(session.key), "PUT", session.path, body, headers, session.link)
+    def _send_range(self, session: _Session, content_range: str, body: bytes = b"") -> HttpResponse:
+        headers = {"Content-Type": "application/octet-stream", "Content-Range": f"bytes {content_range}"}
+        return self._client.send(
+            self._format_action(session.key), "PUT", session.path, body, headers, session.connection
+        )
 
-    def _reached(self, answer: HttpAnswer, session: _Session, part: UploadPart) -> int:
+    def _parse_resume_offset(self, response: HttpResponse, session: _Session, part: UploadPart) -> int:
         """Return the offset at which to resume the upload. Raises StorageError if it cannot be resumed."""
-        doing = self._doing(session.key)
-        if answer.status in (404, 410):
-            error = StorageUnavailableError(doing, f"the store discarded the upload ({answer.status})")
+        doing = self._format_action(session.key)
+        if response.status in (404, 410):
+            error = StorageUnavailableError(doing, f"the store discarded the upload ({response.status})")
             error.restartable = self._target.max_retries > 0
             raise error
-        if answer.status != 308:
-            raise self._translator.answered(answer.status, answer.text, "upload", session.key, answer.headers)
-        match = _RANGE.fullmatch(answer.headers.get("range", ""))
+        if response.status != 308:
+            raise self._translator.response_error(
+                response.status, response.text, "upload", session.key, response.headers
+            )
+        match = _RANGE_PATTERN.fullmatch(response.headers.get("range", ""))
         received = int(match.group(1)) + 1 if match else 0
         if not part.offset <= received <= part.end:
             raise StorageError(doing, f"the store reports {received} bytes received, expected {part.end}")
         return received
 
-    def _made(self, answer: HttpAnswer, key: str, size: int | None = None) -> CreatedObject:
+    def _parse_created(self, response: HttpResponse, key: str, size: int | None = None) -> CreatedObject:
         """Parse the response to a completed upload, checking the size if given. Raises StorageError."""
-        if answer.status not in (200, 201):
-            raise self._translator.answered(answer.status, answer.text, "upload", key, answer.headers)
+        if response.status not in (200, 201):
+            raise self._translator.response_error(
+                response.status, response.text, "upload", key, response.headers
+            )
         try:
-            created = msgspec.json.decode(answer.body, type=CreatedObject)
+            created = msgspec.json.decode(response.body, type=CreatedObject)
         except msgspec.MsgspecError as error:
-            raise StorageError(self._doing(key), "the response is not valid object metadata") from error
+            raise StorageError(
+                self._format_action(key), "the response is not valid object metadata"
+            ) from error
         if size is not None and created.size != str(size):
             why = f"the object has {created.size[:20] or 'no'} bytes, but {size} were sent"
-            raise StorageError(self._doing(key), why)
+            raise StorageError(self._format_action(key), why)
         return created
 
     def _upload_path(self, query: str) -> str:
@@ -278,8 +294,8 @@ class GcsUploads:
         kms_parameter = f"&kmsKeyName={quote(kms_key, safe='')}" if kms_key else ""
         return f"/upload/storage/v1/b/{self._client.quoted_bucket}/o?{query}{kms_parameter}"
 
-    def _doing(self, key: str) -> str:
-        return self._translator.named("upload", key)
+    def _format_action(self, key: str) -> str:
+        return self._translator.format_action("upload", key)
 
 
 def _base64(digest: bytes) -> str:
@@ -299,7 +315,7 @@ class UploadPart(NamedTuple):
         return self.offset + len(self.body)
 
 
-def parts(chunks: Iterator[bytes], size: int) -> Iterator[UploadPart]:
+def _split_into_parts(chunks: Iterator[bytes], size: int) -> Iterator[UploadPart]:
     """Split chunks into parts of `size` bytes. The last part has the rest, and may be empty."""
     pending: list[bytes] = []
     offset = pending_size = 0
@@ -310,27 +326,27 @@ def parts(chunks: Iterator[bytes], size: int) -> Iterator[UploadPart]:
             room = size - pending_size
             pending.append(rest[:room])
             rest = rest[room:]
-            yield UploadPart(_joined(pending), offset, last=False)
+            yield UploadPart(_join_and_clear(pending), offset, last=False)
             offset += size
             pending_size = 0
         pending.append(rest)
         pending_size += len(rest)
-    yield UploadPart(_joined(pending), offset, last=True)
+    yield UploadPart(_join_and_clear(pending), offset, last=True)
 
 
-def _joined(waiting: list[bytes]) -> bytes:
+def _join_and_clear(chunks: list[bytes]) -> bytes:
     """Join the chunks and clear the list, so that a large part does not stay in memory twice."""
-    body = b"".join(waiting)
-    waiting.clear()
+    body = b"".join(chunks)
+    chunks.clear()
     return body
 
 
-def multipart(boundary: str, about: bytes, body: bytes) -> bytes:
+def _encode_multipart(boundary: str, metadata: bytes, body: bytes) -> bytes:
     """Encode metadata and object in one body (Cloud Storage documentation, "Upload objects")."""
     return b"".join(
         (
             f"--{boundary}\r\nContent-Type: application/json\r\n\r\n".encode(),
-            about,
+            metadata,
             f"\r\n--{boundary}\r\nContent-Type: application/octet-stream\r\n\r\n".encode(),
             body,
             f"\r\n--{boundary}--\r\n".encode(),

@@ -16,28 +16,28 @@ from urllib.parse import SplitResult, urlsplit
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageError
-from bao_backup.core.plain_http import is_exposed
+from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.net.proxy import proxy_for
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
     from obstore.store import ClientConfig, RetryConfig
 
-ENDPOINT = "spec.backup.target.endpoint"
+ENDPOINT_FIELD = "spec.backup.target.endpoint"
 #: A port on which nothing listens. It replaces the metadata service, so that the library never uses the
 #: machine's identity by itself.
-DEAD_URL = "http://127.0.0.1:9"
+BLACKHOLE_METADATA_URL = "http://127.0.0.1:9"
 #: Another closed port, used as the proxy that blocks redirects to other hosts.
-NOWHERE = "http://127.0.0.1:1"
+BLACKHOLE_PROXY_URL = "http://127.0.0.1:1"
 #: Seconds for which a signed request can be sent again. Stores accept it for 15 minutes.
-SIGNATURE_LIFE = 600
+SIGNATURE_LIFETIME_SECONDS = 600
 
 T = TypeVar("T")
 #: The maximum delay between attempts, in seconds. obstore uses the same.
-LONGEST = 15.0
+MAX_RETRY_DELAY = 15.0
 
 
-def split_endpoint(endpoint: str, name: str = ENDPOINT) -> SplitResult:
+def split_endpoint(endpoint: str, name: str = ENDPOINT_FIELD) -> SplitResult:
     """Validate an endpoint URL and split it into its parts. obstore would panic on an invalid one.
 
     Raises ConfigurationError unless it is an http or https URL with only a host, port and path.
@@ -57,7 +57,7 @@ def split_endpoint(endpoint: str, name: str = ENDPOINT) -> SplitResult:
     return parts
 
 
-def refuse_variables(names: tuple[str, ...], environment: Mapping[str, str], doing: str) -> None:
+def reject_variables(names: tuple[str, ...], environment: Mapping[str, str], doing: str) -> None:
     """Reject environment variables that would change obstore's behaviour.
 
     Raises ConfigurationError if one of them is set.
@@ -71,12 +71,12 @@ def refuse_variables(names: tuple[str, ...], environment: Mapping[str, str], doi
             )
 
 
-def client_options(target: Target, endpoint: str, authorities: str) -> ClientConfig:
+def client_options(target: Target, endpoint: str, ca_certificates: str) -> ClientConfig:
     """Build obstore's client options for an endpoint. `ca_certificates` is PEM text, or empty.
 
     Raises ConfigurationError for plain HTTP that the target does not allow.
     """
-    if is_exposed(endpoint) and not target.allow_insecure:
+    if is_remote_plain_http(endpoint) and not target.allow_insecure:
         why = "plain HTTP lets anyone on the network path read the credentials and modify the backups"
         hint = (
             "use https, or accept the risk by setting allowInsecure in spec.backup.target or in the target "
@@ -89,16 +89,16 @@ def client_options(target: Target, endpoint: str, authorities: str) -> ClientCon
         "connect_timeout": timedelta(seconds=target.connect_timeout_seconds),
         "timeout": timedelta(seconds=target.request_timeout_seconds),
     }
-    if authorities:
-        options["root_certificate"] = authorities
+    if ca_certificates:
+        options["root_certificate"] = ca_certificates
     if proxy := proxy_for(endpoint, target.proxy):
-        if proxy.socks:
+        if proxy.is_socks:
             why = "SOCKS proxies are not supported for stores"
             hint = "use an HTTP proxy, or add the store to NO_PROXY"
             raise ConfigurationError(f"use the proxy {proxy} from {proxy.source}", why, hint=hint)
         options["proxy_url"] = proxy.url
     elif host := _host_without_proxy(endpoint):
-        options["proxy_url"] = NOWHERE
+        options["proxy_url"] = BLACKHOLE_PROXY_URL
         options["proxy_excludes"] = host
     return options
 
@@ -122,34 +122,35 @@ def retry_options(target: Target) -> RetryConfig:
     """
     configured_timeout = target.retry_timeout_seconds
     seconds = max(
-        configured_timeout, min(target.request_timeout_seconds + configured_timeout, SIGNATURE_LIFE)
+        configured_timeout,
+        min(target.request_timeout_seconds + configured_timeout, SIGNATURE_LIFETIME_SECONDS),
     )
     return {
         "max_retries": target.max_retries,
         "retry_timeout": timedelta(seconds=seconds),
         "backoff": {
             "init_backoff": timedelta(seconds=target.first_retry_pause),
-            "max_backoff": timedelta(seconds=LONGEST),
+            "max_backoff": timedelta(seconds=MAX_RETRY_DELAY),
             "base": 2,
         },
     }
 
 
-def checked_authorities(authorities: str, doing: str) -> str:
+def validate_ca_certificates(ca_certificates: str, doing: str) -> str:
     """Validate and return CA certificates. obstore would ignore invalid ones, or fail later.
 
     Raises ConfigurationError if they are not PEM certificates.
     """
-    if authorities:
+    if ca_certificates:
         try:
-            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=authorities)
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=ca_certificates)
         except (ssl.SSLError, ValueError) as error:
             raise ConfigurationError(doing, "no valid PEM certificate was found") from error
-    return authorities
+    return ca_certificates
 
 
 def call_with_retries(
-    act: Callable[[], T],
+    operation: Callable[[], T],
     target: Target,
     wait: Callable[[float], None] = time.sleep,
     now: Callable[[], float] = time.monotonic,
@@ -164,7 +165,7 @@ def call_with_retries(
     retries = 0
     while True:
         try:
-            return act()
+            return operation()
         except StorageError as error:
             first_failure = min(first_failure, now())
             retries += error.retries
@@ -172,6 +173,6 @@ def call_with_retries(
             if not error.transient or retries >= target.max_retries or timed_out:
                 error.retries = retries
                 raise
-        backoff = min(LONGEST, target.first_retry_pause * 2**retries)
+        backoff = min(MAX_RETRY_DELAY, target.first_retry_pause * 2**retries)
         wait(backoff * random.uniform(0.5, 1.0))  # noqa: S311
         retries += 1

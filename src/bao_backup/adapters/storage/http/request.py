@@ -14,20 +14,24 @@ from bao_backup.core.errors.storage import (
     StorageUnreachableError,
     StorageUntrustedError,
 )
-from bao_backup.net.client import Client, HttpAnswer, NoAnswerError
+from bao_backup.net.client import Client, HttpResponse, NoResponseError
 
-__all__ = ["PROXY_HINT", "HttpAnswer", "ask", "client_for"]
+__all__ = ["PROXY_HINT", "HttpResponse", "create_http_client", "send_request"]
 
 #: The hint for a request that got no response through a proxy.
 PROXY_HINT = "check the proxy, or add the store to NO_PROXY to connect directly"
 
 
-def client_for(target: Target, trust: Callable[[], ssl.SSLContext], keep: float = 0) -> Client:
+def create_http_client(
+    target: Target, tls_context: Callable[[], ssl.SSLContext], keep_alive: float = 0
+) -> Client:
     """Create an HTTP client with the target's proxy and connect timeout."""
-    return Client(trust, proxy=target.proxy, connect_timeout=target.connect_timeout_seconds, keep=keep)
+    return Client(
+        tls_context, proxy=target.proxy, connect_timeout=target.connect_timeout_seconds, keep_alive=keep_alive
+    )
 
 
-def ask(
+def send_request(
     client: Client,
     doing: str,
     method: str,
@@ -35,14 +39,14 @@ def ask(
     headers: Mapping[str, str],
     body: bytes | None,
     timeout: float,
-) -> HttpAnswer:
+) -> HttpResponse:
     """Send a request, and return the response whatever its status. `doing` names the action in errors.
 
     Raises StorageUntrustedError, StorageUnreachableError or StorageUnavailableError.
     """
     try:
         return client.request(method, url, headers, body, timeout=timeout)
-    except NoAnswerError as error:
+    except NoResponseError as error:
         error_type: type[StorageError] = StorageUnreachableError
         if isinstance(error.cause, ssl.SSLCertVerificationError):
             error_type = StorageUntrustedError
@@ -52,7 +56,7 @@ def ask(
         raise error_type(doing, str(error), hint=hint, details=str(error.cause)) from error.cause
 
 
-def read_xml(body: bytes) -> ET.Element:
+def parse_xml(body: bytes) -> ET.Element:
     """Parse an XML response and strip its namespaces, which differ between stores.
 
     An empty body gives an empty element. Raises ValueError for invalid XML or an HTML page.

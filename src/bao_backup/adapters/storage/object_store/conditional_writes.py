@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 import obstore
 from isal.isal_zlib import crc32
 
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
@@ -48,7 +48,7 @@ class SmallObjects:
     """Writes small objects into one bucket. Thread-safe."""
 
     def __init__(
-        self, client: ObjectStore, translator: Translator, options: ObjectOptions, target: Target
+        self, client: ObjectStore, translator: ErrorTranslator, options: ObjectOptions, target: Target
     ) -> None:
         self._target = target
         self.client = client
@@ -57,34 +57,34 @@ class SmallObjects:
         #: False once the store has rejected preconditions as unsupported.
         self.conditional = True
 
-    def ask(self, verb: str, key: str, request: Callable[[], T]) -> T:
+    def call(self, verb: str, key: str, request: Callable[[], T]) -> T:
         """Run an obstore request, retrying the failures that obstore does not. Raises StorageError."""
 
         def attempt() -> T:
-            with self._translator.doing(verb, key):
+            with self._translator.translate_errors(verb, key):
                 return request()
 
         return call_with_retries(attempt, self._target)
 
     def head(self, key: str) -> ObjectMeta:
         """Fetch an object's metadata. Raises ObjectNotFoundError, or another StorageError."""
-        return self.ask("inspect", key, lambda: obstore.head(self.client, key))
+        return self.call("inspect", key, lambda: obstore.head(self.client, key))
 
     def create(self, key: str, body: bytes) -> PutResult:
         """Write an object if there is none. Raises ObjectExistsError, or another StorageError."""
         try:
-            result = self.ask("create", key, lambda: self._put(key, body, "create"))
+            result = self.call("create", key, lambda: self._write_conditionally(key, body, "create"))
         except StorageError as error:
             # Some stores check a lock before the condition, or have a code of their own for it.
-            if type(error) in (ObjectLockedError, StorageError) and self._is_seen(key):
-                raise self._exists(key, error.retries) from error
+            if type(error) in (ObjectLockedError, StorageError) and self._is_known_to_exist(key):
+                raise self._already_exists_error(key, error.retries) from error
             raise
         if result is not None:
             return result
         with suppress(ObjectNotFoundError):
             self.head(key)
-            raise self._exists(key)
-        return self.ask("create", key, lambda: self._write(key, body, "overwrite"))
+            raise self._already_exists_error(key)
+        return self.call("create", key, lambda: self._write(key, body, "overwrite"))
 
     def replace(self, stored: Stored, body: bytes) -> PutResult:
         """Replace the object `stored`. Raises ObjectChangedError, or another StorageError."""
@@ -95,24 +95,24 @@ class SmallObjects:
         if stored.version is not None:
             expected_version["version"] = stored.version
         try:
-            result = self.ask("upload", key, lambda: self._put(key, body, expected_version))
+            result = self.call("upload", key, lambda: self._write_conditionally(key, body, expected_version))
             if result is not None:
                 return result
-            if read_etag(self.head(key)["e_tag"]) != stored.etag:
+            if normalize_etag(self.head(key)["e_tag"]) != stored.etag:
                 raise ObjectChangedError(
-                    self._translator.named("upload", key), "the object was replaced in the meantime"
+                    self._translator.format_action("upload", key), "the object was replaced in the meantime"
                 )
-            return self.ask("upload", key, lambda: self._write(key, body, "overwrite"))
+            return self.call("upload", key, lambda: self._write(key, body, "overwrite"))
         except ObjectNotFoundError as error:
             raise ObjectChangedError(error.doing, "the object was deleted in the meantime") from error
 
-    def _put(self, key: str, body: bytes, mode: PutMode) -> PutResult | None:
+    def _write_conditionally(self, key: str, body: bytes, mode: PutMode) -> PutResult | None:
         """Write an object with a precondition. Return None if the store does not support that."""
         if self.conditional:
             try:
                 return self._write(key, body, mode)
             except Exception as error:
-                if not self._translator.refuses_conditions(error):
+                if not self._translator.is_condition_unsupported(error):
                     raise
                 self.conditional = False
         return None
@@ -129,20 +129,20 @@ class SmallObjects:
             use_multipart=False,
         )
 
-    def _is_seen(self, key: str) -> bool:
+    def _is_known_to_exist(self, key: str) -> bool:
         try:
             self.head(key)
         except StorageError:
             return False
         return True
 
-    def _exists(self, key: str, retries: int = 0) -> ObjectExistsError:
-        error = ObjectExistsError(self._translator.named("create", key), "the object already exists")
+    def _already_exists_error(self, key: str, retries: int = 0) -> ObjectExistsError:
+        error = ObjectExistsError(self._translator.format_action("create", key), "the object already exists")
         error.retries = retries
         return error
 
 
-def read_etag(text: str | None) -> str | None:
+def normalize_etag(text: str | None) -> str | None:
     """Return an ETag in the quoted form of headers (RFC 9110, section 8.8.3), or None if it is empty.
 
     Some responses omit the quotes: Azure's listings, and Ceph's response to a completed upload.
@@ -151,7 +151,7 @@ def read_etag(text: str | None) -> str | None:
     return f'"{value}"' if value else None
 
 
-def find_arrived(store: Store, key: str, size: int, crc: int) -> Stored | None:
+def find_written_object(store: Store, key: str, size: int, crc: int) -> Stored | None:
     """Return the object at `key` if it is readable and has this size and CRC-32, else None."""
     with suppress(StorageError):
         stored = store.head(key)
@@ -163,7 +163,7 @@ def find_arrived(store: Store, key: str, size: int, crc: int) -> Stored | None:
     return None
 
 
-def write_once(store: Store, key: str, body: bytes, write: Callable[[], Stored]) -> Stored:
+def write_idempotently(store: Store, key: str, body: bytes, write: Callable[[], Stored]) -> Stored:
     """Call `write`, a conditional write of `body`, tolerating a lost response.
 
     If a retry is rejected but the object contains `body`, an earlier attempt succeeded, and that object is
@@ -172,7 +172,7 @@ def write_once(store: Store, key: str, body: bytes, write: Callable[[], Stored])
     try:
         return write()
     except (ObjectExistsError, ObjectChangedError, ObjectLockedError) as error:
-        written = find_arrived(store, key, len(body), crc32(body)) if error.retries else None
+        written = find_written_object(store, key, len(body), crc32(body)) if error.retries else None
         if written is None:
             raise
         return written

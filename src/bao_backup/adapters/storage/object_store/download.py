@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import obstore
 
-from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.object_store.conditional_writes import SmallObjects, read_etag
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
+from bao_backup.adapters.storage.object_store.conditional_writes import SmallObjects, normalize_etag
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import (
@@ -26,13 +26,13 @@ if TYPE_CHECKING:
     from obstore.store import ObjectStore
 
 #: The limit on consecutive attempts that make no progress.
-READ_TRIES = 3
+MAX_READ_ATTEMPTS = 3
 
 #: Bytes of each chunk.
-CHUNK = MIB
+CHUNK_BYTES = MIB
 
 
-class ObjectReading:
+class ObjectDownload:
     """A resumable download of one object. Tracks its ETag and the bytes received."""
 
     def __init__(self, key: str, etag: str | None) -> None:
@@ -42,28 +42,32 @@ class ObjectReading:
         self._size: int | None = None
 
     @property
-    def done(self) -> bool:
+    def is_complete(self) -> bool:
         return self._size is not None and self.offset >= self._size
 
-    def chunks(self, small: SmallObjects, translator: Translator, target: Target) -> Iterator[bytes]:
+    def chunks(
+        self, small_objects: SmallObjects, translator: ErrorTranslator, target: Target
+    ) -> Iterator[bytes]:
         """Yield the object's chunks, resuming after transient errors. Raises StorageError."""
-        doing = translator.named("read", self._key)
+        doing = translator.format_action("read", self._key)
         attempts = 0
-        while not self.done:
+        while not self.is_complete:
             start_offset = self.offset
             try:
-                chunks = small.ask("read", self._key, partial(self.open, small.client, doing))
+                chunks = small_objects.call(
+                    "read", self._key, partial(self.open, small_objects.client, doing)
+                )
                 while True:
-                    with translator.doing("read", self._key):
+                    with translator.translate_errors("read", self._key):
                         chunk = next(chunks, None)
                     if chunk is None:
                         break
                     self.offset += len(chunk)
                     yield chunk
-                self.check_end(doing)
+                self.check_complete(doing)
             except StorageError as error:
                 attempts = 1 if self.offset > start_offset else attempts + 1
-                if not (error.transient and self.etag) or attempts >= READ_TRIES:
+                if not (error.transient and self.etag) or attempts >= MAX_READ_ATTEMPTS:
                     raise
                 time.sleep(target.first_retry_pause * 2**attempts)
 
@@ -76,16 +80,16 @@ class ObjectReading:
             options["range"] = {"offset": self.offset}
         result: GetResult = obstore.get(client, self._key, options=options)
         meta = result.meta
-        etag = read_etag(meta["e_tag"])
+        etag = normalize_etag(meta["e_tag"])
         if None not in (self.etag, etag) and etag != self.etag:
             raise ObjectChangedError(doing, "the object was replaced while it was being read")
         if result.range[0] != self.offset:
             raise InternalError(doing, f"requested byte {self.offset}, but got byte {result.range[0]}")
         self.etag = etag or self.etag
         self._size = meta["size"]
-        return iter(result.stream(min_chunk_size=CHUNK))
+        return iter(result.stream(min_chunk_size=CHUNK_BYTES))
 
-    def check_end(self, doing: str) -> None:
+    def check_complete(self, doing: str) -> None:
         """Raise an error if the stream ended early."""
-        if not self.done:
+        if not self.is_complete:
             raise StorageUnavailableError(doing, f"the download ended at byte {self.offset} of {self._size}")

@@ -13,16 +13,16 @@ from typing import NamedTuple
 from urllib.parse import unquote_plus
 from xml.etree import ElementTree as ET
 
-from bao_backup.adapters.storage.object_store.conditional_writes import read_etag
-from bao_backup.core.bounds import bounded_size, bounded_time
+from bao_backup.adapters.storage.object_store.conditional_writes import normalize_etag
+from bao_backup.core.bounds import bounded_time, parse_bounded_size
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import check_key
 
-_BROKEN = "upgrade the store: its list responses are invalid"
+_INVALID_LISTING_HINT = "upgrade the store: its list responses are invalid"
 #: The size of the first page after a given key. It is large enough for one batch of deletions.
-SHORT_PAGE = 200
+SHORT_PAGE_SIZE = 200
 
 
 class ListingPage(NamedTuple):
@@ -33,7 +33,7 @@ class ListingPage(NamedTuple):
     next_token: str
 
 
-def list_pages(ask: Callable[[str], ListingPage], doing: str) -> Iterator[Stored]:
+def list_pages(fetch_page: Callable[[str], ListingPage], doing: str) -> Iterator[Stored]:
     """Yield the objects of all pages, except those with keys that no backup can have.
 
     Args:
@@ -46,16 +46,16 @@ def list_pages(ask: Callable[[str], ListingPage], doing: str) -> Iterator[Stored
     token = ""
     while True:
         try:
-            page = ask(token)
+            page = fetch_page(token)
         except ValueError as error:
             raise StorageError(
-                doing, f"the store returned an invalid listing: {error}", hint=_BROKEN
+                doing, f"the store returned an invalid listing: {error}", hint=_INVALID_LISTING_HINT
             ) from error
-        yield from (stored for stored in page.objects if _is_valid(stored.key))
+        yield from (stored for stored in page.objects if _is_valid_key(stored.key))
         if not page.next_token:
             return
         if page.next_token == token:
-            raise StorageError(doing, "the store keeps returning the same page", hint=_BROKEN)
+            raise StorageError(doing, "the store keeps returning the same page", hint=_INVALID_LISTING_HINT)
         token = page.next_token
 
 
@@ -73,11 +73,11 @@ def list_after(
         page = ListingPage((), "")
     keys = [stored.key for stored in page.objects]
     # Some stores return an empty page for a start key that they do not expect.
-    if not keys or keys != sorted(keys) or not all(key > after and _is_valid(key) for key in keys):
+    if not keys or keys != sorted(keys) or not all(key > after and _is_valid_key(key) for key in keys):
         yield from list_all(after)
         return
     yield from page.objects
-    if page.next_token or len(keys) >= SHORT_PAGE:
+    if page.next_token or len(keys) >= SHORT_PAGE_SIZE:
         yield from list_all(keys[-1])
 
 
@@ -91,32 +91,32 @@ def page_query(folder: str, token: str) -> dict[str, str]:
     return query
 
 
-def read_page(answer: ET.Element) -> ListingPage:
+def parse_listing_page(root: ET.Element) -> ListingPage:
     """Parse a page of an S3 or GCS listing. Raises ValueError.
 
     Source: Amazon S3 API Reference, "ListObjectsV2". Google's XML API has the same one.
     """
-    if answer.tag != "ListBucketResult":
-        raise ValueError(f"unexpected XML element {answer.tag[:40]}")
-    decode = unquote_plus if answer.findtext("EncodingType") == "url" else str
+    if root.tag != "ListBucketResult":
+        raise ValueError(f"unexpected XML element {root.tag[:40]}")
+    decode = unquote_plus if root.findtext("EncodingType") == "url" else str
     objects = [
         Stored(
             key=decode(element.findtext("Key", "")),
-            size=bounded_size(element.findtext("Size", "")),
-            modified=listed_time(datetime.fromisoformat(element.findtext("LastModified", ""))),
-            etag=read_etag(element.findtext("ETag")),
+            size=parse_bounded_size(element.findtext("Size", "")),
+            modified=clamp_listed_time(datetime.fromisoformat(element.findtext("LastModified", ""))),
+            etag=normalize_etag(element.findtext("ETag")),
         )
-        for element in answer.iter("Contents")
+        for element in root.iter("Contents")
     ]
-    token = answer.findtext("NextContinuationToken", "")
-    if answer.findtext("IsTruncated", "").lower() != "true":
+    token = root.findtext("NextContinuationToken", "")
+    if root.findtext("IsTruncated", "").lower() != "true":
         return ListingPage(objects, "")
     if not token:
         raise ValueError("the continuation token is missing")
     return ListingPage(objects, token)
 
 
-def listed_time(moment: datetime) -> datetime:
+def clamp_listed_time(moment: datetime) -> datetime:
     """Return a listed time in UTC, clamped to the valid range so that one object cannot fail a listing."""
     try:
         return bounded_time(moment)
@@ -124,7 +124,7 @@ def listed_time(moment: datetime) -> datetime:
         return datetime(1970 if moment.year < 1970 else 2200, 1, 1, tzinfo=UTC)
 
 
-def _is_valid(key: str) -> bool:
+def _is_valid_key(key: str) -> bool:
     try:
         check_key(key)
     except ConfigurationError:

@@ -12,7 +12,7 @@ from xml.etree import ElementTree as ET
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX, parse_attestation_key, receipt_key, stored_key
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageError
-from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG, PINNED
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, EXPIRY_TAG_PINNED
 from bao_backup.core.storage.objects import Stored
 
 #: Exempts an object from lifecycle rules, as `Store.exempt`.
@@ -22,7 +22,7 @@ Exempt = Callable[[str, datetime | None], bool]
 class Tiers(Protocol):
     """The archive tiers of one bucket. Both methods raise StorageError."""
 
-    def list(self, beginning: str) -> Iterator[Stored]:
+    def list(self, prefix: str) -> Iterator[Stored]:
         """List the objects whose keys start with `prefix`, with their `archived` flag."""
         ...
 
@@ -43,7 +43,9 @@ def with_thaw_command(tiers: Tiers, key: str, error: ObjectArchivedError) -> Obj
         with suppress(StorageError):  # reading by key needs no permission to list
             listed = tiers.list(backup_key)
             keys |= {
-                stored.key for stored in listed if stored.archived and _is_needed(stored.key, backup_key)
+                stored.key
+                for stored in listed
+                if stored.archived and _is_needed_for_restore(stored.key, backup_key)
             }
     try:
         thaw_commands = [tiers.thaw_command(archived_key) for archived_key in sorted(keys)]
@@ -59,19 +61,23 @@ def with_thaw_command(tiers: Tiers, key: str, error: ObjectArchivedError) -> Obj
     return ObjectArchivedError(error.doing, error.why, hint=hint, details=error.details)
 
 
-def _is_needed(key: str, backup: str) -> bool:
+def _is_needed_for_restore(key: str, backup_key: str) -> bool:
     """Return whether `key` is the backup's snapshot, its receipt or a `TAKEN` attestation."""
     attestation = parse_attestation_key(key)
-    return key in {backup, receipt_key(backup)} or (
-        attestation is not None and attestation.what == AttestationKind.TAKEN
+    return key in {backup_key, receipt_key(backup_key)} or (
+        attestation is not None and attestation.kind == AttestationKind.TAKEN
     )
 
 
-def retag(tags: ET.Element, until: datetime | None) -> bool:
+def update_expiry_tag(tags: ET.Element, until: datetime | None) -> bool:
     """Update `EXPIRY_TAG` in an S3 or Azure tag set, in place. Return False if there is no such tag."""
     for tag in tags.iter("Tag"):
         value = tag.find("Value")
-        if tag.findtext("Key") == EXPIRY_TAG and value is not None and value.text in {EXPIRES, PINNED}:
-            value.text = EXPIRES if until is None else PINNED
+        if (
+            tag.findtext("Key") == EXPIRY_TAG
+            and value is not None
+            and value.text in {EXPIRY_TAG_EXPIRES, EXPIRY_TAG_PINNED}
+        ):
+            value.text = EXPIRY_TAG_EXPIRES if until is None else EXPIRY_TAG_PINNED
             return True
     return False

@@ -14,52 +14,54 @@ from xml.etree import ElementTree as ET
 from xml.sax.saxutils import escape
 
 from bao_backup.adapters.storage.errors.codes import find_row
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.object_store.delete_many import delete_each
-from bao_backup.adapters.storage.s3.codes import STORE
-from bao_backup.adapters.storage.s3.locks import Locks, refuse_locked
-from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
+from bao_backup.adapters.storage.object_store.delete_many import delete_concurrently
+from bao_backup.adapters.storage.s3.codes import STORE_ERRORS
+from bao_backup.adapters.storage.s3.locks import ObjectLocks, raise_if_locked
+from bao_backup.adapters.storage.s3.requests import XML_NAMESPACE, S3Requests
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
 from bao_backup.core.storage.objects import Stored
 
 #: S3's limit for one DeleteObjects request.
-MOST = 1000
+MAX_KEYS_PER_REQUEST = 1000
 #: Codes for objects that were missing already, which is not an error.
-_GONE = ("NoSuchKey", "NoSuchVersion")
+_NOT_FOUND_CODES = ("NoSuchKey", "NoSuchVersion")
 #: If the bulk request as a whole fails with one of these, the objects are deleted one by one.
-_NOT_TAKEN = (StorageDeniedError, ObjectNotFoundError)
+_BULK_REJECTED_ERRORS = (StorageDeniedError, ObjectNotFoundError)
 
 
-class Deletes:
+class S3Deleter:
     """Deletes objects of one bucket."""
 
-    def __init__(self, requests: S3Requests, target: Target, translator: Translator, locks: Locks) -> None:
+    def __init__(
+        self, requests: S3Requests, target: Target, translator: ErrorTranslator, locks: ObjectLocks
+    ) -> None:
         self._locks = locks
         self._requests = requests
         self._target = target
         self._translator = translator
 
-    def delete(self, keys: Sequence[str], one: Callable[[str], None]) -> dict[str, StorageError]:
+    def delete(self, keys: Sequence[str], delete_one: Callable[[str], None]) -> dict[str, StorageError]:
         """Delete the unlocked objects in bulk, falling back to `delete_one`.
 
         Returns the errors of the objects that may remain, by key.
         """
         errors: dict[str, StorageError] = {}
         try:
-            if keys and self._locks.may_lock(keys[0]):
+            if keys and self._locks.may_be_locked(keys[0]):
                 # This deletes nothing: it checks all locks concurrently.
-                errors = delete_each(self._locks.check_free, keys)
+                errors = delete_concurrently(self._locks.check_unlocked, keys)
         except StorageError as error:
             return dict.fromkeys(keys, error)
         unlocked_keys = [key for key in keys if key not in errors]
-        for start in range(0, len(unlocked_keys), MOST):
-            errors |= self._delete_page(unlocked_keys[start : start + MOST], one)
+        for start in range(0, len(unlocked_keys), MAX_KEYS_PER_REQUEST):
+            errors |= self._delete_batch(unlocked_keys[start : start + MAX_KEYS_PER_REQUEST], delete_one)
         return errors
 
-    def delete_exactly(self, stored: Stored) -> None:
+    def delete_if_unchanged(self, stored: Stored) -> None:
         """Delete an object if it still has the ETag of `stored`. For a backup, check its lock first.
 
         Source: Amazon S3 User Guide, "How to perform conditional deletes".
@@ -67,8 +69,8 @@ class Deletes:
         key = stored.key
         timeout = self._target.request_timeout_seconds
         if key.endswith(BACKUP_SUFFIXES) and (stored.version or self._locks.expected):
-            refuse_locked(self._requests.named("delete", key), stored.locked_until)
-            self._locks.check_free(key)
+            raise_if_locked(self._requests.format_action("delete", key), stored.locked_until)
+            self._locks.check_unlocked(key)
         send = partial(self._requests.send, "delete", "DELETE", key, {}, timeout=timeout)
 
         def attempt() -> None:
@@ -76,56 +78,59 @@ class Deletes:
             if response.status == 501:
                 # The store does not support the condition. The caller has just checked the ETag.
                 response = send()
-            self._requests.parsed(response, "delete", key)
+            self._requests.parse_response(response, "delete", key)
 
         call_with_retries(attempt, self._target)
 
-    def _delete_page(self, keys: Sequence[str], one: Callable[[str], None]) -> dict[str, StorageError]:
+    def _delete_batch(
+        self, keys: Sequence[str], delete_one: Callable[[str], None]
+    ) -> dict[str, StorageError]:
         """Delete keys with one bulk request, then retry transient failures one by one. Return the errors."""
         if len(keys) == 1:
-            return delete_each(one, keys)
+            return delete_concurrently(delete_one, keys)
         try:
-            result = call_with_retries(lambda: self._ask(keys), self._target)
+            result = call_with_retries(lambda: self._send_bulk_delete(keys), self._target)
         except StorageError as error:
-            if type(error) is not StorageError and not isinstance(error, _NOT_TAKEN):
+            if type(error) is not StorageError and not isinstance(error, _BULK_REJECTED_ERRORS):
                 return dict.fromkeys(keys, error)
-            return delete_each(one, keys)
+            return delete_concurrently(delete_one, keys)
         if result.tag == "Error":  # Amazon may fail after it has sent the status 200
-            return delete_each(one, keys)
-        errors = self._refused(result, keys)
+            return delete_concurrently(delete_one, keys)
+        errors = self._parse_errors(result, keys)
         retry_keys = {key for key, error in errors.items() if error.transient and self._target.max_retries}
         final_errors = {key: error for key, error in errors.items() if key not in retry_keys}
-        return final_errors | delete_each(one, sorted(retry_keys))
+        return final_errors | delete_concurrently(delete_one, sorted(retry_keys))
 
-    def _ask(self, keys: Sequence[str]) -> ET.Element:
+    def _send_bulk_delete(self, keys: Sequence[str]) -> ET.Element:
         objects = "".join(f"<Object><Key>{escape(key)}</Key></Object>" for key in keys)
-        body = f'<Delete xmlns="{NAMESPACE}"><Quiet>true</Quiet>{objects}</Delete>'.encode()
+        body = f'<Delete xmlns="{XML_NAMESPACE}"><Quiet>true</Quiet>{objects}</Delete>'.encode()
         digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
         headers = {"content-md5": digest, "content-type": "application/xml"}
         timeout = self._target.request_timeout_seconds
-        return self._requests.ask(
+        return self._requests.request_xml(
             "delete from", "POST", "", {"delete": ""}, timeout=timeout, body=body, headers=headers
         )
 
-    def _refused(self, answer: ET.Element, keys: Sequence[str]) -> dict[str, StorageError]:
+    def _parse_errors(self, result: ET.Element, keys: Sequence[str]) -> dict[str, StorageError]:
         """Return the errors in a DeleteObjects response, by key. An invalid response fails all keys."""
-        if answer.tag != "DeleteResult":
+        if result.tag != "DeleteResult":
             error = StorageError(
-                self._translator.named("delete from"), "the response has an unexpected format"
+                self._translator.format_action("delete from"), "the response has an unexpected format"
             )
             return dict.fromkeys(keys, error)
         errors: dict[str, StorageError] = {}
-        for element in answer.iter("Error"):
+        for element in result.iter("Error"):
             fields = {part.tag: part.text or "" for part in element}
-            if fields.get("Code") in _GONE:
+            if fields.get("Code") in _NOT_FOUND_CODES:
                 continue
             key = fields.get("Key", "")
             text = f"<Code>{fields.get('Code', '')}</Code>{fields.get('Message', '')}"
-            row = find_row(STORE.codes, fields.get("Code", ""), text)
-            errors[key] = self._translator.answered(row.status if row else 0, text, "delete", key)
+            row = find_row(STORE_ERRORS.codes, fields.get("Code", ""), text)
+            errors[key] = self._translator.response_error(row.status if row else 0, text, "delete", key)
         if not errors.keys() <= set(keys):
             error = StorageError(
-                self._translator.named("delete from"), "the response lists objects that were not requested"
+                self._translator.format_action("delete from"),
+                "the response lists objects that were not requested",
             )
             return dict.fromkeys(keys, error)
         return errors

@@ -16,25 +16,25 @@ from urllib.parse import urlsplit, urlunsplit
 
 import msgspec
 
-from bao_backup.adapters.storage.http.connection import ENDPOINT, split_endpoint
+from bao_backup.adapters.storage.http.connection import ENDPOINT_FIELD, split_endpoint
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.plain_http import is_exposed
+from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.core.values import prepare_for_threads
 
-STS_ENDPOINT = "spec.backup.target.s3.stsEndpoint"
+STS_ENDPOINT_FIELD = "spec.backup.target.s3.stsEndpoint"
 #: The credential service of an ECS task (Amazon ECS Developer Guide, "Task IAM role").
-TASK_SERVICE = "http://169.254.170.2"
+ECS_CREDENTIALS_URL = "http://169.254.170.2"
 #: Addresses besides loopback to which plain HTTP is allowed: those of ECS and of EKS Pod Identity
 #: (AWS SDKs and Tools Reference Guide, "Container credential provider").
-OF_CONTAINERS = ("169.254.170.2", "169.254.170.23", "fd00:ec2::23")
+CONTAINER_SERVICE_HOSTS = ("169.254.170.2", "169.254.170.23", "fd00:ec2::23")
 #: The metadata service of an EC2 instance (Amazon EC2 User Guide, "Instance metadata").
-INSTANCE_SERVICE = "http://169.254.169.254"
-INSTANCE_SERVICE_IPV6 = "http://[fd00:ec2::254]"
+INSTANCE_METADATA_URL = "http://169.254.169.254"
+INSTANCE_METADATA_URL_IPV6 = "http://[fd00:ec2::254]"
 
 #: An endpoint variant's name in botocore's rules -> the variable that enables it.
-VARIANTS = {"UseFIPS": "AWS_USE_FIPS_ENDPOINT", "UseDualStack": "AWS_USE_DUALSTACK_ENDPOINT"}
-_REGION = re.compile(r"[A-Za-z0-9-]{1,64}")
+VARIANT_VARIABLES = {"UseFIPS": "AWS_USE_FIPS_ENDPOINT", "UseDualStack": "AWS_USE_DUALSTACK_ENDPOINT"}
+_REGION_PATTERN = re.compile(r"[A-Za-z0-9-]{1,64}")
 
 
 class TokenService(NamedTuple):
@@ -52,13 +52,13 @@ def bucket_url(endpoint: str, bucket: str, *, path_style: bool) -> tuple[str, bo
     """
     parts = split_endpoint(endpoint)
     host = parts.hostname or ""
-    if path_style or "." in bucket or _is_address(host) or host == "localhost":
+    if path_style or "." in bucket or _is_ip_address(host) or host == "localhost":
         return endpoint.rstrip("/"), False
     url = parts._replace(netloc=f"{bucket}.{parts.netloc}")
     return urlunsplit(url).rstrip("/"), True
 
 
-def token_service(target: Target, region: str, environment: Mapping[str, str]) -> TokenService:
+def choose_token_service(target: Target, region: str, environment: Mapping[str, str]) -> TokenService:
     """Choose the token service: the configured one, the store's own, or Amazon's in the region.
 
     Compatible stores with web identity (MinIO, Ceph) provide it at their own address.
@@ -67,8 +67,8 @@ def token_service(target: Target, region: str, environment: Mapping[str, str]) -
     """
     configured = {
         "AWS_ENDPOINT_URL_STS": environment.get("AWS_ENDPOINT_URL_STS", "").strip(),
-        STS_ENDPOINT: target.s3.sts_endpoint if target.s3 else "",
-        ENDPOINT: "" if _is_amazon(target.endpoint) else target.endpoint,
+        STS_ENDPOINT_FIELD: target.s3.sts_endpoint if target.s3 else "",
+        ENDPOINT_FIELD: "" if _is_amazon_endpoint(target.endpoint) else target.endpoint,
     }
     for name, url in configured.items():
         if not url:
@@ -78,15 +78,16 @@ def token_service(target: Target, region: str, environment: Mapping[str, str]) -
                 f"assume a role with the token service from {name}",
                 "the token service URL must use https",
                 hint=(
-                    f"keys would be sent in clear text; use TLS for the store, or set {STS_ENDPOINT} to an "
+                    "keys would be sent in clear text; "
+                    f"use TLS for the store, or set {STS_ENDPOINT_FIELD} to an "
                     "https URL"
                 ),
             )
-        return TokenService(f"{url.rstrip('/')}/", name == ENDPOINT)
+        return TokenService(f"{url.rstrip('/')}/", name == ENDPOINT_FIELD)
     return TokenService(f"{amazon_url('sts', region, environment)}/", False)
 
 
-def container_service(environment: Mapping[str, str]) -> str:
+def container_credentials_url(environment: Mapping[str, str]) -> str:
     """Return the URL of the container credential service (ECS or EKS Pod Identity), or "".
 
     Raises ConfigurationError for a URL to which the container's token must not be sent.
@@ -98,7 +99,7 @@ def container_service(environment: Mapping[str, str]) -> str:
                 "read AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
                 "the value must be a path that starts with a slash",
             )
-        return TASK_SERVICE + relative
+        return ECS_CREDENTIALS_URL + relative
     variable = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
     url = environment.get(variable, "").strip()
     if not url:
@@ -111,7 +112,7 @@ def container_service(environment: Mapping[str, str]) -> str:
         parts = urlsplit("")
         host = ""
     is_usable = host and not parts.username and parts.scheme in ("http", "https")
-    if not is_usable or (is_exposed(url) and host not in OF_CONTAINERS):
+    if not is_usable or (is_remote_plain_http(url) and host not in CONTAINER_SERVICE_HOSTS):
         raise ConfigurationError(
             f"read {variable}",
             "the value is neither an https URL nor a local address",
@@ -120,7 +121,7 @@ def container_service(environment: Mapping[str, str]) -> str:
     return url
 
 
-def instance_service(environment: Mapping[str, str]) -> str:
+def instance_metadata_url(environment: Mapping[str, str]) -> str:
     """Return the URL of the instance metadata service, or "" if the environment disables it.
 
     Raises ConfigurationError if the environment has an invalid URL for it.
@@ -134,14 +135,14 @@ def instance_service(environment: Mapping[str, str]) -> str:
         return url.rstrip("/")
     mode = environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "").strip().lower()
     legacy_ipv6 = not mode and environment.get("AWS_IMDS_USE_IPV6", "").strip().lower() == "true"
-    return INSTANCE_SERVICE_IPV6 if mode == "ipv6" or legacy_ipv6 else INSTANCE_SERVICE
+    return INSTANCE_METADATA_URL_IPV6 if mode == "ipv6" or legacy_ipv6 else INSTANCE_METADATA_URL
 
 
-def _is_amazon(endpoint: str) -> bool:
-    return bool(endpoint) and is_amazon(split_endpoint(endpoint).hostname or "")
+def _is_amazon_endpoint(endpoint: str) -> bool:
+    return bool(endpoint) and is_amazon_host(split_endpoint(endpoint).hostname or "")
 
 
-def _is_address(host: str) -> bool:
+def _is_ip_address(host: str) -> bool:
     try:
         ip_address(host)
     except ValueError:
@@ -173,12 +174,14 @@ def amazon_url(service: str, region: str, environment: Mapping[str, str]) -> str
     Raises ConfigurationError if the region name is invalid, or the region does not have the FIPS or
     dual-stack endpoint that `environment` selects.
     """
-    standard_url = f"https://{service}.{region}.{_domain(region)}"
-    variants = {key: environment.get(name, "").strip().lower() == "true" for key, name in VARIANTS.items()}
-    return resolve(service, region, variants) if any(variants.values()) else standard_url
+    standard_url = f"https://{service}.{region}.{_dns_suffix(region)}"
+    variants = {
+        key: environment.get(name, "").strip().lower() == "true" for key, name in VARIANT_VARIABLES.items()
+    }
+    return resolve_with_botocore(service, region, variants) if any(variants.values()) else standard_url
 
 
-def resolve(service: str, region: str, variants: Mapping[str, bool]) -> str:
+def resolve_with_botocore(service: str, region: str, variants: Mapping[str, bool]) -> str:
     """Resolve a URL with botocore's endpoint rules. Raises ConfigurationError.
 
     `variants` has the keys of `VARIANT_VARIABLES`.
@@ -194,36 +197,36 @@ def resolve(service: str, region: str, variants: Mapping[str, bool]) -> str:
     try:
         return str(rules.resolve_endpoint(Region=region, **variants).url)
     except EndpointResolutionError as error:
-        names = " and ".join(VARIANTS[key] for key, enabled in variants.items() if enabled)
+        names = " and ".join(VARIANT_VARIABLES[key] for key, enabled in variants.items() if enabled)
         doing = f"resolve the {service} endpoint in {region}"
         raise ConfigurationError(
             doing, str(error), hint=f"unset {names}, or set the endpoint explicitly"
         ) from error
 
 
-def is_amazon(host: str) -> bool:
+def is_amazon_host(host: str) -> bool:
     """Return whether a host belongs to AWS, in any partition."""
-    domains = (partition.outputs for partition in _partitions())
+    domains = (partition.outputs for partition in _load_partitions())
     return any(
         host.endswith((f".{domain.dns_suffix}", f".{domain.dual_stack_dns_suffix}")) for domain in domains
     )
 
 
-def _domain(region: str) -> str:
+def _dns_suffix(region: str) -> str:
     """Return the DNS suffix of a region's partition, defaulting to the standard partition."""
-    if not _REGION.fullmatch(region):  # it becomes a part of a host name
+    if not _REGION_PATTERN.fullmatch(region):  # it becomes a part of a host name
         doing = "read the bucket's region"
         raise ConfigurationError(
             doing, "the value is not a valid region name", hint='use a name such as "eu-central-1"'
         )
-    matches = [partition for partition in _partitions() if re.match(partition.region_regex, region)]
+    matches = [partition for partition in _load_partitions() if re.match(partition.region_regex, region)]
     if not matches:
-        matches = [partition for partition in _partitions() if partition.id == "aws"]
+        matches = [partition for partition in _load_partitions() if partition.id == "aws"]
     return matches[0].outputs.dns_suffix
 
 
 @cache
-def _partitions() -> tuple[_Partition, ...]:
+def _load_partitions() -> tuple[_Partition, ...]:
     """Read botocore's table without importing botocore, which would slow the start of every run."""
     package = find_spec("botocore")
     if package is None or package.origin is None:

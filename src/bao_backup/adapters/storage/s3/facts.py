@@ -8,88 +8,105 @@ from __future__ import annotations
 
 from xml.etree import ElementTree as ET
 
-from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.http.request import HttpAnswer
+from bao_backup.adapters.storage.http.request import HttpResponse
 from bao_backup.adapters.storage.s3.requests import S3Requests
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageRegionError
-from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG, ExpiryRule, SparedPins, StoreFacts, UnknownFact
+from bao_backup.core.storage.facts import (
+    EXPIRY_TAG,
+    EXPIRY_TAG_EXPIRES,
+    ExpiryRule,
+    SparedPins,
+    StoreFacts,
+    UnknownFact,
+)
 from bao_backup.core.storage.providers.s3 import S3
 
 #: The codes for a bucket without such a configuration.
-_NOTHING = (
+_NOT_CONFIGURED_CODES = (
     "ObjectLockConfigurationNotFoundError",
     "NoSuchLifecycleConfiguration",
     "ServerSideEncryptionConfigurationNotFoundError",
 )
 #: Status codes of stores that do not support such a request.
-_UNKNOWN = (405, 501)
+_UNSUPPORTED_STATUSES = (405, 501)
 #: Other statuses that such stores return, with the error type that results when the error code is unknown.
-_NO_ANSWER = {400: StorageError, 404: StorageRegionError}
+_UNSUPPORTED_ERROR_BY_STATUS = {400: StorageError, 404: StorageRegionError}
 _VERB = "inspect"
-_AGED = ("Expiration", "Transition")
-_ABANDONED = "AbortIncompleteMultipartUpload"
+_EXPIRY_ACTIONS = ("Expiration", "Transition")
+_ABORT_UPLOAD_ACTION = "AbortIncompleteMultipartUpload"
 
 
 class BucketFacts:
     """Reads the facts of one bucket."""
 
-    def __init__(self, requests: S3Requests, target: Target, translator: Translator) -> None:
+    def __init__(self, requests: S3Requests, target: Target, translator: ErrorTranslator) -> None:
         self._requests = requests
         self._target = target
         self._translator = translator
 
-    def ask(self) -> StoreFacts:
+    def fetch(self) -> StoreFacts:
         """Fetch all facts. Denied or unsupported ones are unknown; other failures raise StorageError."""
-        versioning = self._about("versioning")
-        lock = self._about("object-lock")
-        lifecycle = self._about("lifecycle")
-        encryption = self._about("encryption")
+        versioning = self._fetch_config("versioning")
+        lock = self._fetch_config("object-lock")
+        lifecycle = self._fetch_config("lifecycle")
+        encryption = self._fetch_config("encryption")
         return StoreFacts(
-            versioning=versioning if isinstance(versioning, UnknownFact) else _enabled(versioning, "Status"),
-            lock=lock if isinstance(lock, UnknownFact) else _enabled(lock, "ObjectLockEnabled"),
-            lock_default="" if isinstance(lock, UnknownFact) else _default_lock(lock),
-            lifecycle=lifecycle if isinstance(lifecycle, UnknownFact) else _rules(lifecycle, *_AGED),
-            abandoned=lifecycle if isinstance(lifecycle, UnknownFact) else _rules(lifecycle, _ABANDONED),
-            encryption=encryption if isinstance(encryption, UnknownFact) else _encryption(encryption),
+            versioning=versioning
+            if isinstance(versioning, UnknownFact)
+            else _is_enabled(versioning, "Status"),
+            lock=lock if isinstance(lock, UnknownFact) else _is_enabled(lock, "ObjectLockEnabled"),
+            lock_default="" if isinstance(lock, UnknownFact) else _format_default_lock(lock),
+            lifecycle=lifecycle
+            if isinstance(lifecycle, UnknownFact)
+            else _parse_rules(lifecycle, *_EXPIRY_ACTIONS),
+            abandoned=lifecycle
+            if isinstance(lifecycle, UnknownFact)
+            else _parse_rules(lifecycle, _ABORT_UPLOAD_ACTION),
+            encryption=encryption if isinstance(encryption, UnknownFact) else _format_encryption(encryption),
         )
 
-    def _about(self, what: str) -> ET.Element | UnknownFact:
+    def _fetch_config(self, subresource: str) -> ET.Element | UnknownFact:
         """Fetch one subresource of the bucket's configuration. Return an empty element if it is not set."""
-        response = call_with_retries(lambda: self._send(what), self._target)
+        response = call_with_retries(lambda: self._send(subresource), self._target)
         if response.status < 300:
-            return self._requests.parsed(response, _VERB, "")
-        if any(f"<Code>{code}</Code>" in response.text for code in _NOTHING):
+            return self._requests.parse_response(response, _VERB, "")
+        if any(f"<Code>{code}</Code>" in response.text for code in _NOT_CONFIGURED_CODES):
             return ET.Element("Nothing")
-        if response.status in _UNKNOWN:
+        if response.status in _UNSUPPORTED_STATUSES:
             return UnknownFact.NOT_OFFERED
-        error = self._error(response)
+        error = self._to_error(response)
         if isinstance(error, StorageDeniedError):
             return UnknownFact.NOT_PERMITTED
-        if _NO_ANSWER.get(response.status) is type(error):
+        if _UNSUPPORTED_ERROR_BY_STATUS.get(response.status) is type(error):
             return UnknownFact.NOT_OFFERED  # backups work without this request
         raise error
 
-    def _send(self, what: str) -> HttpAnswer:
+    def _send(self, subresource: str) -> HttpResponse:
         """Request a subresource. Raise only transient errors, so that the caller retries them."""
         response = self._requests.send(
-            _VERB, "GET", "", {what: ""}, timeout=self._target.request_timeout_seconds
+            _VERB, "GET", "", {subresource: ""}, timeout=self._target.request_timeout_seconds
         )
-        if response.status >= 300 and response.status not in _UNKNOWN and self._error(response).transient:
-            raise self._error(response)
+        if (
+            response.status >= 300
+            and response.status not in _UNSUPPORTED_STATUSES
+            and self._to_error(response).transient
+        ):
+            raise self._to_error(response)
         return response
 
-    def _error(self, answer: HttpAnswer) -> StorageError:
-        return self._translator.answered(answer.status, answer.text, _VERB, "", answer.headers)
+    def _to_error(self, response: HttpResponse) -> StorageError:
+        return self._translator.response_error(response.status, response.text, _VERB, "", response.headers)
 
 
-def _enabled(found: ET.Element, name: str) -> bool:
-    return found.findtext(name) == "Enabled"
+def _is_enabled(config: ET.Element, name: str) -> bool:
+    return config.findtext(name) == "Enabled"
 
 
-def _default_lock(found: ET.Element) -> str:
-    rule = found.find("Rule/DefaultRetention")
+def _format_default_lock(config: ET.Element) -> str:
+    rule = config.find("Rule/DefaultRetention")
     if rule is None:
         return ""
     days = rule.findtext("Days")
@@ -98,10 +115,10 @@ def _default_lock(found: ET.Element) -> str:
     return f"{rule.findtext('Mode', '')} for {period}".strip()
 
 
-def _rules(found: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]:
+def _parse_rules(lifecycle: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]:
     """Parse the given actions of all enabled rules. A transition counts only if it is to an archive class."""
     rules: list[ExpiryRule] = []
-    for rule in found.iter("Rule"):
+    for rule in lifecycle.iter("Rule"):
         if rule.findtext("Status") != "Enabled":
             continue
         prefixes = (rule.findtext(path) for path in ("Filter/And/Prefix", "Filter/Prefix", "Prefix"))
@@ -121,14 +138,16 @@ def _rules(found: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]:
                         conditional=bool(conditions),
                         date=date,
                         archive=storage_class,
-                        spares=SparedPins.ALL if (EXPIRY_TAG, EXPIRES) in tags else SparedPins.NONE,
+                        spares=SparedPins.ALL
+                        if (EXPIRY_TAG, EXPIRY_TAG_EXPIRES) in tags
+                        else SparedPins.NONE,
                     )
                 )
     return tuple(rules)
 
 
-def _encryption(found: ET.Element) -> str:
-    default = found.find("Rule/ApplyServerSideEncryptionByDefault")
+def _format_encryption(config: ET.Element) -> str:
+    default = config.find("Rule/ApplyServerSideEncryptionByDefault")
     if default is None:
         return ""
     key = default.findtext("KMSMasterKeyID")

@@ -13,24 +13,28 @@ from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 
-from bao_backup.adapters.storage.credentials.user_login import has_file, home_file, is_allowed
+from bao_backup.adapters.storage.credentials.user_login import (
+    home_file,
+    is_user_login_allowed,
+    login_file_exists,
+)
 from bao_backup.adapters.storage.s3.endpoints import (
     TokenService,
-    container_service,
-    instance_service,
-    token_service,
+    choose_token_service,
+    container_credentials_url,
+    instance_metadata_url,
 )
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import find_credentials
 
-REMEDY = (
+NO_CREDENTIALS_HINT = (
     "set accessKeyId and secretAccessKey (or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), set roleArn "
     "with a token file, or give the pod or machine an IAM role"
 )
-VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
+CREDENTIAL_VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 #: Prefixes of common profile settings that are unrelated to logging in.
-_PREFERENCES = ("region", "output", "cli_", "s3", "retry_mode", "max_attempts")
+_PREFERENCE_PREFIXES = ("region", "output", "cli_", "s3", "retry_mode", "max_attempts")
 
 
 class Keys(NamedTuple):
@@ -41,7 +45,7 @@ class Keys(NamedTuple):
     token: str | None
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages. Only the key's end is shown, since others may read the logs."""
         return f"the access key ending in {self.key[-4:]}"
 
@@ -67,7 +71,7 @@ class WebIdentity(NamedTuple):
     session: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages."""
         return f"the role {self.role} via web identity"
 
@@ -81,7 +85,7 @@ class ContainerIdentity(NamedTuple):
     token: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages."""
         return "the container's identity"
 
@@ -92,7 +96,7 @@ class InstanceIdentity(NamedTuple):
     url: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages."""
         return "the machine's role"
 
@@ -106,7 +110,7 @@ class Profile(NamedTuple):
     region: str
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """The identity's name in messages."""
         as_role = f", as the role {self.role}" if self.role else ""
         return f"the AWS profile {self.name or 'default'}{as_role}"
@@ -133,8 +137,8 @@ def choose_identity(
 
     Raises ConfigurationError if credentials are missing, incomplete or contradictory.
     """
-    key_variables = {name: environment[name] for name in VARIABLES if name in environment}
-    keys = _keys(credentials, doing) or _keys(find_credentials(key_variables), doing)
+    key_variables = {name: environment[name] for name in CREDENTIAL_VARIABLES if name in environment}
+    keys = _find_static_keys(credentials, doing) or _find_static_keys(find_credentials(key_variables), doing)
     if keys and target.role_arn:
         raise ConfigurationError(
             doing,
@@ -143,18 +147,18 @@ def choose_identity(
         )
     return (
         keys
-        or _web_identity(target, credentials, region, environment, doing)
-        or _profile(target, region, environment)
-        or _ambient(environment, doing)
+        or _find_web_identity(target, credentials, region, environment, doing)
+        or _find_profile(target, region, environment)
+        or _ambient_identity(environment, doing)
     )
 
 
-def is_store(identity: Identity) -> bool:
+def is_issued_by_store(identity: Identity) -> bool:
     """Return whether the store itself issues this identity's keys."""
     return isinstance(identity, WebIdentity) and identity.service.is_store
 
 
-def _keys(credentials: Mapping[str, str], doing: str) -> Keys | None:
+def _find_static_keys(credentials: Mapping[str, str], doing: str) -> Keys | None:
     key = credentials.get("accessKeyId")
     secret = credentials.get("secretAccessKey")
     if bool(key) != bool(secret):
@@ -162,7 +166,7 @@ def _keys(credentials: Mapping[str, str], doing: str) -> Keys | None:
     return Keys(key, secret, credentials.get("sessionToken")) if key and secret else None
 
 
-def _web_identity(
+def _find_web_identity(
     target: Target, credentials: Mapping[str, str], region: str, environment: Mapping[str, str], doing: str
 ) -> WebIdentity | None:
     """Return the web identity from the target or from the variables that EKS sets in a pod, if any."""
@@ -181,33 +185,33 @@ def _web_identity(
             hint="set AWS_WEB_IDENTITY_TOKEN_FILE, or remove roleArn and AWS_ROLE_ARN",
         )
     session = environment.get("AWS_ROLE_SESSION_NAME", "").strip() or "bao-backup"
-    return WebIdentity(role, token_file, token_service(target, region, environment), session)
+    return WebIdentity(role, token_file, choose_token_service(target, region, environment), session)
 
 
 def has_profile(environment: Mapping[str, str]) -> bool:
     """Return whether the user has an AWS profile, and it may be used."""
-    if not is_allowed(environment):
+    if not is_user_login_allowed(environment):
         return False
-    if _named_profile(environment):
+    if _profile_name(environment):
         return True
-    return any(map(has_file, _files(environment)))
+    return any(map(login_file_exists, _profile_files(environment)))
 
 
-def _files(environment: Mapping[str, str]) -> Iterator[Path]:
+def _profile_files(environment: Mapping[str, str]) -> Iterator[Path]:
     for variable, name in (("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")):
         override = environment.get(variable)
         yield Path(os.path.expanduser(override)) if override else home_file(environment, ".aws", name)
 
 
-def _profile(target: Target, region: str, environment: Mapping[str, str]) -> Profile | None:
+def _find_profile(target: Target, region: str, environment: Mapping[str, str]) -> Profile | None:
     """Return the user's profile if it is named, must assume the target's role, or has a default login."""
-    name = _named_profile(environment)
+    name = _profile_name(environment)
     if not has_profile(environment) or not (name or target.role_arn or _has_default_login(environment)):
         return None
     return Profile(name, target.role_arn, region)
 
 
-def _named_profile(environment: Mapping[str, str]) -> str:
+def _profile_name(environment: Mapping[str, str]) -> str:
     return environment.get("AWS_DEFAULT_PROFILE") or environment.get("AWS_PROFILE", "")
 
 
@@ -220,28 +224,28 @@ def _has_default_login(environment: Mapping[str, str]) -> bool:
 
     config = configparser.RawConfigParser()
     try:
-        config.read(_files(environment))
+        config.read(_profile_files(environment))
     except (configparser.Error, UnicodeError):
         return True  # let botocore report the problem
     sections = (config[name] for name in ("default", "profile default") if config.has_section(name))
-    return any(not key.startswith(_PREFERENCES) for section in sections for key in section)
+    return any(not key.startswith(_PREFERENCE_PREFIXES) for section in sections for key in section)
 
 
-def _ambient(environment: Mapping[str, str], doing: str) -> ContainerIdentity | InstanceIdentity:
+def _ambient_identity(environment: Mapping[str, str], doing: str) -> ContainerIdentity | InstanceIdentity:
     """Return the container's identity, or as a last resort the instance's role."""
-    url = container_service(environment)
+    url = container_credentials_url(environment)
     if url:
         return ContainerIdentity(
             url,
             environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "").strip(),
             environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN", "").strip(),
         )
-    url = instance_service(environment)
+    url = instance_metadata_url(environment)
     if not url:
         raise ConfigurationError(
             doing,
             "no credentials were found, and AWS_EC2_METADATA_DISABLED turns off the instance metadata "
             "service",
-            hint=REMEDY,
+            hint=NO_CREDENTIALS_HINT,
         )
     return InstanceIdentity(url)

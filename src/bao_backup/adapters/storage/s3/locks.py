@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from xml.etree import ElementTree as ET
 
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
+from bao_backup.adapters.storage.s3.requests import XML_NAMESPACE, S3Requests
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
@@ -26,16 +26,16 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.storage.objects import Stored
 
-_HINT = (
+_LOCK_HINT = (
     "objectLock requires a bucket created with object lock, and the s3:PutObjectRetention permission; "
     "without objectLock, the bucket's default retention applies"
 )
-_NEEDS = "; retention requires the s3:GetObjectRetention permission"
+_PERMISSION_NOTE = "; retention requires the s3:GetObjectRetention permission"
 #: Match the errors for an object that has no lock or is missing, and for a bucket without object lock.
-_NO_LOCK = re.compile(r"NoSuchObjectLockConfiguration|NoSuchKey")
-_NO_LOCKS = re.compile(r"ObjectLockConfigurationNotFound|missing Object ?Lock")
+_OBJECT_UNLOCKED_PATTERN = re.compile(r"NoSuchObjectLockConfiguration|NoSuchKey")
+_LOCKING_DISABLED_PATTERN = re.compile(r"ObjectLockConfigurationNotFound|missing Object ?Lock")
 #: The key has a delete marker, or the store has no such locks.
-_UNSUPPORTED = (405, 501)
+_UNSUPPORTED_STATUSES = (405, 501)
 
 
 def expects_locks(target: Target) -> bool:
@@ -43,7 +43,7 @@ def expects_locks(target: Target) -> bool:
     return bool(target.object_lock or (target.s3 and target.s3.object_lock))
 
 
-def refuse_locked(doing: str, until: datetime | None) -> None:
+def raise_if_locked(doing: str, until: datetime | None) -> None:
     """Raise ObjectLockedError if `until` is in the future."""
     if until is not None and until > datetime.now(UTC):
         error = ObjectLockedError(doing, f"the object is locked until {until:%Y-%m-%d %H:%M:%S} UTC")
@@ -51,7 +51,7 @@ def refuse_locked(doing: str, until: datetime | None) -> None:
         raise error
 
 
-class Locks:
+class ObjectLocks:
     """Sets and reads the object locks of one bucket, and caches what responses reveal. Thread-safe."""
 
     def __init__(self, requests: S3Requests, target: Target) -> None:
@@ -65,26 +65,26 @@ class Locks:
         #: Only a bucket with versions can lock. None: nothing was written yet.
         self._versioned: bool | None = None
         self._lockable = True
-        self._asked = False
-        self._asking = threading.Lock()
+        self._config_fetched = False
+        self._config_mutex = threading.Lock()
 
     def after_upload(self, stored: Stored, until: datetime) -> datetime | None:
         """Lock a new object, or read its default lock. Return when the lock expires, if that is known."""
         if self._target.object_lock:
-            return self._lock(stored, until)
+            return self._set_retention(stored, until)
         self._versioned = self._versioned or stored.version is not None
         if not self.expected and (not self._versioned or not self._lockable or self.unreadable):
             return None
-        return self._locked_until(stored.key, _retention_query(stored))
+        return self._fetch_lock_expiry(stored.key, _retention_query(stored))
 
-    def _lock(self, stored: Stored, until: datetime) -> datetime:
+    def _set_retention(self, stored: Stored, until: datetime) -> datetime:
         """Lock this object version, and return when the lock expires.
 
         The bucket's default may extend the lock. Raises StorageError unless it lasts at least until `until`.
         """
         query = _retention_query(stored)
         body = (
-            f'<Retention xmlns="{NAMESPACE}">'
+            f'<Retention xmlns="{XML_NAMESPACE}">'
             f"<Mode>{self._mode}</Mode>"
             f"<RetainUntilDate>{until:%Y-%m-%dT%H:%M:%SZ}</RetainUntilDate></Retention>"
         ).encode()
@@ -92,7 +92,7 @@ class Locks:
         headers = {"content-md5": digest, "content-type": "application/xml"}
 
         def attempt() -> None:
-            self._requests.ask(
+            self._requests.request_xml(
                 "lock",
                 "PUT",
                 stored.key,
@@ -105,88 +105,88 @@ class Locks:
         try:
             call_with_retries(attempt, self._target)
         except StorageError as error:
-            existing_expiry = self._locked_until(stored.key, query)
+            existing_expiry = self._fetch_lock_expiry(stored.key, query)
             if existing_expiry is not None and existing_expiry >= until:
                 return existing_expiry  # the bucket's default lock is longer, and cannot be shortened
-            raise type(error)(error.doing, error.why, hint=_HINT, details=error.details) from error
+            raise type(error)(error.doing, error.why, hint=_LOCK_HINT, details=error.details) from error
         return until
 
-    def check_free(self, key: str) -> None:
+    def check_unlocked(self, key: str) -> None:
         """Raise StorageError if an object is locked or held, or its lock is unknown in a locking bucket.
 
         S3 accepts the deletion of a locked object, and hides the object behind a delete marker.
         """
-        if not self.may_lock(key):
+        if not self.may_be_locked(key):
             return
-        doing = self._requests.named("delete", key)
+        doing = self._requests.format_action("delete", key)
         try:
-            until = _end_of(self._read(key, {"retention": ""}))
+            until = _parse_retain_until(self._fetch_setting(key, {"retention": ""}))
         except ValueError as error:
             raise StorageError(
                 doing,
                 "the object is kept because its lock status is unknown: the retain-until date is invalid",
             ) from error
         except StorageError as error:
-            if not self.expected and not _may_pass(error):
+            if not self.expected and not _may_be_temporary(error):
                 return  # no locks are expected, and none can be read; `bao-backup check` warns about this
             denied = isinstance(error, StorageDeniedError)
             # the receipt records when the target's lock expires
             if not (denied and self._target.object_lock):
                 why = (
                     "the object is kept because its lock status is unknown: "
-                    f"{error.why}{_NEEDS if denied else ''}"
+                    f"{error.why}{_PERMISSION_NOTE if denied else ''}"
                 )
                 hint = "run bao-backup policy store to see all required permissions" if denied else error.hint
                 raise type(error)(doing, why, hint=hint, details=error.details) from error
             until = None
-        refuse_locked(doing, until)
+        raise_if_locked(doing, until)
         # No run sets a legal hold, so retention must work without permission to read one.
         try:
-            hold = self._read(key, {"legal-hold": ""}) if self.may_lock(key) else None
+            hold = self._fetch_setting(key, {"legal-hold": ""}) if self.may_be_locked(key) else None
         except StorageError as error:
-            if isinstance(error, StorageDeniedError) or not (self.expected or _may_pass(error)):
+            if isinstance(error, StorageDeniedError) or not (self.expected or _may_be_temporary(error)):
                 return
             raise
         if hold is not None and hold.findtext("Status") == "ON":
             raise ObjectLockedError(doing, "the object is under a legal hold")
 
-    def may_lock(self, key: str) -> bool:
+    def may_be_locked(self, key: str) -> bool:
         """Return whether objects may have locks worth reading. Raises StorageError.
 
         The bucket's configuration is fetched at most once. `key` is only used in errors.
         """
-        with self._asking:
-            if not (self.expected or self._versioned is False or self._asked):
-                self._ask_bucket(key)
-                self._asked = True
+        with self._config_mutex:
+            if not (self.expected or self._versioned is False or self._config_fetched):
+                self._fetch_bucket_config(key)
+                self._config_fetched = True
         return self.expected or (self._versioned is not False and self._lockable and not self.unreadable)
 
-    def _ask_bucket(self, key: str) -> None:
+    def _fetch_bucket_config(self, key: str) -> None:
         """Fetch whether the bucket has object lock enabled, and whether it locks by default."""
         try:
-            config = self._read("", {"object-lock": ""})
+            config = self._fetch_setting("", {"object-lock": ""})
         except StorageDeniedError:
             return  # the locks of the objects may still be readable
         except StorageError as error:
-            if error.doing != self._requests.named("inspect", ""):
+            if error.doing != self._requests.format_action("inspect", ""):
                 raise  # the login failed before the request
-            if _may_pass(error):
-                doing = self._requests.named("delete", key)
+            if _may_be_temporary(error):
+                doing = self._requests.format_action("delete", key)
                 raise type(error)(doing, error.why, hint=error.hint, details=error.details) from error
             config = ET.Element("Nothing")  # the store does not support the request
         self._lockable = config.findtext("ObjectLockEnabled") == "Enabled"
         self.expected |= config.find("Rule/DefaultRetention") is not None
 
-    def _locked_until(self, key: str, query: dict[str, str]) -> datetime | None:
+    def _fetch_lock_expiry(self, key: str, query: dict[str, str]) -> datetime | None:
         """Return when an object's lock expires. None if it is absent, unreadable, or in a weaker mode."""
         try:
-            retention = self._read(key, query)
+            retention = self._fetch_setting(key, query)
             is_weaker = self._mode == "COMPLIANCE" and retention.findtext("Mode") != "COMPLIANCE"
-            return None if is_weaker else _end_of(retention)
+            return None if is_weaker else _parse_retain_until(retention)
         except (StorageError, ValueError):
             return None
 
-    def _read(self, key: str, query: dict[str, str]) -> ET.Element:
+    def _fetch_setting(self, key: str, query: dict[str, str]) -> ET.Element:
         """Fetch a retention, a legal hold or the bucket's lock configuration, and update the cached state.
 
         Returns an empty element if there is none. Raises StorageError.
@@ -195,12 +195,14 @@ class Locks:
         def attempt() -> ET.Element:
             timeout = self._target.request_timeout_seconds
             response = self._requests.send("inspect", "GET", key, query, timeout=timeout)
-            if response.status >= 300 and _NO_LOCKS.search(response.text):
+            if response.status >= 300 and _LOCKING_DISABLED_PATTERN.search(response.text):
                 self._lockable = False
                 return ET.Element("Nothing")
-            if response.status in _UNSUPPORTED or (response.status >= 300 and _NO_LOCK.search(response.text)):
+            if response.status in _UNSUPPORTED_STATUSES or (
+                response.status >= 300 and _OBJECT_UNLOCKED_PATTERN.search(response.text)
+            ):
                 return ET.Element("Nothing")
-            return self._requests.parsed(response, "inspect", key)
+            return self._requests.parse_response(response, "inspect", key)
 
         try:
             setting = call_with_retries(attempt, self._target)
@@ -218,12 +220,12 @@ def _retention_query(stored: Stored) -> dict[str, str]:
     return query
 
 
-def _may_pass(error: StorageError) -> bool:
+def _may_be_temporary(error: StorageError) -> bool:
     """Return whether an error may be temporary, so that the delete that follows could still succeed."""
     return error.transient or isinstance(error, StorageLoginError)
 
 
-def _end_of(retention: ET.Element) -> datetime | None:
+def _parse_retain_until(retention: ET.Element) -> datetime | None:
     """Return a retention's RetainUntilDate, or None. Raises ValueError."""
     text = retention.findtext("RetainUntilDate")
     return bounded_time(datetime.fromisoformat(text)) if text else None

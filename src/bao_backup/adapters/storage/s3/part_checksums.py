@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource
 from bao_backup.adapters.storage.s3.requests import S3Requests
-from bao_backup.adapters.storage.s3.signature import PAYLOAD, UNSIGNED
+from bao_backup.adapters.storage.s3.signature import PAYLOAD_HASH_HEADER, UNSIGNED_PAYLOAD
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.settings import MIB
 
@@ -22,21 +22,21 @@ if TYPE_CHECKING:
     from obstore.store import ObjectStore, S3Config
 
 #: Smaller objects are hashed in less time than the probe takes. This much is read ahead to find the size.
-LARGE = 8 * MIB
+PROBE_THRESHOLD_BYTES = 8 * MIB
 #: The `Server` headers of stores that are known to complete an upload with such parts.
-SERVERS = frozenset({"AmazonS3", "MinIO", "VERSITYGW"})
+SUPPORTED_SERVERS = frozenset({"AmazonS3", "MinIO", "VERSITYGW"})
 #: Seconds for each request of the probe.
-TIMEOUT = 30.0
+PROBE_TIMEOUT = 30.0
 
-_CHEAP: S3Config = {"checksum_algorithm": "CRC64NVME", "unsigned_payload": True}
+_CRC64_CONFIG: S3Config = {"checksum_algorithm": "CRC64NVME", "unsigned_payload": True}
 #: The usual check value of a CRC: that of these digits is 0xAE8B14860A799888.
-_RIGHT = b"123456789"
-_CHANGED = b"123456780"
-_PART = {"x-amz-checksum-crc64nvme": "rosUhgp5mIg=", PAYLOAD: UNSIGNED}
-_MISMATCHES = ("<Code>BadDigest</Code>", "<Code>XAmzContentChecksumMismatch</Code>")
+_INTACT_BODY = b"123456789"
+_CORRUPTED_BODY = b"123456780"
+_PART_HEADERS = {"x-amz-checksum-crc64nvme": "rosUhgp5mIg=", PAYLOAD_HASH_HEADER: UNSIGNED_PAYLOAD}
+_MISMATCH_CODES = ("<Code>BadDigest</Code>", "<Code>XAmzContentChecksumMismatch</Code>")
 
 
-def cheaper_client(
+def choose_crc64_client(
     requests: S3Requests,
     config: S3Config,
     connect: Callable[[S3Config], ObjectStore],
@@ -47,9 +47,9 @@ def cheaper_client(
 
     Only for verified TLS: a CRC detects accidents, not attacks. Raises the errors of `source`.
     """
-    if config.get("checksum_algorithm") == "SHA256" or not source.exceeds(LARGE):
+    if config.get("checksum_algorithm") == "SHA256" or not source.exceeds(PROBE_THRESHOLD_BYTES):
         return None
-    return connect(config | _CHEAP) if verifies_crc(requests, key) else None
+    return connect(config | _CRC64_CONFIG) if verifies_crc(requests, key) else None
 
 
 def verifies_crc(requests: S3Requests, key: str) -> bool:
@@ -58,21 +58,25 @@ def verifies_crc(requests: S3Requests, key: str) -> bool:
     The upload is never completed, so nothing appears at `key`. Any failure returns False, and is left for the
     real upload to report.
     """
-    send = partial(requests.send, "upload", key=key, timeout=TIMEOUT)
+    send = partial(requests.send, "upload", key=key, timeout=PROBE_TIMEOUT)
     with suppress(StorageError):
-        if send("HEAD", query={}).headers.get("server") not in SERVERS:
+        if send("HEAD", query={}).headers.get("server") not in SUPPORTED_SERVERS:
             return False
         create_response = send(
             "POST", query={"uploads": ""}, headers={"x-amz-checksum-algorithm": "CRC64NVME"}
         )
-        upload_query = {"uploadId": requests.parsed(create_response, "upload", key).findtext("UploadId", "")}
+        upload_query = {
+            "uploadId": requests.parse_response(create_response, "upload", key).findtext("UploadId", "")
+        }
         if not upload_query["uploadId"]:
             return False  # without it, the requests below would write and delete the object
-        send_part = partial(send, "PUT", query={**upload_query, "partNumber": "1"}, headers=_PART)
+        send_part = partial(send, "PUT", query={**upload_query, "partNumber": "1"}, headers=_PART_HEADERS)
         try:
-            intact_response = send_part(body=_RIGHT)
-            corrupted_response = send_part(body=_CHANGED)
+            intact_response = send_part(body=_INTACT_BODY)
+            corrupted_response = send_part(body=_CORRUPTED_BODY)
         finally:
             send("DELETE", query=upload_query)  # if that fails, a later sweep aborts it
-        return intact_response.status == 200 and any(code in corrupted_response.text for code in _MISMATCHES)
+        return intact_response.status == 200 and any(
+            code in corrupted_response.text for code in _MISMATCH_CODES
+        )
     return False

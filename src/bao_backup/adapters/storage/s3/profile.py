@@ -12,11 +12,11 @@ from botocore.configprovider import ConfiguredEndpointProvider
 from botocore.exceptions import BotoCoreError, ClientError, MissingDependencyException
 from botocore.session import Session
 
-from bao_backup.adapters.storage.s3.identity import REMEDY, IssuedKeys, Keys, Profile
+from bao_backup.adapters.storage.s3.identity import NO_CREDENTIALS_HINT, IssuedKeys, Keys, Profile
 from bao_backup.core.errors.storage import StorageLoginError
 
 #: Keys from botocore stay valid for at least this long, because it renews them itself.
-LIFE = timedelta(minutes=10)
+MIN_KEY_LIFETIME = timedelta(minutes=10)
 
 
 class ProfileSettings(NamedTuple):
@@ -30,7 +30,7 @@ class ProfileSettings(NamedTuple):
 
 def read_profile(doing: str) -> ProfileSettings:
     """Read the profile's S3 settings. Raises StorageLoginError."""
-    with _reading(doing) as session:
+    with _profile_session(doing) as session:
         get_setting = session.get_config_variable
         s3_settings = get_setting("s3") or {}
         endpoint = None
@@ -50,16 +50,16 @@ def read_profile(doing: str) -> ProfileSettings:
 
 def read_region(doing: str) -> str:
     """Return the profile's region, or "" if it has none. Raises StorageLoginError."""
-    with _reading(doing) as session:
+    with _profile_session(doing) as session:
         return str(session.get_config_variable("region") or "")
 
 
-def fetch_profile(identity: Profile, doing: str, send: Callable[..., object]) -> IssuedKeys:
+def fetch_profile_keys(identity: Profile, doing: str, send: Callable[..., object]) -> IssuedKeys:
     """Fetch the profile's keys, assuming `identity.role` if it is set.
 
     botocore sends its requests through `send`. Raises the errors of `send`, and StorageLoginError.
     """
-    with _reading(doing) as session:
+    with _profile_session(doing) as session:
         session.register("before-send", send)
     try:
         if identity.role:
@@ -82,13 +82,15 @@ def fetch_profile(identity: Profile, doing: str, send: Callable[..., object]) ->
         hint = "log in again: aws login, aws sso login, or aws configure"
         raise StorageLoginError(doing, why, hint=hint) from None
     if frozen is None:
-        hint = f"log in with aws sso login or aws configure, or {REMEDY}"
+        hint = f"log in with aws sso login or aws configure, or {NO_CREDENTIALS_HINT}"
         raise StorageLoginError(doing, "no credentials were found", hint=hint)
-    return IssuedKeys(Keys(frozen.access_key, frozen.secret_key, frozen.token), datetime.now(UTC) + LIFE)
+    return IssuedKeys(
+        Keys(frozen.access_key, frozen.secret_key, frozen.token), datetime.now(UTC) + MIN_KEY_LIFETIME
+    )
 
 
 @contextmanager
-def _reading(doing: str) -> Iterator[Session]:
+def _profile_session(doing: str) -> Iterator[Session]:
     """Yield a botocore session, turning errors in the profile into StorageLoginError."""
     session = Session()
     try:

@@ -8,18 +8,18 @@ from typing import NamedTuple
 from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree as ET
 
-from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask, read_xml
+from bao_backup.adapters.storage.errors.translate import ErrorTranslator
+from bao_backup.adapters.storage.http.request import HttpResponse, parse_xml, send_request
 from bao_backup.adapters.storage.s3.identity import Keys
 from bao_backup.adapters.storage.s3.signature import SignableRequest, sign
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.net.client import Client
 
 #: The XML namespace of requests. Responses are parsed without it.
-NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
-_NO_STORE = "set the target's endpoint to the address of the store's S3 API"
+XML_NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
+_ENDPOINT_HINT = "set the target's endpoint to the address of the store's S3 API"
 #: How long an idle connection is reused. After that, a firewall may have silently dropped it.
-_IDLE = 2.0
+_KEEP_ALIVE_SECONDS = 2.0
 
 
 class Bucket(NamedTuple):
@@ -27,7 +27,7 @@ class Bucket(NamedTuple):
 
     url: str
     region: str
-    context: Callable[[], ssl.SSLContext]
+    tls_context: Callable[[], ssl.SSLContext]
     #: URL of the proxy; empty: the environment's.
     proxy: str = ""
     #: The timeout for connecting, in seconds. 0: the same as for each read and write.
@@ -37,19 +37,19 @@ class Bucket(NamedTuple):
 class S3Requests:
     """Sends signed requests to one bucket. Safe for use by several threads."""
 
-    def __init__(self, bucket: Bucket, keys: Callable[[], Keys], translator: Translator) -> None:
+    def __init__(self, bucket: Bucket, keys: Callable[[], Keys], translator: ErrorTranslator) -> None:
         self._bucket = bucket
         self._keys = keys
         self._translator = translator
         self._client = Client(
-            bucket.context,
+            bucket.tls_context,
             proxy=bucket.proxy,
             connect_timeout=bucket.connect_timeout,
-            keep=_IDLE,
-            repeat=True,
+            keep_alive=_KEEP_ALIVE_SECONDS,
+            retry_stale=True,
         )
 
-    def ask(
+    def request_xml(
         self,
         verb: str,
         method: str,
@@ -74,23 +74,23 @@ class S3Requests:
         Raises StorageError types.
         """
         response = self.send(verb, method, key, query, timeout=timeout, body=body, headers=headers)
-        return self.parsed(response, verb, key)
+        return self.parse_response(response, verb, key)
 
-    def named(self, verb: str, key: str) -> str:
+    def format_action(self, verb: str, key: str) -> str:
         """Format an operation and its object for errors."""
-        return self._translator.named(verb, key)
+        return self._translator.format_action(verb, key)
 
-    def parsed(self, answer: HttpAnswer, verb: str, key: str) -> ET.Element:
+    def parse_response(self, response: HttpResponse, verb: str, key: str) -> ET.Element:
         """Parse an XML response without namespaces.
 
         Raises StorageError for an error status or invalid XML.
         """
-        if answer.status >= 300:
-            raise self._translator.answered(answer.status, answer.text, verb, key, answer.headers)
+        if response.status >= 300:
+            raise self._translator.response_error(response.status, response.text, verb, key, response.headers)
         try:
-            return read_xml(answer.body)
+            return parse_xml(response.body)
         except ValueError as error:
-            raise StorageError(self.named(verb, key), str(error), hint=_NO_STORE) from error
+            raise StorageError(self.format_action(verb, key), str(error), hint=_ENDPOINT_HINT) from error
 
     def send(
         self,
@@ -102,7 +102,7 @@ class S3Requests:
         timeout: float,
         body: bytes = b"",
         headers: Mapping[str, str] | None = None,
-    ) -> HttpAnswer:
+    ) -> HttpResponse:
         """Sign and send one request, and return the response whatever its status.
 
         Raises StorageError if no response arrives.
@@ -114,7 +114,9 @@ class S3Requests:
         signed_headers = sign(
             self._keys(), SignableRequest(method, url, body, headers or {}), self._bucket.region
         )
-        return ask(self._client, self.named(verb, key), method, url, signed_headers, body or None, timeout)
+        return send_request(
+            self._client, self.format_action(verb, key), method, url, signed_headers, body or None, timeout
+        )
 
 
 def _escape(text: str, safe: str = "") -> str:

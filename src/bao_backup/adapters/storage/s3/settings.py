@@ -9,16 +9,16 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.storage.http.connection import checked_authorities, split_endpoint
-from bao_backup.adapters.storage.s3.endpoints import is_amazon
+from bao_backup.adapters.storage.http.connection import split_endpoint, validate_ca_certificates
+from bao_backup.adapters.storage.s3.endpoints import is_amazon_host
 from bao_backup.adapters.storage.s3.identity import Profile, choose_identity, has_profile
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageLoginError
 from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
-from bao_backup.user_input import LIST, read_text
+from bao_backup.user_input import MAX_LIST_BYTES, read_text
 
 
-def with_settings(
+def apply_aws_settings(
     target: Target, credentials: Mapping[str, str], doing: str
 ) -> tuple[Target, Mapping[str, str]]:
     """Return the target and the environment, completed with the settings in AWS's variables and profile.
@@ -45,13 +45,13 @@ def with_settings(
         target = replace(target, endpoint=profile.endpoint)
         # As in AWS's tools: other stores rarely have a host name for each bucket.
         host = urlsplit(profile.endpoint).hostname or ""
-        if profile.addressing_style != "virtual" and not is_amazon(host):
+        if profile.addressing_style != "virtual" and not is_amazon_host(host):
             path_style = True
     target = replace(target, use_path_style=target.use_path_style or path_style)
     return target, {**environment, **profile.variables}
 
 
-def region_of_profile(target: Target, credentials: Mapping[str, str], doing: str) -> str:
+def find_profile_region(target: Target, credentials: Mapping[str, str], doing: str) -> str:
     """Return the region of the user's profile, even if other keys are used, or "" if there is none."""
     # Keys for a custom endpoint are unrelated to a profile that was not selected explicitly.
     has_static_keys = "accessKeyId" in credentials or "AWS_ACCESS_KEY_ID" in os.environ
@@ -68,14 +68,16 @@ def region_of_profile(target: Target, credentials: Mapping[str, str], doing: str
         return ""
 
 
-def authorities_of(credentials: Mapping[str, str], environment: Mapping[str, str]) -> str:
+def load_ca_certificates(credentials: Mapping[str, str], environment: Mapping[str, str]) -> str:
     """Return the private CA certificates in PEM: caCert from the credentials, and AWS_CA_BUNDLE."""
-    ca_cert = checked_authorities(credentials.get("caCert", ""), "read caCert from the storage credentials")
+    ca_cert = validate_ca_certificates(
+        credentials.get("caCert", ""), "read caCert from the storage credentials"
+    )
     bundle_file = environment.get("AWS_CA_BUNDLE", "").strip()
     system_file = ssl.get_default_verify_paths().cafile
     # The system's file is trusted anyway. Reading it twice would be slow.
     if not bundle_file or (system_file and os.path.realpath(bundle_file) == os.path.realpath(system_file)):
         return ca_cert
     doing = f"read the CA bundle {bundle_file} (ca_bundle or AWS_CA_BUNDLE)"
-    bundle = checked_authorities(read_text(bundle_file, doing, limit=LIST) or " ", doing)
+    bundle = validate_ca_certificates(read_text(bundle_file, doing, limit=MAX_LIST_BYTES) or " ", doing)
     return "\n".join(part for part in (ca_cert, bundle) if part)

@@ -16,8 +16,8 @@ from urllib.parse import urlsplit
 from bao_backup.adapters.storage.s3.identity import Keys
 
 #: The header with the body's SHA-256, and the value with which a request leaves its body unsigned.
-PAYLOAD = "x-amz-content-sha256"
-UNSIGNED = "UNSIGNED-PAYLOAD"
+PAYLOAD_HASH_HEADER = "x-amz-content-sha256"
+UNSIGNED_PAYLOAD = "UNSIGNED-PAYLOAD"
 
 
 class SignableRequest(NamedTuple):
@@ -33,18 +33,18 @@ def sign(keys: Keys, request: SignableRequest, region: str, service: str = "s3")
     """Sign a request, and return all of its headers, keyed by lowercase name."""
     request = request._replace(headers={"host": urlsplit(request.url).netloc, **request.headers})
     if service == "s3" and not keys.token:
-        return without_library(keys, request, region, datetime.now(UTC))
-    return by_library(keys, request, region, service)
+        return sign_without_botocore(keys, request, region, datetime.now(UTC))
+    return sign_with_botocore(keys, request, region, service)
 
 
-def by_library(keys: Keys, request: SignableRequest, region: str, service: str) -> dict[str, str]:
+def sign_with_botocore(keys: Keys, request: SignableRequest, region: str, service: str) -> dict[str, str]:
     """Sign a request with botocore, and return its headers."""
     from botocore.auth import S3SigV4Auth, SigV4Auth  # noqa: PLC0415
     from botocore.awsrequest import AWSRequest  # noqa: PLC0415
     from botocore.credentials import ReadOnlyCredentials  # noqa: PLC0415
 
     signed = AWSRequest(request.method, request.url, dict(request.headers), request.body)
-    if request.headers.get(PAYLOAD) == UNSIGNED:
+    if request.headers.get(PAYLOAD_HASH_HEADER) == UNSIGNED_PAYLOAD:
         from botocore.config import Config  # noqa: PLC0415
 
         signed.context["client_config"] = Config(s3={"payload_signing_enabled": False})
@@ -53,12 +53,14 @@ def by_library(keys: Keys, request: SignableRequest, region: str, service: str) 
     return {name.lower(): value for name, value in signed.headers.items()}
 
 
-def without_library(keys: Keys, request: SignableRequest, region: str, moment: datetime) -> dict[str, str]:
+def sign_without_botocore(keys: Keys, request: SignableRequest, region: str, now: datetime) -> dict[str, str]:
     """Sign for S3 with static keys. Source: AWS IAM User Guide, "Create a signed AWS API request"."""
-    timestamp = moment.strftime("%Y%m%dT%H%M%SZ")
+    timestamp = now.strftime("%Y%m%dT%H%M%SZ")
     url = urlsplit(request.url)
-    payload_hash = request.headers.get(PAYLOAD) or hashlib.sha256(request.body).hexdigest()
-    headers = dict(sorted({"x-amz-date": timestamp, PAYLOAD: payload_hash, **request.headers}.items()))
+    payload_hash = request.headers.get(PAYLOAD_HASH_HEADER) or hashlib.sha256(request.body).hexdigest()
+    headers = dict(
+        sorted({"x-amz-date": timestamp, PAYLOAD_HASH_HEADER: payload_hash, **request.headers}.items())
+    )
     signed_headers = ";".join(headers)
     canonical_headers = "".join(f"{name}:{' '.join(value.split())}\n" for name, value in headers.items())
     canonical_request = (

@@ -16,22 +16,27 @@ from xml.etree import ElementTree as ET
 from msgspec.structs import replace
 
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.object_store.pages import ListingPage, list_pages, page_query, read_page
-from bao_backup.adapters.storage.object_store.tiers import retag
-from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
+from bao_backup.adapters.storage.object_store.pages import (
+    ListingPage,
+    list_pages,
+    page_query,
+    parse_listing_page,
+)
+from bao_backup.adapters.storage.object_store.tiers import update_expiry_tag
+from bao_backup.adapters.storage.s3.requests import XML_NAMESPACE, S3Requests
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.providers.s3 import S3
 
-_TIERING = "INTELLIGENT_TIERING"
+_INTELLIGENT_TIERING = "INTELLIGENT_TIERING"
 #: Intelligent-Tiering never archives objects younger than this.
-_TIERING_AFTER = timedelta(days=90)
+_MIN_TIERING_AGE = timedelta(days=90)
 #: How long a thawed object stays readable.
 _THAWED_DAYS = 7
 #: The number of concurrent requests.
-_AT_ONCE = 8
+_PROBE_CONCURRENCY = 8
 _FIRST_BYTE = {"range": "bytes=0-0"}
 
 
@@ -43,9 +48,11 @@ class S3Tiers:
         self._target = target
         self._region = region
 
-    def list(self, beginning: str) -> Iterator[Stored]:
+    def list(self, prefix: str) -> Iterator[Stored]:
         """List objects with their `archived` flag, probing each backup whose state the listing omits."""
-        return list_pages(partial(self._page, beginning), self._requests.named("list", beginning.rstrip("/")))
+        return list_pages(
+            partial(self._fetch_page, prefix), self._requests.format_action("list", prefix.rstrip("/"))
+        )
 
     def thaw_command(self, key: str) -> Sequence[str]:
         """Return the AWS CLI command that thaws an object, or () if it is already thawing."""
@@ -53,7 +60,9 @@ class S3Tiers:
         if 'ongoing-request="true"' in headers.get("x-amz-restore", ""):
             return ()
         # Intelligent-Tiering rejects a number of days, because it restores the object permanently.
-        request = "{}" if headers.get("x-amz-storage-class") == _TIERING else f"Days={_THAWED_DAYS}"
+        request = (
+            "{}" if headers.get("x-amz-storage-class") == _INTELLIGENT_TIERING else f"Days={_THAWED_DAYS}"
+        )
         endpoint = ("--endpoint-url", self._target.endpoint) if self._target.endpoint else ()
         return (
             "aws",
@@ -72,24 +81,24 @@ class S3Tiers:
 
     def exempt(self, key: str, until: datetime | None) -> bool:
         """Implement `Store.exempt` by changing the tag that a lifecycle rule may filter on."""
-        tags = self._ask("inspect", "GET", key, {"tagging": ""})
-        if not retag(tags, until):
+        tags = self._request_with_retries("inspect", "GET", key, {"tagging": ""})
+        if not update_expiry_tag(tags, until):
             return False
-        tags.set("xmlns", NAMESPACE)
+        tags.set("xmlns", XML_NAMESPACE)
         body = ET.tostring(tags)
         digest = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
         headers = {"content-md5": digest, "content-type": "application/xml"}
-        self._ask("tag", "PUT", key, {"tagging": ""}, headers, body)
+        self._request_with_retries("tag", "PUT", key, {"tagging": ""}, headers, body)
         return True
 
-    def _page(self, beginning: str, token: str) -> ListingPage:
+    def _fetch_page(self, prefix: str, token: str) -> ListingPage:
         """Fetch one page of a listing and set `archived`, probing backups concurrently where needed."""
         query = page_query("", token)
-        if beginning:
-            query["prefix"] = beginning
+        if prefix:
+            query["prefix"] = prefix
         headers = {} if self._target.endpoint else {"x-amz-optional-object-attributes": "RestoreStatus"}
-        root = self._ask("list", "GET", "", query, headers)
-        page = read_page(root)
+        root = self._request_with_retries("list", "GET", "", query, headers)
+        page = parse_listing_page(root)
         objects = list(page.objects)
         probe_indexes = []
         for index, entry in enumerate(root.iter("Contents")):
@@ -101,30 +110,31 @@ class S3Tiers:
                 needs_probe = bool(self._target.endpoint)  # only Amazon lists the restore status
             else:
                 needs_probe = (
-                    storage_class == _TIERING and datetime.now(UTC) - stored.modified >= _TIERING_AFTER
+                    storage_class == _INTELLIGENT_TIERING
+                    and datetime.now(UTC) - stored.modified >= _MIN_TIERING_AGE
                 )
             if needs_probe and stored.key.endswith(BACKUP_SUFFIXES):
                 probe_indexes.append(index)
         if probe_indexes:
             from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415 - most runs start without it
 
-            with ThreadPoolExecutor(_AT_ONCE) as pool:
-                probed = pool.map(self._looked_at, [objects[index] for index in probe_indexes])
+            with ThreadPoolExecutor(_PROBE_CONCURRENCY) as pool:
+                probed = pool.map(self._probe_archive_state, [objects[index] for index in probe_indexes])
                 for index, stored in zip(probe_indexes, probed, strict=True):
                     objects[index] = stored
         return page._replace(objects=objects)
 
-    def _looked_at(self, stored: Stored) -> Stored:
+    def _probe_archive_state(self, stored: Stored) -> Stored:
         """Return `stored` with `archived` determined by a request for the object itself."""
         if stored.archived:
-            return replace(stored, archived=not self._can_be_read(stored.key))
+            return replace(stored, archived=not self._is_readable(stored.key))
         with suppress(ObjectNotFoundError, StorageDeniedError):  # keep the state from the listing
             headers = self._head(stored.key)
             thawed = 'ongoing-request="false"' in headers.get("x-amz-restore", "")
             return replace(stored, archived="x-amz-archive-status" in headers and not thawed)
         return stored
 
-    def _can_be_read(self, key: str) -> bool:
+    def _is_readable(self, key: str) -> bool:
         """Return whether the object's first byte can be read.
 
         No header reveals this: some stores serve a class named GLACIER immediately.
@@ -134,7 +144,7 @@ class S3Tiers:
         def attempt() -> bool:
             response = self._requests.send("read", "GET", key, {}, timeout=timeout, headers=_FIRST_BYTE)
             if response.status == 429 or response.status >= 500:
-                self._requests.parsed(response, "read", key)  # raises
+                self._requests.parse_response(response, "read", key)  # raises
             return response.status < 300
 
         return call_with_retries(attempt, self._target)
@@ -144,12 +154,12 @@ class S3Tiers:
             response = self._requests.send(
                 "inspect", "HEAD", key, {}, timeout=self._target.request_timeout_seconds
             )
-            self._requests.parsed(response, "inspect", key)
+            self._requests.parse_response(response, "inspect", key)
             return response.headers
 
         return call_with_retries(attempt, self._target)
 
-    def _ask(
+    def _request_with_retries(
         self,
         verb: str,
         method: str,
@@ -160,6 +170,8 @@ class S3Tiers:
     ) -> ET.Element:
         timeout = self._target.request_timeout_seconds
         return call_with_retries(
-            lambda: self._requests.ask(verb, method, key, query, timeout=timeout, body=body, headers=headers),
+            lambda: self._requests.request_xml(
+                verb, method, key, query, timeout=timeout, body=body, headers=headers
+            ),
             self._target,
         )

@@ -22,15 +22,15 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError
 
 #: Seconds for a request, and for its retries. Kept short so that a sweep does not delay a backup for long.
-TIMEOUT = 10
+SWEEP_TIMEOUT = 10
 #: Seconds between two checks of an upload that seems abandoned.
-SECOND_LOOK = 1.0
+RECHECK_DELAY = 1.0
 #: An upload begins after its backup's slot. If it is earlier by more than this, the store's times are wrong.
-WRONG_TIME = timedelta(days=1)
+MAX_START_BEFORE_SLOT = timedelta(days=1)
 
 
 #: Parameters of a listing's next page, and the elements with their values.
-_MARKERS = {"key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker"}
+_UPLOAD_MARKERS = {"key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker"}
 _PART_MARKERS = {"part-number-marker": "NextPartNumberMarker"}
 
 
@@ -38,7 +38,7 @@ class _Upload(NamedTuple):
     key: str
     id: str
     #: None if the store reports no valid time.
-    begun: datetime | None
+    initiated: datetime | None
 
 
 #: The parts of an upload: number, ETag, size and time of each, as the store gives them.
@@ -51,11 +51,11 @@ class UnfinishedUploads:
     def __init__(
         self, requests: S3Requests, target: Target, wait: Callable[[float], None] = time.sleep
     ) -> None:
-        self._target = replace(target, retry_timeout_seconds=min(target.retry_timeout_seconds, TIMEOUT))
+        self._target = replace(target, retry_timeout_seconds=min(target.retry_timeout_seconds, SWEEP_TIMEOUT))
         self._requests = requests
         self._wait = wait
 
-    def sweep(self, prefix: str, dead_after: float) -> int:
+    def sweep(self, prefix: str, abandoned_after: float) -> int:
         """Abort abandoned uploads of backups and receipts directly in `prefix`, and return their number.
 
         Other uploads belong to other programs, and are left alone. Age is measured by the local clock, which
@@ -64,32 +64,34 @@ class UnfinishedUploads:
 
         Raises StorageError if the listing fails, after aborting the abandoned uploads found until then.
         """
-        uploads, listing_error = self._list()
-        cutoff = datetime.now(UTC) - timedelta(seconds=dead_after)
+        uploads, listing_error = self._list_uploads()
+        cutoff = datetime.now(UTC) - timedelta(seconds=abandoned_after)
         candidates = [
-            (upload, self._parts(upload)) for upload in uploads if _may_be_dead(upload, prefix, cutoff)
+            (upload, self._list_parts(upload))
+            for upload in uploads
+            if _may_be_abandoned(upload, prefix, cutoff)
         ]
-        abandoned = [(upload, parts) for upload, parts in candidates if _latest(parts) < cutoff]
+        abandoned = [(upload, parts) for upload, parts in candidates if _last_part_time(parts) < cutoff]
         if abandoned:
-            self._wait(SECOND_LOOK)
+            self._wait(RECHECK_DELAY)
         swept = 0
         for upload, parts in abandoned:
-            if self._parts(upload) == parts and self._abort(upload):
+            if self._list_parts(upload) == parts and self._abort(upload):
                 swept += 1
         if listing_error is not None:
             raise listing_error
         return swept
 
-    def _list(self) -> tuple[list[_Upload], StorageError | None]:
+    def _list_uploads(self) -> tuple[list[_Upload], StorageError | None]:
         """Return the bucket's unfinished uploads, and the error that cut the listing short, if any.
 
         The whole bucket is listed, because MinIO returns no uploads for a folder.
         """
         uploads: list[_Upload] = []
         try:
-            for page in self._pages("", {"uploads": ""}, _MARKERS):
+            for page in self._paginate("", {"uploads": ""}, _UPLOAD_MARKERS):
                 for element in page.iter("Upload"):
-                    initiated = _time(element.findtext("Initiated", ""))
+                    initiated = _parse_time(element.findtext("Initiated", ""))
                     uploads.append(
                         _Upload(element.findtext("Key", ""), element.findtext("UploadId", ""), initiated)
                     )
@@ -99,10 +101,10 @@ class UnfinishedUploads:
             return uploads, error
         return uploads, None
 
-    def _parts(self, upload: _Upload) -> _Parts:
+    def _list_parts(self, upload: _Upload) -> _Parts:
         """List the current parts of an upload. Empty if the upload no longer exists."""
         names = ("PartNumber", "ETag", "Size", "LastModified")
-        pages = self._pages(upload.key, {"uploadId": upload.id}, _PART_MARKERS)
+        pages = self._paginate(upload.key, {"uploadId": upload.id}, _PART_MARKERS)
         return tuple(
             tuple(part.findtext(name, "") for name in names) for page in pages for part in page.iter("Part")
         )
@@ -110,7 +112,9 @@ class UnfinishedUploads:
     def _abort(self, upload: _Upload) -> bool:
         return self._request("DELETE", upload.key, {"uploadId": upload.id}) is not None
 
-    def _pages(self, key: str, query: Mapping[str, str], markers: Mapping[str, str]) -> Iterator[ET.Element]:
+    def _paginate(
+        self, key: str, query: Mapping[str, str], markers: Mapping[str, str]
+    ) -> Iterator[ET.Element]:
         """Yield the pages of a listing. `markers` maps each parameter to the element with its next value.
 
         Raises StorageError if a page repeats, so that the listing would never end.
@@ -128,7 +132,7 @@ class UnfinishedUploads:
             if position in seen_positions or not any(position):
                 why = "the store keeps returning the same page of unfinished uploads"
                 hint = "add a lifecycle rule that removes unfinished uploads from the bucket"
-                raise StorageError(self._requests.named("clean up", key), why, hint=hint)
+                raise StorageError(self._requests.format_action("clean up", key), why, hint=hint)
             seen_positions.add(position)
 
     def _request(self, method: str, key: str, query: Mapping[str, str]) -> ET.Element | None:
@@ -138,29 +142,29 @@ class UnfinishedUploads:
         """
 
         def attempt() -> ET.Element | None:
-            response = self._requests.send("clean up", method, key, query, timeout=TIMEOUT)
+            response = self._requests.send("clean up", method, key, query, timeout=SWEEP_TIMEOUT)
             if response.status == 404 and (key or "<Code>NoSuchUpload</Code>" in response.text):
                 return None
-            return self._requests.parsed(response, "clean up", key)
+            return self._requests.parse_response(response, "clean up", key)
 
         return call_with_retries(attempt, self._target)
 
 
-def _may_be_dead(upload: _Upload, prefix: str, limit: datetime) -> bool:
+def _may_be_abandoned(upload: _Upload, prefix: str, cutoff: datetime) -> bool:
     """Return whether an upload is ours and started before `cutoff`, at a time plausible for its key."""
     name = parse_key(backup_key_of_receipt(upload.key) or upload.key, prefix)
-    if name is None or upload.begun is None or upload.begun >= limit:
+    if name is None or upload.initiated is None or upload.initiated >= cutoff:
         return False
-    return upload.begun > name.taken - WRONG_TIME
+    return upload.initiated > name.taken - MAX_START_BEFORE_SLOT
 
 
-def _latest(parts: _Parts) -> datetime:
+def _last_part_time(parts: _Parts) -> datetime:
     """Return when the newest part was uploaded. An invalid time counts as newer than any other."""
-    times = [_time(part[-1]) or datetime.max.replace(tzinfo=UTC) for part in parts]
+    times = [_parse_time(part[-1]) or datetime.max.replace(tzinfo=UTC) for part in parts]
     return max(times, default=datetime.min.replace(tzinfo=UTC))
 
 
-def _time(text: str) -> datetime | None:
+def _parse_time(text: str) -> datetime | None:
     try:
         moment = datetime.fromisoformat(text)
         return bounded_time(moment if moment.tzinfo else moment.replace(tzinfo=UTC))

@@ -7,25 +7,25 @@ from datetime import UTC, datetime
 from bao_backup.cli.selection.target import SelectedBackups
 from bao_backup.core.attestations.opened import OpenedBackup
 from bao_backup.core.catalog.backups import KeysState
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.storage import ObjectArchivedError
 from bao_backup.core.snapshot.contents import Inventory
-from bao_backup.core.text import age_in_words, time_in_words
+from bao_backup.core.text import format_age, format_time
 from bao_backup.core.verify.levels import Level
-from bao_backup.flows.attestations.key_proof import find_last_opening, judge_keys
+from bao_backup.flows.attestations.key_proof import evaluate_keys, find_last_prove_result
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.terminal.output import print_json, print_message, print_table
 
 #: How many digits of a generation are printed: enough to distinguish generations.
-_DIGITS = 12
+_GENERATION_DIGITS = 12
 
 
-def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> None:
+def print_key_generations(selected: SelectedBackups, selection: Selection, output: str) -> None:
     """Print the backups with their key generations, and whether the keys of the last `prove` open them."""
-    last_opened = find_last_opening(selected.store, selected.backups(), selected.trusted)
+    last_opened = find_last_prove_result(selected.store, selected.backups(), selected.trusted)
     rows = []
-    for backup in selection.of(selected.backups()):
+    for backup in selection.apply(selected.backups()):
         inventory = Inventory(entries=0, size=0)
         try:
             if backup.proven:
@@ -41,7 +41,7 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
                     "keyGeneration": inventory.key_generation,
                     "sealKeys": inventory.seal_keys,
                     "opened": backup.opened,
-                    "keys": judge_keys(last_opened, inventory.key_generation),
+                    "keys": evaluate_keys(last_opened, inventory.key_generation),
                 }
                 for backup, inventory in rows
             ]
@@ -50,10 +50,10 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
     now = datetime.now(UTC)
     table = [
         (
-            short_name(backup.key),
-            time_in_words(backup.taken),
-            inventory.key_generation[:_DIGITS] or "-",
-            keys_in_words(last_opened, inventory.key_generation, now),
+            display_id(backup.key),
+            format_time(backup.taken),
+            inventory.key_generation[:_GENERATION_DIGITS] or "-",
+            format_key_status(last_opened, inventory.key_generation, now),
             backup.key,
         )
         for backup, inventory in rows
@@ -63,12 +63,12 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
     print_table(("ID", "TAKEN", "GENERATION", "UNSEAL KEYS", "KEY"), table, optional=("KEY", "TAKEN"))
 
 
-def keys_in_words(last: OpenedBackup | None, key_generation: str, now: datetime) -> str:
+def format_key_status(last_opened: OpenedBackup | None, key_generation: str, now: datetime) -> str:
     """Describe whether the keys of the last `prove` open a backup of this key generation."""
-    proof = judge_keys(last, key_generation)
+    proof = evaluate_keys(last_opened, key_generation)
     if proof is None:
         return f"never {Level.OPENED}" if key_generation else "-"
-    age = age_in_words(proof.time, now)
+    age = format_age(proof.time, now)
     return {
         KeysState.COVERED: f"{Level.OPENED} a backup {age}",
         KeysState.REKEYED: f"differ from those that {Level.OPENED} a backup {age}",

@@ -8,10 +8,10 @@ import click
 
 from bao_backup import __version__
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.selection.snapshot import Opening, OpenSnapshot, opening_options, write_statement
+from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, attest_snapshot, opening_options
 from bao_backup.core.attestations.opened import OpenedBackup
 from bao_backup.core.attestations.statement import AttestationKind
-from bao_backup.core.text import count_in_words, size_in_words
+from bao_backup.core.text import format_count, format_size
 from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
 from bao_backup.terminal.output import output_option, print_json, print_message, print_pairs
 
@@ -29,7 +29,7 @@ Run this only on a machine that you trust: the keys are held in its memory.
 @opening_options
 @output_option
 @click.argument("what", metavar="FILE|BACKUP")
-def prove_command(*, opening: Opening, output: str, what: str) -> None:
+def prove_command(*, opening: SnapshotOpener, output: str, what: str) -> None:
     """Check that your unseal keys decrypt a whole backup, and that its cluster created it.
 
     The command checks every key that you pass, and decrypts every record without printing any. It needs no
@@ -38,21 +38,21 @@ def prove_command(*, opening: Opening, output: str, what: str) -> None:
     """
     with opening.open(what) as snapshot:
         proven = prove(snapshot.source, snapshot.unsealed)
-        opened = _summarise(snapshot, proven, SystemClock().now())
-        with snapshot.reporter.aside():
+        opened = _build_summary(snapshot, proven, SystemClock().now())
+        with snapshot.reporter.hide_progress():
             try:
-                write_statement(snapshot.named, AttestationKind.OPENED, opened.sha256, opened)
+                attest_snapshot(snapshot.snapshot, AttestationKind.OPENED, opened.sha256, opened)
                 if output == "json":
                     print_json(opened)
                 else:
-                    _print(opened)
+                    _print_summary(opened)
                 for warning in opened.records.warnings:
                     print_message(f"warning: {warning}")
             finally:  # damage is recorded even if nobody reads the output
                 raise_if_unreadable(snapshot.source, proven.records)
 
 
-def _summarise(snapshot: OpenSnapshot, proven: ProvenBackup, now: datetime) -> OpenedBackup:
+def _build_summary(snapshot: OpenSnapshot, proven: ProvenBackup, now: datetime) -> OpenedBackup:
     seal = snapshot.unsealed.barrier.seal
     return OpenedBackup(
         key=snapshot.source.stored.key,
@@ -67,13 +67,13 @@ def _summarise(snapshot: OpenSnapshot, proven: ProvenBackup, now: datetime) -> O
     )
 
 
-def _print(opened: OpenedBackup) -> None:
+def _print_summary(opened: OpenedBackup) -> None:
     records = opened.records
-    closed = f"{records.closed:,} in {count_in_words(records.closed_namespaces, 'sealed namespace')}"
+    closed = f"{records.closed:,} in {format_count(records.closed_namespaces, 'sealed namespace')}"
     print_pairs(
         (
             ("backup", opened.key),
-            ("size", size_in_words(opened.size)),
+            ("size", format_size(opened.size)),
             ("origin", "authentic: its cluster sealed the checksums"),
             ("key generation", opened.key_generation),
             *(
@@ -87,15 +87,15 @@ def _print(opened: OpenedBackup) -> None:
             *((f"  {area.name}", f"{area.entries:,}") for area in records.not_checked_areas),
             ("unreadable", f"{records.unreadable:,}" if records.unreadable else ""),
             *((f"  in {area.name}", f"{area.entries:,}") for area in records.unreadable_areas),
-            ("verdict", _verdict(opened)),
+            ("verdict", _format_verdict(opened)),
         )
     )
 
 
-def _verdict(opened: OpenedBackup) -> str:
+def _format_verdict(opened: OpenedBackup) -> str:
     if not opened.succeeded:
         return "damaged"
     wrong_count = sum(len(check.wrong) for check in opened.keys)
     unchecked = opened.records.not_checked + opened.records.closed
     verdict = f"opened, but not with {wrong_count} of the given keys" if wrong_count else "these keys open it"
-    return f"{verdict}; {count_in_words(unchecked, 'record')} not checked" if unchecked else verdict
+    return f"{verdict}; {format_count(unchecked, 'record')} not checked" if unchecked else verdict

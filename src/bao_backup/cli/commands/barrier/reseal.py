@@ -11,21 +11,27 @@ from pathlib import Path
 import click
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
-from bao_backup.adapters.keys.recipients import check_recipient, encrypt_each
-from bao_backup.adapters.new_file import check_new_file, new_file
+from bao_backup.adapters.keys.recipients import check_recipient, encrypt_pairwise
+from bao_backup.adapters.new_file import check_new_file, create_atomically
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.destination import open_destination
 from bao_backup.cli.selection.encryption import encrypt_option
-from bao_backup.cli.selection.snapshot import Opening, OpenSnapshot, opening_options
-from bao_backup.cli.variables import ENCRYPT_TO
+from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, opening_options
+from bao_backup.cli.variables import ENCRYPT_TO_VARIABLE
 from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
 from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.core.barrier.shamir import combine
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.barrier.prove import ProvenBackup
-from bao_backup.flows.barrier.reseal import ResealedArchive, prove_all, recipients_of_copy, reseal, store_copy
+from bao_backup.flows.barrier.reseal import (
+    ResealedArchive,
+    inherit_recipients,
+    prove_all_readable,
+    reseal,
+    store_copy,
+)
 from bao_backup.flows.barrier.unseal import unseal
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.flows.verify.source import SnapshotSource
@@ -69,7 +75,7 @@ ProveCopy = Callable[[SnapshotSource], ProvenBackup]
 @output_option
 def reseal_command(
     *,
-    opening: Opening,
+    opening: SnapshotOpener,
     what: str,
     shares: int,
     threshold: int,
@@ -83,9 +89,9 @@ def reseal_command(
     The command checks that the new keys open the copy, and then prints them once, on standard output. The
     original backup is not changed. FILE|BACKUP is a local file, a stored backup, or "latest".
     """
-    scheme = _check(shares, threshold, file, into, recipients)
+    scheme = _validate_options(shares, threshold, file, into, recipients)
     if file is not None:
-        _refuse_encryption_of_file(opening.backups)
+        _reject_file_encryption(opening.backups)
     aes = load_aes_gcm()
     with opening.open(what) as opened:
         seal = ShamirSeal(scheme, secrets.token_bytes(scheme.random_size), aes)
@@ -93,25 +99,25 @@ def reseal_command(
         def prove_copy(copy: SnapshotSource) -> ProvenBackup:
             raw_key = combine(seal.shares[-threshold:]) if threshold > 1 else seal.shares[0]
             key = LocalSealKey([raw_key], aes)
-            return prove_all(copy, unseal(copy, lambda _barrier: key, aes))
+            return prove_all_readable(copy, unseal(copy, lambda _barrier: key, aes))
 
         if file:
-            copy_location = _write_file(file, opened, seal, prove_copy)
+            copy_location = _write_to_file(file, opened, seal, prove_copy)
         else:
-            copy_location = _store(into or "", opening.backups, opened, seal, prove_copy)
+            copy_location = _write_to_target(into or "", opening.backups, opened, seal, prove_copy)
     print_message(
         f"{copy_location}: opened with the new keys; save them now, as they are not stored anywhere"
     )
     keys = [b64encode(share).decode() for share in seal.shares]
     if recipients:
-        keys = encrypt_each(keys, recipients)
+        keys = encrypt_pairwise(keys, recipients)
     # Both forms are those of `operator init`, which --unseal-keys reads.
     fields = {"unseal_keys_b64": keys, "unseal_shares": shares, "unseal_threshold": threshold}
     text = "\n".join(f"Unseal Key {number}: {key}" for number, key in enumerate(keys, 1))
     print_result(output, text, {"copy": click.format_filename(copy_location), **fields})
 
 
-def _check(
+def _validate_options(
     shares: int, threshold: int, file: Path | None, into: str | None, recipients: Sequence[str]
 ) -> ShareScheme:
     """Validate the options before the backup is read, and return the scheme. Raises ConfigurationError."""
@@ -133,32 +139,32 @@ def _check(
     return ShareScheme(shares=shares, threshold=threshold)
 
 
-def _refuse_encryption_of_file(source: ClusterSelection) -> None:
+def _reject_file_encryption(source: ClusterSelection) -> None:
     """Raise ConfigurationError for --encrypt-to with --file. Only warn if its environment variable is set."""
     hint = "use --into file:///FOLDER, or encrypt the file with age"
     if source.recipients:
         raise ConfigurationError("use --encrypt-to", "--file writes an unencrypted snapshot", hint=hint)
-    if os.environ.get(ENCRYPT_TO):
-        why = f"{ENCRYPT_TO} has no effect on --file, which writes an unencrypted snapshot"
+    if os.environ.get(ENCRYPT_TO_VARIABLE):
+        why = f"{ENCRYPT_TO_VARIABLE} has no effect on --file, which writes an unencrypted snapshot"
         print_message(f"warning: {why}; {hint}")
 
 
-def _reseal(opened: OpenSnapshot, seal: ShamirSeal) -> ResealedArchive:
+def _reseal_with_warnings(opened: OpenSnapshot, seal: ShamirSeal) -> ResealedArchive:
     """Verify the backup, warn of what the new keys will not cover, and return the copy."""
     archive = reseal(opened.source, opened.unsealed, seal)
     warnings = archive.records.warnings
     if archive.records.closed_namespaces or opened.unsealed.namespaces:
         warnings.append("sealed namespaces keep their own keys in the copy")
-    with opened.reporter.aside():
+    with opened.reporter.hide_progress():
         for warning in warnings:
             print_message(f"warning: {warning}")
     return archive
 
 
-def _write_file(file: Path, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCopy) -> str:
+def _write_to_file(file: Path, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCopy) -> str:
     """Write the copy to a file, and return its path. It gets its final name only once it is verified."""
-    with new_file(file, overwrite=False) as (out, temporary):
-        for chunk in _reseal(opened, seal).chunks:
+    with create_atomically(file, overwrite=False) as (out, temporary):
+        for chunk in _reseal_with_warnings(opened, seal).chunks:
             out.write(chunk)
         out.flush()
         copy = SnapshotFile(temporary)
@@ -166,12 +172,12 @@ def _write_file(file: Path, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: 
     return str(file)
 
 
-def _store(
+def _write_to_target(
     url: str, source: ClusterSelection, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCopy
 ) -> str:
     """Write the copy to another target, under the cluster's prefix, and return its location."""
-    origin = opened.named.selected
-    key = opened.named.stored.key
+    origin = opened.snapshot.selected
+    key = opened.snapshot.stored.key
     backup = None if origin is None else parse_key(key, origin.prefix)
     if origin is None or backup is None:
         why = "--into needs a stored backup, because a file has no cluster name or backup time"
@@ -179,7 +185,9 @@ def _store(
     destination = open_destination(source, origin, url)
     context = opened.source.context
     prefix = cluster_prefix(destination.path_prefix, origin.namespace, origin.name)
-    recipients = destination.target.recipients or recipients_of_copy(opened.source, destination.store, prefix)
+    recipients = destination.target.recipients or inherit_recipients(opened.source, destination.store, prefix)
     writer = SnapshotWriter(destination.store, recipients, context)
-    receipt = store_copy(writer, prefix, _reseal(opened, seal), backup, prove_copy, origin.signing_key)
+    receipt = store_copy(
+        writer, prefix, _reseal_with_warnings(opened, seal), backup, prove_copy, origin.signing_key
+    )
     return f"{destination.store.location}/{receipt.key}"

@@ -7,11 +7,11 @@ import click
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
-from bao_backup.cli.selection.snapshot import Snapshots
-from bao_backup.core.catalog.names import short_name
+from bao_backup.cli.selection.snapshot import SnapshotResolver
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.snapshot.inventory_change import AreaChange, area_changes, part_changes
-from bao_backup.core.text import count_in_words, size_in_words
+from bao_backup.core.text import format_count, format_size
 from bao_backup.core.values import Value
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.reader import read_contents
@@ -24,8 +24,8 @@ from bao_backup.terminal.output import (
     quiet_option,
     write_out,
 )
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.terminal.progress import create_reporter
+from bao_backup.wiring import cancel_on_signals
 
 EPILOG = """\b
 Examples:
@@ -56,16 +56,16 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
 
     A and B are files, or backups: an ID from `list`, a key, or "latest". No unseal keys are needed.
     """
-    with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
+    with cancel_on_signals() as stop, create_reporter(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter)
-        snapshots = Snapshots(source)
+        snapshots = SnapshotResolver(source)
 
         def read_both() -> tuple[list[SnapshotSource], list[_Side]]:
             sources = [snapshots.open(name, context)[1] for name in (first, second)]
-            return sources, list(map(_read, sources))
+            return sources, list(map(_read_side, sources))
 
-        sources, (before, after) = snapshots.read(read_both)
-    unread_ids = dict.fromkeys(short_name(snapshot.stored.key) for snapshot in sources if snapshot.receipt)
+        sources, (before, after) = snapshots.with_failover(read_both)
+    unread_ids = dict.fromkeys(display_id(snapshot.stored.key) for snapshot in sources if snapshot.receipt)
     if unread_ids:
         template = "receipt of {} was" if len(unread_ids) == 1 else "receipts of {} were"
         verify = f"to read a backup itself, run bao-backup verify {next(iter(unread_ids))}"
@@ -75,7 +75,9 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
     if output == "json":
         print_json({"before": before, "after": after, "areas": changes, "parts": parts})
         return
-    names, *properties = zip(("", *_FACTS), _facts(before), _facts(after), strict=True)
+    names, *properties = zip(
+        ("", *_PROPERTY_LABELS), _property_values(before), _property_values(after), strict=True
+    )
     differing = [(label, old, new) for label, old, new in properties if old != new]
     if not differing and not changes and not parts:
         write_out("no difference")
@@ -85,10 +87,10 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
         write_out("")
         print_table(
             ("AREA", "ENTRIES", "CHANGE", "SIZE"),
-            [_row(change) for change in sorted((*changes, *parts), key=lambda change: change.name)],
+            [_change_row(change) for change in sorted((*changes, *parts), key=lambda change: change.name)],
             right=("ENTRIES", "CHANGE", "SIZE"),
         )
-    print_message(f"{count_in_words(len(changes), 'area')} changed")
+    print_message(f"{format_count(len(changes), 'area')} changed")
     for side in (before, after):
         if not side.inventory.complete:
             print_message(f"warning: {side.name} has records in an unknown format, which are not counted")
@@ -96,28 +98,36 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
             print_message(f"{side.name} does not count KV 2 values or the mounts in namespaces")
 
 
-def _read(source: SnapshotSource) -> _Side:
+def _read_side(source: SnapshotSource) -> _Side:
     """Take a backup's inventory from its receipt, or read the snapshot if it has none."""
     receipt = source.receipt
     if receipt is not None:
         if receipt.size != source.stored.size:
             print_message(
                 f"warning: the size of {receipt.key} differs from its receipt: "
-                f"run bao-backup verify {short_name(receipt.key)}"
+                f"run bao-backup verify {display_id(receipt.key)}"
             )
         return _Side(name=receipt.key, snapshot=receipt.snapshot, inventory=receipt.inventory)
     contents = read_contents(source)
     return _Side(name=source.stored.key, snapshot=contents.meta, inventory=contents.inventory)
 
 
-_FACTS = ("raft index", "servers", "newest version", "seal", "key generation", "barrier key term", "entries")
+_PROPERTY_LABELS = (
+    "raft index",
+    "servers",
+    "newest version",
+    "seal",
+    "key generation",
+    "barrier key term",
+    "entries",
+)
 
 
-def _facts(side: _Side) -> tuple[str, ...]:
+def _property_values(side: _Side) -> tuple[str, ...]:
     """Return the backup's name, followed by its values in the order of `_PROPERTY_LABELS`."""
     inventory = side.inventory
     return (
-        short_name(side.name).rpartition("/")[2],
+        display_id(side.name).rpartition("/")[2],
         str(side.snapshot.index),
         ", ".join(sorted(server.id for server in side.snapshot.servers)),
         inventory.server_version,
@@ -128,7 +138,7 @@ def _facts(side: _Side) -> tuple[str, ...]:
     )
 
 
-def _row(change: AreaChange) -> tuple[str, ...]:
+def _change_row(change: AreaChange) -> tuple[str, ...]:
     if not change.entries_before:
         state = "new"
     elif not change.entries_after:
@@ -140,5 +150,5 @@ def _row(change: AreaChange) -> tuple[str, ...]:
         change.name,
         str(change.entries_after),
         state,
-        f"{'-' if size_delta < 0 else '+'}{size_in_words(abs(size_delta))}",
+        f"{'-' if size_delta < 0 else '+'}{format_size(abs(size_delta))}",
     )

@@ -10,16 +10,16 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.catalog.list import print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
-from bao_backup.cli.selection.snapshot import Snapshots
+from bao_backup.cli.selection.snapshot import SnapshotResolver
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
-from bao_backup.core.text import size_in_words
+from bao_backup.core.text import format_size
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.reader import read_contents
 from bao_backup.terminal.key_list import KeyList
 from bao_backup.terminal.output import output_option, print_json, print_pairs, quiet_option, write_out
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.terminal.progress import create_reporter
+from bao_backup.wiring import cancel_on_signals
 
 EPILOG = """\b
 Examples:
@@ -53,13 +53,13 @@ def inspect_command(
     FILE is a snapshot on this machine. BACKUP is an ID from `list`, a key, or "latest".
     """
     with ExitStack() as stack:
-        contents, key_list = _prove(what, source, stack, keys=keys, quiet=quiet)
+        contents, key_list = _read_snapshot(what, source, stack, keys=keys, quiet=quiet)
         if output == "json":
             print_document = key_list.print_json if key_list else print_json
             print_document({"contents": contents})
             return
         print_pairs(
-            (("size", size_in_words(contents.size)), ("sha256", contents.sha256), ("checksums", "verified"))
+            (("size", format_size(contents.size)), ("sha256", contents.sha256), ("checksums", "verified"))
         )
         write_out("")
         print_contents(contents.meta, contents.inventory)
@@ -68,17 +68,17 @@ def inspect_command(
             key_list.print_table()
 
 
-def _prove(
-    what: str, source: ClusterSelection, stack: ExitStack, *, keys: bool, quiet: bool
+def _read_snapshot(
+    name: str, source: ClusterSelection, stack: ExitStack, *, keys: bool, quiet: bool
 ) -> tuple[Contents, KeyList | None]:
     """Read and verify the snapshot. Returns its contents, and with `keys` the list of its storage keys."""
-    with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
+    with cancel_on_signals() as stop, create_reporter(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter)
-        snapshots = Snapshots(source)
+        snapshots = SnapshotResolver(source)
 
         def attempt() -> tuple[Contents, KeyList | None]:
             key_list = stack.enter_context(KeyList()) if keys else None
-            reader = ArchiveReader(on_key=key_list.note if key_list else None)
-            return read_contents(snapshots.open(what, context)[1], reader), key_list
+            reader = ArchiveReader(on_key=key_list.add if key_list else None)
+            return read_contents(snapshots.open(name, context)[1], reader), key_list
 
-        return snapshots.read(attempt)
+        return snapshots.with_failover(attempt)

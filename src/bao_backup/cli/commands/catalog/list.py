@@ -16,41 +16,41 @@ import click
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.cli.commands.barrier.key_generations import list_keys
+from bao_backup.cli.commands.barrier.key_generations import print_key_generations
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     selection_options,
 )
-from bao_backup.cli.selection.location import with_real_target
-from bao_backup.cli.selection.lookup import lookup_of
+from bao_backup.cli.selection.location import resolve_target_root
+from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.target import (
     OpenTarget,
     SelectedBackups,
-    describe_others,
-    elsewhere,
+    foreign_snapshots_hint,
+    nested_target_urls,
     open_target,
     select_backups,
 )
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import age_order, catalogue_of_all
-from bao_backup.core.catalog.names import named_statements, parse_attestation_key, plain_key, short_name
-from bao_backup.core.catalog.selection import Selection, good_backups, of_one_slot
-from bao_backup.core.catalog.unmanaged import other_snapshots
+from bao_backup.core.catalog.listing import age_sort_key, build_cluster_catalogs
+from bao_backup.core.catalog.names import display_id, parse_attestation_key, parse_attestation_keys, plain_key
+from bao_backup.core.catalog.selection import Selection, find_slot_duplicates, good_backups
+from bao_backup.core.catalog.unmanaged import foreign_snapshots
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.retention.continuity import AFTER_RESTORE
+from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
-from bao_backup.core.text import age_in_words, count_in_words, size_in_words, time_in_words
+from bao_backup.core.text import format_age, format_count, format_size, format_time
 from bao_backup.core.verify.levels import Level
 from bao_backup.executor.targets.enclosing import location_url
-from bao_backup.flows.catalog.find import LATEST, describe_nearby, native_first
-from bao_backup.flows.catalog.unmanaged import describe_sharing
+from bao_backup.flows.catalog.find import LATEST, describe_nearby_folders, read_candidate_receipts
+from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.retention.holds import describe_loss
-from bao_backup.flows.storage.long_wait import announcing_wait
+from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.targets.listings import ListedTarget
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.ports import Store
@@ -67,7 +67,7 @@ from bao_backup.terminal.progress import LogReporter
 key_argument = click.argument("key", metavar="BACKUP")
 
 
-def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) -> str:
+def format_backup_state(backup: StoredBackup, now: datetime, *, signed_only: bool) -> str:
     """Return the most important state of a backup, for the STATE column.
 
     "stored", "pinned", "archived", "shrunk" and "forked" backups count as good. With `signed_only`, a backup
@@ -88,9 +88,9 @@ def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) ->
     return next((state for state, applies in states.items() if applies), Level.STORED)
 
 
-def _is_signature(name: str) -> bool:
-    parsed = parse_attestation_key(name)
-    return parsed is not None and parsed.what == AttestationKind.TAKEN
+def _is_signature(key: str) -> bool:
+    parsed = parse_attestation_key(key)
+    return parsed is not None and parsed.kind == AttestationKind.TAKEN
 
 
 LIST_EPILOG = """\b
@@ -155,75 +155,86 @@ def list_command(  # noqa: PLR0913 - one for each option
         if keys or not selection.is_all:
             why = "--others cannot be combined with filters or --keys"
             raise ConfigurationError("select backups", why, hint="omit the other options")
-        list_others(open_target(source), output)
+        _list_foreign_snapshots(open_target(source), output)
     elif all_clusters:
         if keys:
             hint = "name one with --cluster"
             raise ConfigurationError("select backups", "--keys works for one cluster only", hint=hint)
-        _list_all(source, selection, output)
+        _list_all_clusters(source, selection, output)
     elif keys:
-        list_keys(select_backups(source), selection, output)
+        print_key_generations(select_backups(source), selection, output)
     else:
-        _list_one(source, selection, output)
+        _list_cluster(source, selection, output)
 
 
-def _list_one(source: ClusterSelection, selection: Selection, output: str) -> None:
+def _list_cluster(source: ClusterSelection, selection: Selection, output: str) -> None:
     selected = select_backups(source, tiers=True)
-    if lookup := lookup_of(source, selected, tiers=True):
-        _list_across(lookup, selected, selection, output)
+    if lookup := open_lookup(source, selected, tiers=True):
+        _list_across_targets(lookup, selected, selection, output)
         return
-    with announcing_wait(LogReporter(), lambda: f"{selected.target.location} to list the backups"):
+    with report_long_wait(LogReporter(), lambda: f"{selected.target.location} to list the backups"):
         all_backups = selected.backups()
-    backups = _selected_of(all_backups, selection, selected.store)
-    if sharing := describe_sharing(selected.store, of_one_slot(all_backups)):
+    backups = _apply_selection(all_backups, selection, selected.store)
+    if sharing := describe_shared_folder(selected.store, find_slot_duplicates(all_backups)):
         print_message(f"warning: {sharing}")
     if not all_backups:
-        hints = (describe_nearby(selected.store, selected.prefix), describe_others(selected.target))
+        hints = (
+            describe_nearby_folders(selected.store, selected.prefix),
+            foreign_snapshots_hint(selected.target),
+        )
         for hint in filter(None, hints):
             print_message(one_line(hint))
     if output == "json":
-        print_json(_as_json(selected.store.location, selected.prefix, backups, list(map(_entry, backups))))
+        print_json(
+            _json_listing(selected.store.location, selected.prefix, backups, list(map(_json_entry, backups)))
+        )
         return
-    rows = _rows(backups, signed_only=bool(selected.trusted))
-    print_table(COLUMNS, rows, right=("SIZE",), optional=OPTIONAL)
+    rows = _table_rows(backups, signed_only=bool(selected.trusted))
+    print_table(COLUMNS, rows, right=("SIZE",), optional=OPTIONAL_COLUMNS)
     _print_total(backups, shlex.quote(location_url(selected.target.target, selected.prefix)))
-    _tell_left_out(len(all_backups) - len(backups))
-    _tell_of_restore(selected.store, all_backups)
+    _print_excluded_count(len(all_backups) - len(backups))
+    _print_restore_note(selected.store, all_backups)
     if count := sum(backup.archived for backup in backups):
         print_message(f"{count} archived: bao-backup download ID FILE prints the command that thaws one")
 
 
-def _selected_of(every: Sequence[StoredBackup], selection: Selection, store: Store) -> Sequence[StoredBackup]:
+def _apply_selection(
+    backups: Sequence[StoredBackup], selection: Selection, store: Store
+) -> Sequence[StoredBackup]:
     """Return the selected backups. Only --latest reads receipts, to detect moved backups."""
     if not selection.latest:
-        return selection.of(every)
-    good = good_backups(filter(selection.wants, every), any_class=selection.kind is not None)
-    candidates = native_first(store, good, lambda warning: print_message(one_line(f"warning: {warning}")))
+        return selection.apply(backups)
+    good = good_backups(filter(selection.matches, backups), any_class=selection.kind is not None)
+    candidates = read_candidate_receipts(
+        store, good, lambda warning: print_message(one_line(f"warning: {warning}"))
+    )
     return [backup for backup, _ in islice(candidates, 1)]
 
 
-def _list_across(lookup: Lookup, selected: SelectedBackups, selection: Selection, output: str) -> None:
+def _list_across_targets(
+    lookup: Lookup, selected: SelectedBackups, selection: Selection, output: str
+) -> None:
     """Print each backup once, as the first target that has it lists it, with the state of each copy."""
     targets = lookup.targets
     # Plain --latest means the "latest" of other commands, and waits only for the targets that they do.
     is_latest = selection == Selection(latest=True)
-    newest = lookup.newest() if is_latest else None
-    available = targets.wait_for(targets.deciding if newest else targets.names)
+    newest = lookup.find_latest() if is_latest else None
+    available = targets.wait_for(targets.authoritative if newest else targets.names)
     if newest:
-        available += targets.within_grace(targets.others)
+        available += targets.wait_briefly(targets.copy_only)
     if not available:
-        raise targets.silent[PRIMARY]
-    if is_latest and newest is None and (hint := lookup.describe_holder(LATEST, PRIMARY)):
+        raise targets.errors[PRIMARY]
+    if is_latest and newest is None and (hint := lookup.describe_other_location(LATEST, PRIMARY)):
         print_message(f"neither the primary target nor a fallback has a good backup, but {hint}")
     now = datetime.now(UTC)
     copies = _group_copies(available)
     if selection.latest:
-        authoritative = {target.name for target in available if target.decides}
+        authoritative = {target.name for target in available if target.authoritative}
         copies = {key: by_target for key, by_target in copies.items() if authoritative & by_target.keys()}
     first_copies = (next(iter(by_target.values())) for by_target in copies.values())
-    all_backups = sorted(first_copies, key=age_order, reverse=True)
+    all_backups = sorted(first_copies, key=age_sort_key, reverse=True)
     if not is_latest:
-        backups = selection.of(all_backups)
+        backups = selection.apply(all_backups)
     elif newest:
         backups = (newest.current.backup,)
     else:
@@ -232,18 +243,18 @@ def _list_across(lookup: Lookup, selected: SelectedBackups, selection: Selection
         entries = []
         for backup in backups:
             states = {name: {"good": copy.good} for name, copy in copies[plain_key(backup.key)].items()}
-            entries.append(_entry(backup) | {"targets": states})
-        listing = _as_json(available[0].store.location, selected.prefix, backups, entries)
-        print_json(listing | {"silentTargets": list(targets.silent)})
+            entries.append(_json_entry(backup) | {"targets": states})
+        listing = _json_listing(available[0].store.location, selected.prefix, backups, entries)
+        print_json(listing | {"silentTargets": list(targets.errors)})
         return
     rows = [
         (*cells, _format_copies(copies[plain_key(key)], now), key)
-        for *cells, key in _rows(backups, signed_only=bool(selected.trusted))
+        for *cells, key in _table_rows(backups, signed_only=bool(selected.trusted))
     ]
-    print_table((*COLUMNS[:-1], "TARGETS", "KEY"), rows, right=("SIZE",), optional=OPTIONAL)
-    _print_total(backups, count_in_words(len(available), "target"))
-    _tell_left_out(len(all_backups) - len(backups))
-    _tell_of_restore(available[0].store, available[0].backups)
+    print_table((*COLUMNS[:-1], "TARGETS", "KEY"), rows, right=("SIZE",), optional=OPTIONAL_COLUMNS)
+    _print_total(backups, format_count(len(available), "target"))
+    _print_excluded_count(len(all_backups) - len(backups))
+    _print_restore_note(available[0].store, available[0].backups)
 
 
 def _group_copies(targets: Iterable[ListedTarget]) -> dict[str, dict[str, StoredBackup]]:
@@ -260,81 +271,85 @@ def _group_copies(targets: Iterable[ListedTarget]) -> dict[str, dict[str, Stored
 def _format_copies(by_target: dict[str, StoredBackup], now: datetime) -> str:
     """Format the TARGETS column: each target's name, with the copy's state if it is not good."""
     return ", ".join(
-        name if copy.good else f"{name} ({state_in_words(copy, now, signed_only=False)})"
+        name if copy.good else f"{name} ({format_backup_state(copy, now, signed_only=False)})"
         for name, copy in by_target.items()
     )
 
 
-def _tell_of_restore(store: Store, backups: Sequence[StoredBackup]) -> None:
+def _print_restore_note(store: Store, backups: Sequence[StoredBackup]) -> None:
     """Explain the state "shrunk" if a restore caused it. Sends no request unless there was a restore."""
-    undone = any(named_statements(backup.attestations, {AttestationKind.UNDONE}) for backup in backups)
-    if undone and AFTER_RESTORE in (loss := describe_loss(store, backups)):
+    undone = any(parse_attestation_keys(backup.attestations, {AttestationKind.UNDONE}) for backup in backups)
+    if undone and RESTORE_CAUSE_PHRASE in (loss := describe_loss(store, backups)):
         print_message(one_line(loss))
 
 
-def _list_all(source: ClusterSelection, selection: Selection, output: str) -> None:
+def _list_all_clusters(source: ClusterSelection, selection: Selection, output: str) -> None:
     if source.target is not None and source.cluster is not None:
         why = "--cluster names one cluster, and --all-clusters means all"
         raise ConfigurationError("choose clusters", why, hint="omit one of them")
     target = dataclasses.replace(open_target(source), tiers=True)
     clusters = target.clusters()
-    if not clusters and (real := with_real_target(source)) != source:
+    if not clusters and (real := resolve_target_root(source)) != source:
         target = dataclasses.replace(open_target(real), tiers=True)
         # Credentials for a cluster's folder may not list the whole target.
-        clusters = catalogue_of_all(target.objects(select_backups(real).prefix), target.path_prefix)
+        clusters = build_cluster_catalogs(target.objects(select_backups(real).prefix), target.path_prefix)
     listed = [
         ListedBackup(cluster.namespace, cluster.cluster, backup)
         for cluster in clusters
         if cluster.path_prefix == target.path_prefix
-        for backup in selection.of(cluster.backups)
+        for backup in selection.apply(cluster.backups)
     ]
     backups = [entry.backup for entry in listed]
     if output == "json":
-        print_json(_as_json(target.store.location, target.path_prefix, backups, _with_names(listed)))
+        print_json(
+            _json_listing(
+                target.store.location, target.path_prefix, backups, _json_entries_with_cluster(listed)
+            )
+        )
     else:
         rows = [
             (entry.namespace, entry.cluster, *row)
-            for entry, row in zip(listed, _rows(backups, signed_only=False), strict=True)
+            for entry, row in zip(listed, _table_rows(backups, signed_only=False), strict=True)
         ]
-        print_table(("NAMESPACE", "CLUSTER", *COLUMNS), rows, right=("SIZE",), optional=OPTIONAL)
-        cluster_count = count_in_words(len({(entry.namespace, entry.cluster) for entry in listed}), "cluster")
+        print_table(("NAMESPACE", "CLUSTER", *COLUMNS), rows, right=("SIZE",), optional=OPTIONAL_COLUMNS)
+        cluster_count = format_count(len({(entry.namespace, entry.cluster) for entry in listed}), "cluster")
         _print_total(backups, shlex.quote(format_target_url(target.target)), f" of {cluster_count}")
         total = sum(len(cluster.backups) for cluster in clusters if cluster.path_prefix == target.path_prefix)
-        _tell_left_out(total - len(backups))
-    if not clusters and (others := describe_others(target)):
+        _print_excluded_count(total - len(backups))
+    if not clusters and (others := foreign_snapshots_hint(target)):
         print_message(others)
-    for other in elsewhere(target, clusters):
+    for other in nested_target_urls(target, clusters):
         print_message(f"there are more backups below {other}: give that as --target to list them")
 
 
-def _print_total(backups: Sequence[StoredBackup], where: str, of: str = "") -> None:
-    total = f"{_count(backups)}{of} in {where}, {_size(backups)}"
-    print_message(total if backups else f"no backups found in {where}")
+def _print_total(backups: Sequence[StoredBackup], location: str, qualifier: str = "") -> None:
+    total = f"{_format_backup_count(backups)}{qualifier} in {location}, {_format_total_size(backups)}"
+    print_message(total if backups else f"no backups found in {location}")
 
 
-def _entry(backup: StoredBackup) -> dict[str, Any]:
-    return {**msgspec.to_builtins(backup), "id": short_name(backup.key)}
+def _json_entry(backup: StoredBackup) -> dict[str, Any]:
+    return {**msgspec.to_builtins(backup), "id": display_id(backup.key)}
 
 
-def _tell_left_out(count: int) -> None:
+def _print_excluded_count(count: int) -> None:
     if count:
-        print_message(f"the filters exclude {count_in_words(count, 'backup')}")
+        print_message(f"the filters exclude {format_count(count, 'backup')}")
 
 
 COLUMNS = ("ID", "TAKEN", "AGE", "SIZE", "STATE", "CLASS", "KEY")
 #: The columns that a narrow terminal omits. The ID identifies a backup without its key.
-OPTIONAL = ("KEY", "AGE", "CLASS", "TAKEN")
+OPTIONAL_COLUMNS = ("KEY", "AGE", "CLASS", "TAKEN")
 
 
-def _rows(backups: Iterable[StoredBackup], *, signed_only: bool) -> list[tuple[str, ...]]:
+def _table_rows(backups: Iterable[StoredBackup], *, signed_only: bool) -> list[tuple[str, ...]]:
     now = datetime.now(UTC)
     return [
         (
-            short_name(backup.key),
-            time_in_words(backup.taken),
-            age_in_words(backup.taken, now),
-            size_in_words(backup.size),
-            state_in_words(backup, now, signed_only=signed_only),
+            display_id(backup.key),
+            format_time(backup.taken),
+            format_age(backup.taken, now),
+            format_size(backup.size),
+            format_backup_state(backup, now, signed_only=signed_only),
             backup.kind or "-",
             backup.key,
         )
@@ -342,7 +357,7 @@ def _rows(backups: Iterable[StoredBackup], *, signed_only: bool) -> list[tuple[s
     ]
 
 
-def _as_json(
+def _json_listing(
     location: str, prefix: str, backups: Sequence[StoredBackup], entries: object
 ) -> dict[str, object]:
     size = sum(backup.size for backup in backups)
@@ -350,19 +365,19 @@ def _as_json(
     return {**head, "backups": entries}
 
 
-def _with_names(listed: Iterable[ListedBackup]) -> list[dict[str, Any]]:
+def _json_entries_with_cluster(listed: Iterable[ListedBackup]) -> list[dict[str, Any]]:
     return [
-        {"namespace": namespace, "cluster": cluster, **_entry(backup)}
+        {"namespace": namespace, "cluster": cluster, **_json_entry(backup)}
         for namespace, cluster, backup in listed
     ]
 
 
-def _count(backups: Sequence[StoredBackup]) -> str:
-    return count_in_words(len(backups), "backup")
+def _format_backup_count(backups: Sequence[StoredBackup]) -> str:
+    return format_count(len(backups), "backup")
 
 
-def _size(backups: Iterable[StoredBackup]) -> str:
-    return size_in_words(sum(backup.size for backup in backups))
+def _format_total_size(backups: Iterable[StoredBackup]) -> str:
+    return format_size(sum(backup.size for backup in backups))
 
 
 def print_contents(meta: SnapshotMeta, inventory: Inventory) -> None:
@@ -379,7 +394,7 @@ def print_contents(meta: SnapshotMeta, inventory: Inventory) -> None:
             ("seal", inventory.seal_in_words),
             ("own seals", inventory.sealed_namespaces_in_words),
             ("barrier key term", str(inventory.barrier_term or "")),
-            ("entries", f"{inventory.entries}, {size_in_words(inventory.size)}"),
+            ("entries", f"{inventory.entries}, {format_size(inventory.size)}"),
             (
                 "inventory",
                 "" if inventory.complete else "incomplete: the snapshot has records in an unknown format",
@@ -388,15 +403,15 @@ def print_contents(meta: SnapshotMeta, inventory: Inventory) -> None:
     )
     write_out("")
     rows = [
-        (area.name, str(area.entries), size_in_words(area.size))
+        (area.name, str(area.entries), format_size(area.size))
         for area in sorted(inventory.areas, key=lambda area: -area.size)
     ]
     print_table(("AREA", "ENTRIES", "SIZE"), rows, right=("ENTRIES", "SIZE"))
 
 
-def list_others(target: OpenTarget, output: str) -> None:
+def _list_foreign_snapshots(target: OpenTarget, output: str) -> None:
     """Print the objects that look like other tools' snapshots, newest first."""
-    listed = other_snapshots(target.store.list(target.path_prefix))
+    listed = foreign_snapshots(target.store.list(target.path_prefix))
     snapshots = sorted(listed, key=lambda stored: (stored.modified, stored.key), reverse=True)
     if output == "json":
         objects = [
@@ -404,12 +419,12 @@ def list_others(target: OpenTarget, output: str) -> None:
         ]
         print_json({"location": target.store.location, "count": len(snapshots), "objects": objects})
         return
-    rows = [(time_in_words(stored.modified), size_in_words(stored.size), stored.key) for stored in snapshots]
+    rows = [(format_time(stored.modified), format_size(stored.size), stored.key) for stored in snapshots]
     print_table(("STORED", "SIZE", "KEY"), rows, right=("SIZE",))
     if not snapshots:
         print_message(f"no snapshots of other tools found in {target.location}")
         return
     print_message(
-        f"{count_in_words(len(snapshots), 'object')} in {target.location} named like a snapshot; "
+        f"{format_count(len(snapshots), 'object')} in {target.location} named like a snapshot; "
         "none was read: bao-backup inspect KEY verifies one"
     )

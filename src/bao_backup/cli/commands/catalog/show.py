@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import click
 import msgspec
 
-from bao_backup.cli.commands.barrier.key_generations import keys_in_words
+from bao_backup.cli.commands.barrier.key_generations import format_key_status
 from bao_backup.cli.commands.catalog.list import key_argument, print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import (
@@ -16,25 +16,25 @@ from bao_backup.cli.selection.target import (
     select_backups,
 )
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
-from bao_backup.core.catalog.names import named_statements, short_name
+from bao_backup.core.catalog.names import display_id, parse_attestation_keys
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.retention.holds import (
-    MARKS,
-    RELEASES,
+    MARK_KINDS,
+    MARKS_BY_RELEASE,
     Hold,
     HoldKind,
     Release,
     is_held_by,
     marked_backups,
 )
-from bao_backup.core.text import duration_in_words, size_in_words, time_in_words
+from bao_backup.core.text import format_size, format_time, humanize_duration
 from bao_backup.core.verify.levels import Level
-from bao_backup.flows.attestations.key_proof import find_last_opening
-from bao_backup.flows.attestations.signatures import describe_previous, signer_of
+from bao_backup.flows.attestations.key_proof import find_last_prove_result
+from bao_backup.flows.attestations.signatures import describe_previous, verify_receipt_signature
 from bao_backup.flows.catalog.find import LATEST
-from bao_backup.flows.retention.holds import holds_of, read_release
+from bao_backup.flows.retention.holds import read_holds, read_release
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.terminal.output import (
     output_option,
@@ -45,7 +45,7 @@ from bao_backup.terminal.output import (
 )
 
 #: What the run checked in the store after the upload, by verification level.
-_CHECKED = {VerifyLevel.HEAD: "size and ETag compared", VerifyLevel.FULL: "every byte read back"}
+_CHECK_DESCRIPTIONS = {VerifyLevel.HEAD: "size and ETag compared", VerifyLevel.FULL: "every byte read back"}
 _LEVELS = {VerifyLevel.HEAD: Level.STORED, VerifyLevel.FULL: Level.VERIFIED}
 
 SHOW_EPILOG = """\b
@@ -65,7 +65,7 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
 
     BACKUP is an ID from `list`, a key, or "latest". The snapshot itself is not read: `inspect` does that.
     """
-    selected = select_backups(source, key=key, others=False, tiers=True, stand_in=key == LATEST)
+    selected = select_backups(source, key=key, allow_foreign=False, tiers=True, failover=key == LATEST)
     backup = selected.find(key)
     if not backup.proven and not backup.damaged:
         if backup.lost:
@@ -74,94 +74,100 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
         else:
             why = "the backup has no receipt"
             default_hint = (
-                f"bao-backup verify {short_name(backup.key)} verifies the backup and writes its receipt"
+                f"bao-backup verify {display_id(backup.key)} verifies the backup and writes its receipt"
             )
-        hint = selected.describe_holder(backup.key) or default_hint
+        hint = selected.describe_other_location(backup.key) or default_hint
         raise ObjectNotFoundError(f"read the receipt of {backup.key}", why, hint=hint)
     receipt = read_receipt(selected.store, backup.key)
     backups = selected.backups()
-    holds = list(_holds(selected, backup, backups))
-    releases = list(_releases(selected, backup))
+    holds = list(_collect_holds(selected, backup, backups))
+    releases = list(_read_releases(selected, backup))
     if output == "json":
         extras = {"holds": holds, "releases": releases, "archived": backup.archived}
         nonempty_extras = {name: value for name, value in extras.items() if value}
         print_json(msgspec.to_builtins(receipt) | nonempty_extras)
         return
-    last_prove = find_last_opening(selected.store, backups, selected.trusted)
+    last_prove = find_last_prove_result(selected.store, backups, selected.trusted)
     duration = receipt.finished - receipt.started if receipt.started and receipt.finished else None
     verified = receipt.verification
     archived = "yes: bao-backup download prints the command that thaws it" if backup.archived else ""
     print_pairs(
         (
             ("key", receipt.key),
-            ("id", short_name(receipt.key)),
+            ("id", display_id(receipt.key)),
             ("moved from", str(receipt.moved_from) if receipt.moved else ""),
-            ("size", f"{size_in_words(receipt.size)} ({receipt.size} bytes)"),
+            ("size", f"{format_size(receipt.size)} ({receipt.size} bytes)"),
             ("sha256", receipt.sha256),
             *(("encrypted to", recipient) for recipient in receipt.recipients),
             ("decrypted sha256", receipt.plain.sha256 if receipt.encryption else ""),
-            ("slot", time_in_words(receipt.slot)),
-            ("taken", time_in_words(receipt.taken)),
-            ("duration", duration_in_words(duration) if duration is not None else "-"),
+            ("slot", format_time(receipt.slot)),
+            ("taken", format_time(receipt.taken)),
+            ("duration", humanize_duration(duration) if duration is not None else "-"),
             ("trigger", receipt.trigger or "adopted"),
-            (_LEVELS[verified.level], f"{_CHECKED[verified.level]} at {time_in_words(verified.time)}"),
+            (
+                _LEVELS[verified.level],
+                f"{_CHECK_DESCRIPTIONS[verified.level]} at {format_time(verified.time)}",
+            ),
             ("archived", archived),
-            ("pinned until", _pinned(backup)),
-            *(_pair(hold, backup) for hold in holds),
-            *((release.kind, release.words) for release in releases),
-            ("locked until", time_in_words(receipt.locked_until) if receipt.locked_until else ""),
+            ("pinned until", _format_pin_expiry(backup)),
+            *(_hold_row(hold, backup) for hold in holds),
+            *((release.kind, release.description) for release in releases),
+            ("locked until", format_time(receipt.locked_until) if receipt.locked_until else ""),
             ("cluster", f"{receipt.cluster.namespace}/{receipt.cluster.name} {receipt.cluster.id}"),
             ("server version", receipt.cluster.server_version),
             ("leader's data", receipt.leader_check.describe() if receipt.leader_check else ""),
             ("written by", receipt.tool),
-            *_signature(selected, receipt),
+            *_signature_rows(selected, receipt),
             ("generation", receipt.inventory.key_generation),
-            ("keys", keys_in_words(last_prove, receipt.inventory.key_generation, datetime.now(UTC))),
+            ("keys", format_key_status(last_prove, receipt.inventory.key_generation, datetime.now(UTC))),
         )
     )
     write_out("")
     print_contents(receipt.snapshot, receipt.inventory)
 
 
-def _holds(
+def _collect_holds(
     selected: SelectedBackups, backup: StoredBackup, backups: Iterable[StoredBackup]
 ) -> Iterator[Hold]:
     """Yield the backup's own holds, and the marks on other backups that hold it."""
     now = datetime.now(UTC)
-    yield from holds_of(selected.store, backup, now)
+    yield from read_holds(selected.store, backup, now)
     for marked in marked_backups(backups, now):
         if marked.key != backup.key and is_held_by(marked, backup):
-            yield from (hold for hold in holds_of(selected.store, marked, now) if hold.kind in MARKS)
+            yield from (hold for hold in read_holds(selected.store, marked, now) if hold.kind in MARK_KINDS)
 
 
-def _pair(hold: Hold, backup: StoredBackup) -> tuple[str, str]:
+def _hold_row(hold: Hold, backup: StoredBackup) -> tuple[str, str]:
     if hold.backup != backup.key:
-        return "kept for", f"{short_name(hold.backup)}, which has {hold.kind} {hold.words}"
+        return "kept for", f"{display_id(hold.backup)}, which has {hold.kind} {hold.description}"
     label = "kept" if hold.kind in {HoldKind.UNKNOWN, HoldKind.CLASS} else hold.kind
-    return label, hold.words
+    return label, hold.description
 
 
-def _releases(selected: SelectedBackups, backup: StoredBackup) -> Iterator[Release]:
-    for name in named_statements(backup.attestations, RELEASES):
+def _read_releases(selected: SelectedBackups, backup: StoredBackup) -> Iterator[Release]:
+    for name in parse_attestation_keys(backup.attestations, MARKS_BY_RELEASE):
         try:
             yield read_release(selected.store, name, selected.trusted)
         except (VerificationError, ObjectNotFoundError, ObjectArchivedError) as error:
-            print_message(f"warning: ignoring the statement that the backup was {name.what}: {error.why}")
+            print_message(f"warning: ignoring the statement that the backup was {name.kind}: {error.why}")
 
 
-def _pinned(backup: StoredBackup) -> str:
+def _format_pin_expiry(backup: StoredBackup) -> str:
     until = backup.pinned_until
     if until is None:
         return ""
-    return "forever" if until == FOREVER else time_in_words(until)
+    return "forever" if until == FOREVER else format_time(until)
 
 
-def _signature(selected: SelectedBackups, receipt: Receipt) -> Iterable[tuple[str, str]]:
+def _signature_rows(selected: SelectedBackups, receipt: Receipt) -> Iterable[tuple[str, str]]:
     """Yield rows for the receipt's trusted signer and the previous backup, or for why it is untrusted."""
     if not selected.trusted:
         return
     try:
-        yield "signed by", f"the trusted key {signer_of(selected.store, receipt, selected.trusted)}"
+        yield (
+            "signed by",
+            f"the trusted key {verify_receipt_signature(selected.store, receipt, selected.trusted)}",
+        )
         yield "previous backup", describe_previous(selected.store, receipt, selected.trusted)
     except VerificationError as error:
         yield "signed by", f"no trusted key: {error.why}"

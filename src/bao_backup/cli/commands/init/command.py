@@ -12,31 +12,31 @@ import yaml
 from msgspec.structs import replace
 
 from bao_backup.cli.commands.init.files import NewFiles
-from bao_backup.cli.commands.init.login import METHODS, LoginQuestion, secret_of
+from bao_backup.cli.commands.init.login import SECRET_KEYS_BY_METHOD, LoginPrompt, login_secret_name
 from bao_backup.cli.commands.init.questions import (
-    COUNT,
-    DOING,
-    NAME,
-    Questions,
-    ask_receivers,
+    CLUSTER_NAME,
+    INIT_ACTION,
+    KEEP_COUNT_TYPE,
+    Prompter,
+    describe_next_slots,
     format_document,
-    missing_keys,
-    next_slots,
+    missing_credential_names,
+    probe_server,
+    probe_target,
+    prompt_receivers,
     target_fields,
-    try_server,
-    try_target,
 )
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.server_options import ServerOptions, select_connection, server_options
-from bao_backup.cli.selection.target_url import target_url_of
+from bao_backup.cli.selection.target_url import target_url_from_input
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import SecretName
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.notify.receivers import SECRET
-from bao_backup.core.policies.from_document import request_of_document
-from bao_backup.core.policies.openbao import rules, to_hcl
+from bao_backup.core.notify.receivers import RECEIVERS_SECRET
+from bao_backup.core.policies.from_document import policy_request_for_document
+from bao_backup.core.policies.openbao import acl_rules, to_hcl
 from bao_backup.core.policies.request import Accounts, Purpose
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import find_credentials
@@ -70,7 +70,7 @@ same way.
 @server_options()
 @click.option(
     "--login",
-    type=click.Choice(list(METHODS)),
+    type=click.Choice(list(SECRET_KEYS_BY_METHOD)),
     default="token",
     show_default=True,
     help="Login method for backups.",
@@ -88,7 +88,7 @@ same way.
 )
 @click.option(
     "--keep-daily",
-    type=COUNT,
+    type=KEEP_COUNT_TYPE,
     metavar="N",
     default=7,
     show_default=True,
@@ -96,7 +96,7 @@ same way.
 )
 @click.option(
     "--keep-weekly",
-    type=COUNT,
+    type=KEEP_COUNT_TYPE,
     metavar="N",
     default=4,
     show_default=True,
@@ -104,7 +104,7 @@ same way.
 )
 @click.option(
     "--keep-monthly",
-    type=COUNT,
+    type=KEEP_COUNT_TYPE,
     metavar="N",
     default=12,
     show_default=True,
@@ -112,7 +112,7 @@ same way.
 )
 @click.option(
     "--min-keep",
-    type=COUNT,
+    type=KEEP_COUNT_TYPE,
     metavar="N",
     default=5,
     show_default=True,
@@ -144,30 +144,38 @@ def init_command(
     """
     if file.exists():
         raise ConfigurationError(
-            DOING, f"{file} already exists", hint="edit that file, or choose another --file"
+            INIT_ACTION, f"{file} already exists", hint="edit that file, or choose another --file"
         )
-    next_slots("@daily", time_zone)  # validate the zone first: no prompt can correct it
-    prompter = Questions(interactive=not non_interactive and is_terminal())
+    describe_next_slots("@daily", time_zone)  # validate the zone first: no prompt can correct it
+    prompter = Prompter(interactive=not non_interactive and is_terminal())
     secrets = file.parent / "secrets"
     files = NewFiles()
-    connection = _ask_server(prompter, server)
-    login_prompt = LoginQuestion(prompter, connection, server, secrets)
-    question = f"Login method ({', '.join(METHODS)})"
+    connection = _prompt_server(prompter, server)
+    login_prompt = LoginPrompt(prompter, connection, server, secrets)
+    question = f"Login method ({', '.join(SECRET_KEYS_BY_METHOD)})"
     method = AuthMethod(
-        prompter.until_tried(question, login, "--login", login_prompt.attempt, offer=True, keep_offer=True)
+        prompter.read_until_valid(
+            question, login, "--login", login_prompt.try_login, as_default=True, keep_default=True
+        )
     )
-    auth = Auth(method=method, secret_ref=SecretName(name=secret_of(method)))
+    auth = Auth(method=method, secret_ref=SecretName(name=login_secret_name(method)))
     files.add_secret(secrets / auth.secret, login_prompt.credentials)
-    store = _ask_target(prompter, target, files, secrets)
-    schedule = prompter.until_tried(
-        "Schedule (cron)", schedule, "--schedule", lambda text: next_slots(text, time_zone), offer=True
+    store = _prompt_target(prompter, target, files, secrets)
+    schedule = prompter.read_until_valid(
+        "Schedule (cron)",
+        schedule,
+        "--schedule",
+        lambda text: describe_next_slots(text, time_zone),
+        as_default=True,
     )
     backup = {"schedule": schedule, "timeZone": time_zone, "auth": auth, "target": store}
-    text = format_document(connection, {**backup, "retention": _ask_retention(prompter, keep)})
+    text = format_document(connection, {**backup, "retention": _prompt_retention(prompter, keep)})
     document = parse_cluster(yaml.safe_load(text), strict=True)
-    if receivers := ask_receivers(notify, interactive=prompter.interactive):
-        files.add_secret(secrets / SECRET, receivers)
-        print_message(f"serve will send notifications; for cron jobs, add --notify-file {secrets / SECRET}")
+    if receivers := prompt_receivers(notify, interactive=prompter.interactive):
+        files.add_secret(secrets / RECEIVERS_SECRET, receivers)
+        print_message(
+            f"serve will send notifications; for cron jobs, add --notify-file {secrets / RECEIVERS_SECRET}"
+        )
     if not secrets.exists():
         files.add(secrets / ".gitignore", "*\n")
     files.add(file, text, 0o644)
@@ -179,38 +187,47 @@ def init_command(
     _print_next_steps(document, file)
 
 
-def _ask_server(ask: Questions, options: ServerOptions) -> ConnectionSpec:
+def _prompt_server(prompter: Prompter, options: ServerOptions) -> ConnectionSpec:
     connection = select_connection(options, os.environ)
 
     def with_addresses(addresses: str) -> ConnectionSpec:
         return replace(connection, addresses=tuple(addresses.split()))
 
-    addresses = ask.until_tried(
+    addresses = prompter.read_until_valid(
         "Address of the server",
         " ".join(connection.addresses),
         "--address",
-        lambda text: try_server(with_addresses(text)),
+        lambda text: probe_server(with_addresses(text)),
     )
     return with_addresses(addresses)
 
 
-def _ask_target(ask: Questions, given: str | None, files: NewFiles, secrets: Path) -> dict[str, Any]:
+def _prompt_target(
+    prompter: Prompter, option_value: str | None, files: NewFiles, secrets: Path
+) -> dict[str, Any]:
     """Prompt for the target, and return its fields. Keys that the user enters are added to `files`."""
     keys: dict[str, str] = {}
 
     def validate(answer: str) -> str:
-        url = target_url_of(answer, os.environ)
+        url = target_url_from_input(answer, os.environ)
         keys.clear()
-        if ask.interactive:
-            keys.update({name: ask.secret(f"Store: {name}") for name in missing_keys(url, os.environ)})
-        return try_target(url, {**os.environ, **keys})
+        if prompter.interactive:
+            keys.update(
+                {
+                    name: prompter.read_secret(f"Store: {name}")
+                    for name in missing_credential_names(url, os.environ)
+                }
+            )
+        return probe_target(url, {**os.environ, **keys})
 
-    answer = ask.until_tried("Target, as s3://bucket/prefix or a folder", given, "--target", validate)
-    url = target_url_of(answer, os.environ)
+    answer = prompter.read_until_valid(
+        "Target, as s3://bucket/prefix or a folder", option_value, "--target", validate
+    )
+    url = target_url_from_input(answer, os.environ)
     environment_credentials = find_credentials(os.environ)
     target = target_fields(url, environment_credentials.pop("region", ""))
     if keys:
-        secret = f"{NAME}-store"
+        secret = f"{CLUSTER_NAME}-store"
         target["credentialsSecretRef"] = {"name": secret}
         files.add_secret(secrets / secret, keys)
     elif environment_credentials and not url.startswith("file:"):
@@ -221,16 +238,16 @@ def _ask_target(ask: Questions, given: str | None, files: NewFiles, secrets: Pat
     return target
 
 
-def _ask_retention(ask: Questions, given: dict[str, int]) -> dict[str, int]:
+def _prompt_retention(prompter: Prompter, defaults: dict[str, int]) -> dict[str, int]:
     """Prompt for the retention policy, and return its fields. Without any, no backup is deleted."""
     retention = {}
     kept = []
     for rule in ("daily", "weekly", "monthly"):
-        if count := ask.count(f"Number of {rule} backups to keep", given[f"keep_{rule}"]):
+        if count := prompter.read_count(f"Number of {rule} backups to keep", defaults[f"keep_{rule}"]):
             retention[f"keep{rule.title()}"] = count
             kept.append(f"{count} {rule}")
     # Without minKeep, a backup taken after an accident would displace the same day's earlier backup.
-    if retention and (newest := given["min_keep"]):
+    if retention and (newest := defaults["min_keep"]):
         retention["minKeep"] = newest
         kept.insert(0, f"the newest {newest}")
     print_message(
@@ -240,7 +257,7 @@ def _ask_retention(ask: Questions, given: dict[str, int]) -> dict[str, int]:
 
 
 def _print_next_steps(document: OpenBaoCluster, file: Path) -> None:
-    policy = to_hcl(rules(request_of_document(document, Purpose.BACKUP, Accounts("", ""))))
+    policy = to_hcl(acl_rules(policy_request_for_document(document, Purpose.BACKUP, Accounts("", ""))))
     print_message("the login needs only this policy:")
     for line in ("", *policy.splitlines(), ""):
         print_message(f"  {line}".rstrip())

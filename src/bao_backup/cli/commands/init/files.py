@@ -8,12 +8,12 @@ from contextlib import suppress
 from pathlib import Path
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.ownership import make_folder, open_file, opened_folder, share_with_group
+from bao_backup.ownership import make_folder, open_file, open_folder, share_with_group
 
 #: The mode of new folders: they may hold Secrets.
-_FOLDER = 0o700
+_FOLDER_MODE = 0o700
 #: Only the owner may read a Secret, and the service's group in a folder that root shares with it.
-SECRET = 0o600
+SECRET_FILE_MODE = 0o600
 
 
 class NewFiles:
@@ -21,16 +21,16 @@ class NewFiles:
 
     def __init__(self) -> None:
         self._files: dict[Path, tuple[str, int]] = {}
-        self._made: list[Path] = []
+        self._created: list[Path] = []
 
-    def add(self, file: Path, text: str, mode: int = SECRET) -> None:
+    def add(self, file: Path, text: str, mode: int = SECRET_FILE_MODE) -> None:
         """Add a file. Raises ConfigurationError if it exists with different content."""
         try:
             is_new_or_identical = (
                 not file.exists() or file.read_text(encoding="utf-8", errors="replace") == text
             )
         except OSError as error:
-            raise _failed(f"read {file}", error) from error
+            raise _file_error(f"read {file}", error) from error
         if not is_new_or_identical:
             hint = "remove the file, or choose a --file in another folder"
             why = "the file already exists with different content"
@@ -47,35 +47,35 @@ class NewFiles:
         try:
             for file, (text, mode) in self._files.items():
                 if not file.exists():
-                    self._write(file, text, mode)
+                    self._write_file(file, text, mode)
         except BaseException:
-            self._remove()
+            self._roll_back()
             raise
 
-    def _write(self, file: Path, text: str, mode: int) -> None:
+    def _write_file(self, file: Path, text: str, mode: int) -> None:
         try:
             for folder in reversed([ancestor for ancestor in file.parents if not ancestor.exists()]):
-                self._make_folder(folder)
+                self._create_folder(folder)
             descriptor = open_file(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
-            self._made.append(file)
-            with open(descriptor, "w", encoding="utf-8") as out, opened_folder(file.parent) as parent:
+            self._created.append(file)
+            with open(descriptor, "w", encoding="utf-8") as out, open_folder(file.parent) as parent:
                 share_with_group(descriptor, parent)
                 out.write(text)
         except OSError as error:
-            raise _failed(f"write {file}", error) from error
+            raise _file_error(f"write {file}", error) from error
 
-    def _make_folder(self, folder: Path) -> None:
-        with opened_folder(folder.parent) as parent:
-            make_folder(parent, folder.name, _FOLDER, folder.parent)
-            self._made.append(folder)
+    def _create_folder(self, folder: Path) -> None:
+        with open_folder(folder.parent) as parent:
+            make_folder(parent, folder.name, _FOLDER_MODE, folder.parent)
+            self._created.append(folder)
             descriptor = os.open(folder.name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
             try:
                 share_with_group(descriptor, parent)
             finally:
                 os.close(descriptor)
 
-    def _remove(self) -> None:
-        for path in reversed(self._made):
+    def _roll_back(self) -> None:
+        for path in reversed(self._created):
             with suppress(OSError):  # a folder in which somebody else has put a file stays
                 if path.is_dir():
                     path.rmdir()
@@ -83,5 +83,5 @@ class NewFiles:
                     path.unlink()
 
 
-def _failed(doing: str, error: OSError) -> ConfigurationError:
+def _file_error(doing: str, error: OSError) -> ConfigurationError:
     return ConfigurationError(doing, (error.strerror or "failed").lower())

@@ -9,9 +9,9 @@ from pathlib import Path
 
 from bao_backup.adapters.openbao.login import read_token
 from bao_backup.cli.commands.init.files import NewFiles
-from bao_backup.cli.commands.init.questions import DOING, Questions
+from bao_backup.cli.commands.init.questions import INIT_ACTION, Prompter
 from bao_backup.cli.selection.server_options import ServerOptions, select_login
-from bao_backup.core.check.server_checks import judge_login, judge_token
+from bao_backup.core.check.server_checks import accepted_login_line, evaluate_token
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -22,7 +22,7 @@ from bao_backup.terminal.output import print_message
 from bao_backup.wiring import connect
 
 #: The methods whose credentials the user can type, with the keys of their Secrets.
-METHODS: Mapping[str, tuple[str, ...]] = {
+SECRET_KEYS_BY_METHOD: Mapping[str, tuple[str, ...]] = {
     AuthMethod.TOKEN.value: ("token",),
     AuthMethod.APPROLE.value: ("role_id", "secret_id"),
     AuthMethod.USERPASS.value: ("username", "password"),
@@ -30,37 +30,42 @@ METHODS: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def secret_of(method: AuthMethod) -> str:
+def login_secret_name(method: AuthMethod) -> str:
     """Return the name of the Secret with this method's credentials."""
     return f"openbao-{method}"
 
 
-class LoginQuestion:
+class LoginPrompt:
     """Tests login methods. `credentials` holds those of the last attempt, unless its Secret has them."""
 
     def __init__(
-        self, ask: Questions, connection: ConnectionSpec, options: ServerOptions, secrets: Path
+        self, prompter: Prompter, connection: ConnectionSpec, options: ServerOptions, secrets: Path
     ) -> None:
-        self._ask = ask
+        self._prompter = prompter
         self._connection = connection
         self._options = options
         self._secrets = secrets
-        self._tried_shell = False
+        self._tried_existing_token = False
         self.credentials: dict[str, str] = {}
 
-    def attempt(self, name: str) -> str:
+    def try_login(self, name: str) -> str:
         """Log in with this method, and return a status message. Raises ConfigurationError or LoginError."""
-        if name not in METHODS:
+        if name not in SECRET_KEYS_BY_METHOD:
             # Do not echo the answer: the user may have pasted a token.
-            hint = f"choose one of {', '.join(METHODS)}; set any other method in spec.backup.auth afterwards"
-            raise ConfigurationError(DOING, "init does not support this login method", hint=hint)
+            hint = (
+                f"choose one of {', '.join(SECRET_KEYS_BY_METHOD)}; "
+                "set any other method in spec.backup.auth afterwards"
+            )
+            raise ConfigurationError(INIT_ACTION, "init does not support this login method", hint=hint)
         method = AuthMethod(name)
-        folder = self._secrets / secret_of(method)
+        folder = self._secrets / login_secret_name(method)
         self.credentials = {}
         if method is AuthMethod.TOKEN:
             self.credentials = {"token": self._find_token()}
-        elif self._ask.interactive and not (folder / METHODS[name][0]).exists():
-            self.credentials = {key: self._ask.secret(f"Login: {key}") for key in METHODS[name]}
+        elif self._prompter.interactive and not (folder / SECRET_KEYS_BY_METHOD[name][0]).exists():
+            self.credentials = {
+                key: self._prompter.read_secret(f"Login: {key}") for key in SECRET_KEYS_BY_METHOD[name]
+            }
         else:
             print_message(
                 f"reading the login from {folder}; at a terminal, init prompts for it if that folder is empty"
@@ -75,17 +80,17 @@ class LoginQuestion:
 
     def _find_token(self) -> str:
         """Return the user's existing token. Prompt for one if there is none, or if it was already tried."""
-        if not self._tried_shell:
-            self._tried_shell = True
+        if not self._tried_existing_token:
+            self._tried_existing_token = True
             try:
                 return read_token(
                     select_login(self._connection, self._options, os.environ, Path.home())
                 ).value
             except ConfigurationError as error:
-                if not self._ask.interactive:
+                if not self._prompter.interactive:
                     raise
                 print_message(error.why)
-        return self._ask.secret("Token for backups")
+        return self._prompter.read_secret("Token for backups")
 
     def _log_in(self, method: AuthMethod, folder: Path) -> str:
         auth = Auth(method=method, file=str(folder))
@@ -95,20 +100,20 @@ class LoginQuestion:
         try:
             # Raises for a token that the server does not know.
             capabilities = bao.capabilities(leader, [SNAPSHOT_PATH])
-            facts = bao.login_facts(leader) if method is AuthMethod.TOKEN else None
+            facts = bao.look_up_token(leader) if method is AuthMethod.TOKEN else None
         finally:
             try:
                 bao.revoke(leader)
             except LoginError as error:
                 print_message(f"warning: {error.message}")
-        line = judge_token(facts) if facts and facts.known else judge_login(method, leader.address)
-        return "login: " + "; ".join(filter(None, (line.words, line.remedy, _advise(capabilities))))
+        line = evaluate_token(facts) if facts and facts.valid else accepted_login_line(method, leader.address)
+        return "login: " + "; ".join(filter(None, (line.words, line.remedy, _permission_hint(capabilities))))
 
 
-def _advise(rights: Capabilities) -> str:
+def _permission_hint(capabilities: Capabilities) -> str:
     """Return a hint about the login's missing permissions, or "" if it may read snapshots."""
-    if rights is None:
+    if capabilities is None:
         return "cannot read its permissions: bao-backup check shows whether it can take snapshots"
-    if rights[SNAPSHOT_PATH] & {"read", "root"}:
+    if capabilities[SNAPSHOT_PATH] & {"read", "root"}:
         return ""
     return "it needs the policy printed below, and must belong to the root namespace"

@@ -16,7 +16,7 @@ import yaml
 from bao_backup.adapters.documents import SCHEMA_COMMENT
 from bao_backup.adapters.notify.receivers import open_notifier, send_test
 from bao_backup.adapters.storage import open_store
-from bao_backup.cli.help.options import with_plain_range
+from bao_backup.cli.help.options import reword_range_error
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -27,22 +27,24 @@ from bao_backup.core.notify.receivers import parse_receivers
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import find_credentials
-from bao_backup.core.text import count_in_words, time_in_words
+from bao_backup.core.text import format_count, format_time
 from bao_backup.terminal.output import print_error, print_message
 from bao_backup.wiring import connect
 
-DOING = "create a configuration"
-COUNT: click.ParamType[Any] = click.IntRange(0, 10_000)
+INIT_ACTION = "create a configuration"
+KEEP_COUNT_TYPE: click.ParamType[Any] = click.IntRange(0, 10_000)
 
-_QUESTION = "Webhook, Slack or mail URL to notify when backups fail (hidden; Enter to skip)"
+_RECEIVER_PROMPT = "Webhook, Slack or mail URL to notify when backups fail (hidden; Enter to skip)"
 
 #: The name of the cluster: the same as for backups without a document.
-NAME = "openbao"
+CLUSTER_NAME = "openbao"
 #: How many of the next scheduled backups are shown.
-SLOTS = 3
-_HEAD = "# What bao-backup backs up, where to, and when. Created by `bao-backup init`.\n" + SCHEMA_COMMENT
+PREVIEW_SLOT_COUNT = 3
+_FILE_HEADER = (
+    "# What bao-backup backs up, where to, and when. Created by `bao-backup init`.\n" + SCHEMA_COMMENT
+)
 #: The comment above each field of the document, by the beginning of its line.
-_COMMENTS = {
+_FIELD_COMMENTS = {
     "  connection": "List every node of the cluster: each backup finds the leader among them.",
     "    schedule": "Minute, hour, day of the month, month, day of the week. Or @daily, @every 6h.",
     "    auth": "The login. Each Secret is a folder in `secrets`, with one file per key.",
@@ -53,36 +55,40 @@ _COMMENTS = {
 
 def _parse_count(text: str) -> int:
     try:
-        return int(COUNT.convert(text, None, None))
+        return int(KEEP_COUNT_TYPE.convert(text, None, None))
     except click.BadParameter as error:
-        raise click.BadParameter(with_plain_range(error.message, COUNT)) from error
+        raise click.BadParameter(reword_range_error(error.message, KEEP_COUNT_TYPE)) from error
 
 
-class Questions:
+class Prompter:
     """Takes each answer from its option, or else prompts for it."""
 
     def __init__(self, *, interactive: bool) -> None:
         self.interactive = interactive
 
-    def answer(self, question: str, given: str | None, option: str, *, default: str | None = None) -> str:
+    def read_text(
+        self, question: str, option_value: str | None, option: str, *, default: str | None = None
+    ) -> str:
         """Return the option's value if it is set, or else prompt for one."""
-        if given:
-            return given
+        if option_value:
+            return option_value
         if not self.interactive:
             raise ConfigurationError(
-                DOING, f"{option} is missing", hint=f"pass {option}, or run init interactively at a terminal"
+                INIT_ACTION,
+                f"{option} is missing",
+                hint=f"pass {option}, or run init interactively at a terminal",
             )
         return self._prompt(question, default=default or "")
 
-    def secret(self, question: str) -> str:
+    def read_secret(self, question: str) -> str:
         """Prompt for a secret without echo, and return it stripped of whitespace."""
         return self._prompt(question, hidden=True)
 
-    def count(self, question: str, given: int) -> int:
+    def read_count(self, question: str, default: int) -> int:
         """Prompt for a number of backups to keep. Return `default` if not interactive."""
         if not self.interactive:
-            return given
-        count: int = click.prompt(question, default=given, value_proc=_parse_count, err=True)
+            return default
+        count: int = click.prompt(question, default=default, value_proc=_parse_count, err=True)
         return count
 
     def _prompt(self, question: str, *, default: str = "", hidden: bool = False) -> str:
@@ -94,51 +100,51 @@ class Questions:
                 return text.strip()
             print_message("enter an answer, or press Ctrl-C to quit")
 
-    def until_tried(
+    def read_until_valid(
         self,
         question: str,
-        given: str | None,
+        option_value: str | None,
         option: str,
-        attempt: Callable[[str], str],
+        validate: Callable[[str], str],
         *,
-        offer: bool = False,
-        keep_offer: bool = False,
+        as_default: bool = False,
+        keep_default: bool = False,
     ) -> str:
         """Prompt until `validate` accepts the answer, print its message, and return the answer.
 
         With `as_default`, `option_value` is only the prompt's default. A rejected default is not offered
         again, unless `keep_default` is set because the mistake may be in a follow-up answer.
         """
-        default = given if offer and self.interactive else None
+        default = option_value if as_default and self.interactive else None
         while True:
-            text = self.answer(question, None if default else given, option, default=default)
+            text = self.read_text(question, None if default else option_value, option, default=default)
             try:
-                print_message(attempt(text))
+                print_message(validate(text))
             except BaoBackupError as error:
                 if not self.interactive:
                     raise
                 print_error(error)
-                given = None
-                if text == default and not keep_offer:
+                option_value = None
+                if text == default and not keep_default:
                     default = None
             else:
                 return text
 
 
-def ask_receivers(given: Sequence[str], *, interactive: bool) -> dict[str, str]:
+def prompt_receivers(option_values: Sequence[str], *, interactive: bool) -> dict[str, str]:
     """Return the tested receivers as name -> URL, from --notify or else from a prompt."""
-    if given:
-        return _tried(given)
+    if option_values:
+        return _test_receivers(option_values)
     while interactive:
         try:
-            url = click.prompt(_QUESTION, default="", show_default=False, hide_input=True, err=True)
-            return _tried([url])
+            url = click.prompt(_RECEIVER_PROMPT, default="", show_default=False, hide_input=True, err=True)
+            return _test_receivers([url])
         except BaoBackupError as error:
             print_error(error)
-    return _tried(())
+    return _test_receivers(())
 
 
-def _tried(lines: Sequence[str]) -> dict[str, str]:
+def _test_receivers(lines: Sequence[str]) -> dict[str, str]:
     """Parse the receivers, send each a test message, and return their URLs by name."""
     receivers = parse_receivers(lines)
     for receiver in receivers:
@@ -153,12 +159,17 @@ def _tried(lines: Sequence[str]) -> dict[str, str]:
 def format_document(connection: ConnectionSpec, backup: Mapping[str, Any]) -> str:
     """Format the document as commented YAML. `backup` is `spec.backup`; its empty fields are omitted."""
     spec = {"connection": connection, "backup": {name: value for name, value in backup.items() if value}}
-    document = {"apiVersion": API_VERSION, "kind": CLUSTER_KIND, "metadata": {"name": NAME}, "spec": spec}
+    document = {
+        "apiVersion": API_VERSION,
+        "kind": CLUSTER_KIND,
+        "metadata": {"name": CLUSTER_NAME},
+        "spec": spec,
+    }
     text = yaml.safe_dump(msgspec.to_builtins(document), sort_keys=False, width=100, allow_unicode=True)
-    for field, comment in _COMMENTS.items():
+    for field, comment in _FIELD_COMMENTS.items():
         indent = field.removesuffix(field.lstrip())
         text = text.replace(f"\n{field}:", f"\n{indent}# {comment}\n{field}:")
-    return _HEAD + text
+    return _FILE_HEADER + text
 
 
 def target_fields(url: str, region: str) -> dict[str, Any]:
@@ -176,35 +187,35 @@ def target_fields(url: str, region: str) -> dict[str, Any]:
     return target
 
 
-def try_server(connection: ConnectionSpec) -> str:
+def probe_server(connection: ConnectionSpec) -> str:
     """Find the leader, and return a status message. Raises ConfigurationError or LeaderError."""
     leader = connect(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN))).find_leader()
     return f"the leader is {leader.address}, version {leader.version or 'unknown'}"
 
 
-def try_target(url: str, credentials: Mapping[str, str]) -> str:
+def probe_target(url: str, credentials: Mapping[str, str]) -> str:
     """List the target, and return a status message. Raises ConfigurationError or StorageError."""
     target = parse_target_url(url)
     store = open_store(target, credentials)
     prefix = target.path_prefix.strip("/")
-    objects = count_in_words(sum(1 for _ in store.list(prefix)), "object")
+    objects = format_count(sum(1 for _ in store.list(prefix)), "object")
     return f"{store.location}/{prefix}".rstrip("/") + f" is reachable, and has {objects}"
 
 
-def missing_keys(url: str, environment: Mapping[str, str]) -> tuple[str, ...]:
+def missing_credential_names(url: str, environment: Mapping[str, str]) -> tuple[str, ...]:
     """Return the names of the credentials to prompt for, if the environment has none for the target."""
     target = parse_target_url(url)
     facts = target.provider.facts
     available = find_credentials(environment).keys() & facts.credentials.keys()
-    return () if available - {"region"} or target.role_arn else facts.personal_keys
+    return () if available - {"region"} or target.role_arn else facts.prompted_credentials
 
 
-def next_slots(schedule: str, time_zone: str) -> str:
+def describe_next_slots(schedule: str, time_zone: str) -> str:
     """Describe when the schedule next runs. Raises ConfigurationError if it is invalid."""
     parsed = Schedule.parse(schedule, time_zone)
     moment = datetime.now(UTC)
     slots = []
-    for _ in range(SLOTS):
+    for _ in range(PREVIEW_SLOT_COUNT):
         moment = parsed.next_after(moment)
-        slots.append(time_in_words(moment))
+        slots.append(format_time(moment))
     return "next backups: " + ", ".join(slots)

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from bao_backup.adapters.local.database import DATABASE, Access, Database
+from bao_backup.adapters.local.database import DATABASE_FILE, Access, Database
 from bao_backup.core.errors.configuration import ConfigurationError
 
 
 def open_state(state: Path, access: Access = Access.READ) -> Database:
     """Open the manager's database, without migrating it. Raises ConfigurationError if it does not exist."""
-    file = state / DATABASE
+    file = state / DATABASE_FILE
     try:
         exists = file.is_file()
     except OSError as error:

@@ -8,37 +8,37 @@ from contextlib import closing, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
-from bao_backup.adapters.local.clusters import ClusterRow, Clusters, ClusterState
-from bao_backup.adapters.local.locks import manager_runs
-from bao_backup.adapters.local.manager_files import PublishedFindings, published_options
+from bao_backup.adapters.local.clusters import ClusterRow, ClusterState, ClusterTable
+from bao_backup.adapters.local.locks import is_manager_running
+from bao_backup.adapters.local.manager_files import PublishedFindings, read_published_options
 from bao_backup.cli.commands.manager.database import open_state
 from bao_backup.cli.remedies import RemedyCompleter, path_options
-from bao_backup.cli.selection.manager import ManagerSelection, load
+from bao_backup.cli.selection.manager import ManagerSelection, import_with_operator_extra
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.health.finding import worst_first
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
-from bao_backup.core.health.manager import file_findings, manager_down, unattended
+from bao_backup.core.health.manager import file_findings, manager_down_finding, stale_status_findings
 
 
-def local_fleet(state: Path, namespaces: Sequence[str] = ()) -> Fleet:
+def read_local_fleet(state: Path, namespaces: Sequence[str] = ()) -> Fleet:
     """Read the health of `serve` and of its clusters in `namespaces` (empty: all)."""
     now = datetime.now(UTC)
     with closing(open_state(state)) as database:
-        rows = Clusters(database).present()
-        file_errors = database.complaints()
+        rows = ClusterTable(database).list_present()
+        file_errors = database.file_problems()
         modified_at = datetime.fromtimestamp(database.file.stat().st_mtime, UTC)
     clusters = tuple(
-        _health_of(row, now)
+        _assess_row(row, now)
         for row in rows
         if row.state is ClusterState.CONFIGURED and (not namespaces or row.namespace in namespaces)
     )
-    if manager_runs(state):
-        manager_findings = (*unattended(clusters, now), *PublishedFindings(state).read())
+    if is_manager_running(state):
+        manager_findings = (*stale_status_findings(clusters, now), *PublishedFindings(state).read())
     else:
         manager_findings = (
-            manager_down(modified_at, f"no manager is running with the state directory {state}"),
+            manager_down_finding(modified_at, f"no manager is running with the state directory {state}"),
         )
     # Take file errors from the database too: it has them even if the manager is down, or an earlier release.
     findings = {
@@ -48,10 +48,10 @@ def local_fleet(state: Path, namespaces: Sequence[str] = ()) -> Fleet:
     return Fleet(at=now, clusters=clusters, findings=worst_first(findings.values()))
 
 
-def kubernetes_fleet(manager: ManagerSelection, namespaces: Sequence[str] = ()) -> Fleet:
+def read_kubernetes_fleet(manager: ManagerSelection, namespaces: Sequence[str] = ()) -> Fleet:
     """Read the health of the operators and of the clusters in `namespaces` (empty: all)."""
-    on_kubernetes = load("bao_backup.cli.commands.manager.on_kubernetes")
-    remote_health = load("bao_backup.adapters.kubernetes.runtime.remote_health")
+    on_kubernetes = import_with_operator_extra("bao_backup.cli.commands.manager.on_kubernetes")
+    remote_health = import_with_operator_extra("bao_backup.adapters.kubernetes.runtime.remote_health")
     fleet: Fleet = on_kubernetes.with_api(
         manager,
         lambda api: remote_health.read_fleet(api, namespaces, datetime.now(UTC), manager.helm_options),
@@ -62,14 +62,14 @@ def kubernetes_fleet(manager: ManagerSelection, namespaces: Sequence[str] = ()) 
 def completer_for(state: Path, manager: ManagerSelection | None) -> RemedyCompleter:
     """Return a completer that adds the selected manager's options to the commands in remedies."""
     if manager is None:
-        return RemedyCompleter.of_manager(published_options(state) | path_options({"--state": state}))
+        return RemedyCompleter.for_manager(read_published_options(state) | path_options({"--state": state}))
     options = {"--kubeconfig": manager.kubeconfig, "--context": manager.context}
-    return RemedyCompleter.of_manager(
+    return RemedyCompleter.for_manager(
         {"--kubernetes": ""} | {name: value for name, value in options.items() if value}
     )
 
 
-def _health_of(row: ClusterRow, now: datetime) -> ClusterHealth:
+def _assess_row(row: ClusterRow, now: datetime) -> ClusterHealth:
     document: OpenBaoCluster | None = None
     with suppress(DocumentError):  # there never was a valid one; the status has the problems
         document = parse_cluster(json.loads(row.document), strict=False)

@@ -16,27 +16,32 @@ import click
 from click.core import ParameterSource
 from msgspec.structs import replace
 
-from bao_backup.blocking import within
-from bao_backup.cli.commands.manager.fleet import completer_for, kubernetes_fleet, local_fleet
-from bao_backup.cli.commands.manager.health_targets import ask_targets, watched_clusters
-from bao_backup.cli.program import as_our_error
+from bao_backup.blocking import call_with_timeout
+from bao_backup.cli.commands.manager.fleet import completer_for, read_kubernetes_fleet, read_local_fleet
+from bao_backup.cli.commands.manager.health_targets import list_targets, watched_clusters
+from bao_backup.cli.program import as_bao_backup_error
 from bao_backup.cli.remedies import RemedyCompleter
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
+from bao_backup.cli.selection.manager import (
+    ManagerSelection,
+    import_with_operator_extra,
+    manager_options,
+    state_option,
+)
 from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.unmanaged import retirement_hint
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import DeadlineError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.health.finding import Code, Finding, Severity, worst_of
+from bao_backup.core.health.finding import Code, Finding, Severity, worst_severity
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.health.targets import SeenTarget, findings_across
+from bao_backup.core.health.targets import ObservedTarget, assess_targets
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import age_in_words, count_in_words
+from bao_backup.core.text import format_age, format_count
 from bao_backup.core.values import Value
-from bao_backup.flows.catalog.unmanaged import cluster_id_of
-from bao_backup.flows.storage.read import concurrently
+from bao_backup.flows.catalog.unmanaged import read_cluster_id
+from bao_backup.flows.storage.read import map_concurrently
 from bao_backup.ports import Store
 from bao_backup.terminal.output import discard_output, output_option, print_error, print_result
 
@@ -63,7 +68,11 @@ class Verdict(IntEnum):
     UNKNOWN = 3
 
 
-_VERDICTS = {None: Verdict.OK, Severity.WARNING: Verdict.WARNING, Severity.CRITICAL: Verdict.CRITICAL}
+_VERDICT_BY_SEVERITY = {
+    None: Verdict.OK,
+    Severity.WARNING: Verdict.WARNING,
+    Severity.CRITICAL: Verdict.CRITICAL,
+}
 
 
 class _Cluster(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -73,16 +82,16 @@ class _Cluster(Value, frozen=True, kw_only=True, omit_defaults=False):
     findings: tuple[Finding, ...]
 
 
-class _Response(NamedTuple):
+class _HealthResult(NamedTuple):
     """The result of querying the manager or the targets."""
 
-    of_manager: tuple[Finding, ...]
+    manager_findings: tuple[Finding, ...]
     clusters: list[_Cluster]
     #: What could not be checked about the manager, if anything.
     unchecked: str = ""
 
 
-class _Plugin(click.Command):
+class _MonitoringCommand(click.Command):
     """Reports every error as UNKNOWN, because the usual exit codes would mean warning or critical."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -102,13 +111,13 @@ def _unknown_on_error(context: click.Context, output: str) -> Iterator[None]:
     except click.exceptions.Exit:
         raise
     except Exception as failure:  # noqa: BLE001 - a defect must not look like a verdict either
-        error = as_our_error(failure)
+        error = as_bao_backup_error(failure)
         if context.obj.verbose:
             print_error(error, verbose=True)
-        context.exit(_answer(output, Verdict.UNKNOWN, f"{error.reason}: {error.message}"))
+        context.exit(_print_verdict(output, Verdict.UNKNOWN, f"{error.reason}: {error.message}"))
 
 
-@click.command("health", cls=_Plugin, epilog=EPILOG)
+@click.command("health", cls=_MonitoringCommand, epilog=EPILOG)
 @click.option(
     "--max-age",
     metavar="DURATION",
@@ -157,16 +166,23 @@ def health_command(
     """
     now = datetime.now(UTC)
     try:
-        query = partial(_ask, max_age, retired, state, manager, namespaces, source, now, timeout=timeout)
-        manager_findings, clusters, unchecked = within(timeout, query)
+        query = partial(
+            _query_health, max_age, retired, state, manager, namespaces, source, now, timeout=timeout
+        )
+        manager_findings, clusters, unchecked = call_with_timeout(timeout, query)
     except TimeoutError as error:
-        subject = "the manager" if _asks_manager(max_age, source) else "the target"
+        subject = "the manager" if _uses_manager(max_age, source) else "the target"
         hint = f"check that {subject} is reachable, or raise --timeout"
         raise DeadlineError(f"query {subject}", f"no response within {timeout:g} s", hint=hint) from error
-    uses_manager = _asks_manager(max_age, source)
-    complete = completer_for(state, manager) if uses_manager else RemedyCompleter.of_command(source.config)
+    uses_manager = _uses_manager(max_age, source)
+    complete = (
+        completer_for(state, manager) if uses_manager else RemedyCompleter.for_current_command(source.config)
+    )
     clusters = [
-        replace(cluster, findings=complete.findings(cluster.findings, f"{cluster.namespace}/{cluster.name}"))
+        replace(
+            cluster,
+            findings=complete.complete_findings(cluster.findings, f"{cluster.namespace}/{cluster.name}"),
+        )
         for cluster in clusters
     ]
     labelled_findings = [("", finding) for finding in manager_findings]
@@ -175,7 +191,7 @@ def health_command(
         for cluster in clusters
         for finding in cluster.findings
     ]
-    verdict = _VERDICTS[worst_of(finding for _, finding in labelled_findings)]
+    verdict = _VERDICT_BY_SEVERITY[worst_severity(finding for _, finding in labelled_findings)]
     if not clusters and verdict is not Verdict.CRITICAL:
         hint = "check --cluster, --namespace and --retired, and that the documents exist"
         raise ConfigurationError("check the backups", "no cluster was found", hint=hint)
@@ -183,18 +199,18 @@ def health_command(
     if unchecked:
         summary = f"{summary}; not checked: {unchecked}"
         verdict = Verdict.UNKNOWN if verdict is Verdict.OK else verdict
-    return _answer(output, verdict, summary, manager_findings, clusters)
+    return _print_verdict(output, verdict, summary, manager_findings, clusters)
 
 
-def _asks_manager(max_age: str | None, source: ClusterSelection) -> bool:
+def _uses_manager(max_age: str | None, source: ClusterSelection) -> bool:
     """Whether to query the manager rather than the targets.
 
     `--config` only counts on the command line, because its variable may be meant for other commands.
     """
-    return max_age is None and not source.config_by_hand
+    return max_age is None and not source.config_is_explicit
 
 
-def _ask(
+def _query_health(
     max_age: str | None,
     retired: Sequence[str],
     state: Path,
@@ -204,31 +220,35 @@ def _ask(
     now: datetime,
     *,
     timeout: float,
-) -> _Response:
+) -> _HealthResult:
     """Query the manager or the targets, depending on the options."""
     manager_findings: tuple[Finding, ...] = ()
     unchecked = ""
-    if not _asks_manager(max_age, source):
+    if not _uses_manager(max_age, source):
         option = "--config" if max_age is None else "--max-age"
-        _refuse(
+        _reject_options(
             ("state", "kubernetes", "kubeconfig", "kube_context"),
             f"{option} checks the targets, so it cannot be combined with options that select a manager",
         )
-        age = None if max_age is None else _parse_age(max_age)
-        clusters = _ask_target(source, namespaces, retired, age, now, timeout)
+        age = None if max_age is None else _parse_max_age(max_age)
+        clusters = _query_targets(source, namespaces, retired, age, now, timeout)
     else:
-        _refuse(
+        _reject_options(
             ("target", "target_name", "credentials", "trusted_keys", "retired"),
             "checking a target requires --max-age, such as 26h",
         )
-        fleet = local_fleet(state, namespaces) if manager is None else kubernetes_fleet(manager, namespaces)
+        fleet = (
+            read_local_fleet(state, namespaces)
+            if manager is None
+            else read_kubernetes_fleet(manager, namespaces)
+        )
         if manager is not None:
-            source = _in_context(source, manager, fleet)
+            source = _qualify_cluster_name(source, manager, fleet)
         # Another team's removed cluster is not this check's concern.
         manager_findings = tuple(
             finding
             for finding in fleet.findings
-            if finding.code is not Code.DOCUMENT_REMOVED or _is_asked(finding.subject, source, namespaces)
+            if finding.code is not Code.DOCUMENT_REMOVED or _is_selected(finding.subject, source, namespaces)
         )
         clusters = [
             _Cluster(
@@ -238,48 +258,52 @@ def _ask(
                 findings=cluster.findings,
             )
             for cluster in fleet.clusters
-            if _is_asked(cluster.place, source, namespaces)
+            if _is_selected(cluster.full_name, source, namespaces)
         ]
-        messages = (message for name, message in fleet.unchecked if _is_asked(name, source, namespaces))
+        messages = (message for name, message in fleet.unchecked if _is_selected(name, source, namespaces))
         unchecked = next(messages, "")
-    return _Response(manager_findings, clusters, unchecked)
+    return _HealthResult(manager_findings, clusters, unchecked)
 
 
-def _in_context(source: ClusterSelection, manager: ManagerSelection, fleet: Fleet) -> ClusterSelection:
+def _qualify_cluster_name(
+    source: ClusterSelection, manager: ManagerSelection, fleet: Fleet
+) -> ClusterSelection:
     """Prefix a bare cluster name with the namespace of the kubeconfig's context.
 
     The name is left as it is if `default` has, or recently had, a cluster with that name.
     """
-    known_names = {cluster.place for cluster in fleet.clusters} | {
+    known_names = {cluster.full_name for cluster in fleet.clusters} | {
         finding.subject for finding in fleet.findings
     }
     if not source.cluster or "/" in source.cluster or f"default/{source.cluster}" in known_names:
         return source
-    namespace = load("bao_backup.cli.commands.manager.on_kubernetes").namespace_of_context(manager)
+    namespace = import_with_operator_extra(
+        "bao_backup.cli.commands.manager.on_kubernetes"
+    ).namespace_of_context(manager)
     return dataclasses.replace(source, cluster=f"{namespace or 'default'}/{source.cluster}")
 
 
-def _is_asked(place: str, source: ClusterSelection, namespaces: Sequence[str]) -> bool:
+def _is_selected(full_name: str, source: ClusterSelection, namespaces: Sequence[str]) -> bool:
     """Whether `--cluster` and `--namespace` select this NAMESPACE/NAME."""
-    name_matches = not source.cluster or place in {source.cluster, f"default/{source.cluster}"}
-    return name_matches and (not namespaces or place.partition("/")[0] in namespaces)
+    name_matches = not source.cluster or full_name in {source.cluster, f"default/{source.cluster}"}
+    return name_matches and (not namespaces or full_name.partition("/")[0] in namespaces)
 
 
-def _refuse(names: Sequence[str], why: str) -> None:
+def _reject_options(names: Sequence[str], why: str) -> None:
     """Raise if any of these options is on the command line. Their variables may be for other commands."""
     get_source = click.get_current_context().get_parameter_source
     if any(get_source(name) is ParameterSource.COMMANDLINE for name in names):
         raise ConfigurationError(_USAGE, why, hint="see bao-backup health --help")
 
 
-def _parse_age(text: str) -> timedelta:
+def _parse_max_age(text: str) -> timedelta:
     age = parse_duration(text)
     if age <= timedelta():
         raise ConfigurationError(_USAGE, "--max-age must be more than 0", hint="pass a duration such as 26h")
     return age
 
 
-def _ask_target(
+def _query_targets(
     source: ClusterSelection,
     namespaces: Sequence[str],
     retired: Sequence[str],
@@ -301,10 +325,10 @@ def _ask_target(
     }
     # Use only part of the time, so that there is still a result if a target hangs.
     remaining = max(timeout - (time.monotonic() - started), 0)
-    listings = ask_targets(selected, now, round(remaining * 0.6, 1))
+    listings = list_targets(selected, now, round(remaining * 0.6, 1))
     clusters = {}
     for name, watched in selected.items():
-        newest, findings = findings_across(listings[name], watched.spec, max_age, now)
+        newest, findings = assess_targets(listings[name], watched.spec, max_age, now)
         clusters[name] = _Cluster(
             namespace=watched.namespace,
             name=watched.name,
@@ -315,14 +339,14 @@ def _ask_target(
         primary_listings = {}
         for name, results in listings.items():
             primary = results[PRIMARY]
-            if isinstance(primary, SeenTarget):
+            if isinstance(primary, ObservedTarget):
                 primary_listings[name] = (selected[name].targets[PRIMARY].select().store, primary.backups)
-        _explain_ended_names(clusters, primary_listings)
+        _add_retirement_hints(clusters, primary_listings)
     return list(clusters.values())
 
 
-def _explain_ended_names(
-    clusters: dict[str, _Cluster], listed: Mapping[str, tuple[Store, Sequence[StoredBackup]]]
+def _add_retirement_hints(
+    clusters: dict[str, _Cluster], listings: Mapping[str, tuple[Store, Sequence[StoredBackup]]]
 ) -> None:
     """Add a hint on how to retire it to each overdue cluster that has a backup.
 
@@ -335,7 +359,9 @@ def _explain_ended_names(
     }
     stopped_names = [name for name in overdue_names if clusters[name].last_backup_time]
     cluster_ids = (
-        concurrently(lambda name: cluster_id_of(*listed[name]), list(listed)) if stopped_names else {}
+        map_concurrently(lambda name: read_cluster_id(*listings[name]), list(listings))
+        if stopped_names
+        else {}
     )
     active_name_by_id = {
         cluster_id: name
@@ -343,16 +369,16 @@ def _explain_ended_names(
         if cluster_id and name not in overdue_names
     }
     for name in stopped_names:
-        hint = retirement_hint(name, len(listed[name][1]), active_name_by_id.get(cluster_ids[name], ""))
+        hint = retirement_hint(name, len(listings[name][1]), active_name_by_id.get(cluster_ids[name], ""))
         first, *others = clusters[name].findings  # no finding is worse than BackupOverdue
         clusters[name] = replace(
             clusters[name], findings=(replace(first, message=f"{first.message}; {hint}"), *others)
         )
 
 
-def _describe_findings(named: Sequence[tuple[str, Finding]]) -> str:
+def _describe_findings(labelled_findings: Sequence[tuple[str, Finding]]) -> str:
     """Describe the worst finding in full, followed by the codes of up to three others."""
-    (cluster, worst), *others = sorted(named, key=lambda labelled: not labelled[1].critical)
+    (cluster, worst), *others = sorted(labelled_findings, key=lambda labelled: not labelled[1].critical)
     other_codes = [f"{name}{finding.code} {finding.subject}".rstrip() for name, finding in others[:3]]
     if len(others) > len(other_codes):
         other_codes.append(f"{len(others) - len(other_codes)} more")
@@ -363,23 +389,23 @@ def _describe_findings(named: Sequence[tuple[str, Finding]]) -> str:
 
 def _describe_healthy(clusters: Sequence[_Cluster], now: datetime) -> str:
     times = [cluster.last_backup_time for cluster in clusters if cluster.last_backup_time]
-    parts = [f"{count_in_words(len(clusters), 'cluster')} without findings"]
+    parts = [f"{format_count(len(clusters), 'cluster')} without findings"]
     if times:
-        parts.append(f"{'oldest ' if len(times) > 1 else ''}last backup {age_in_words(min(times), now)}")
+        parts.append(f"{'oldest ' if len(times) > 1 else ''}last backup {format_age(min(times), now)}")
     if len(times) < len(clusters):
         parts.append(f"{len(clusters) - len(times)} that the manager has not backed up yet")
     return "; ".join(parts)
 
 
-def _answer(
+def _print_verdict(
     output: str,
     verdict: Verdict,
-    words: str,
+    summary: str,
     findings: Sequence[Finding] = (),
     clusters: Sequence[_Cluster] = (),
 ) -> int:
     """Print the verdict and return its exit code, even if the output pipe is closed."""
-    message = one_line(words)
+    message = one_line(summary)
     fields = {"status": verdict.name, "exitCode": verdict.value, "message": message}
     # Nagios-compatible systems treat everything after a | as performance data.
     line = f"{verdict.name}: {message.replace('|', '/')}"

@@ -15,30 +15,35 @@ from typing import Any, NamedTuple, TypeVar
 
 import click
 
-from bao_backup.adapters.local.clusters import Clusters, ClusterState
+from bao_backup.adapters.local.clusters import ClusterState, ClusterTable
 from bao_backup.adapters.local.database import Database
-from bao_backup.adapters.local.events import EventRow, Events
-from bao_backup.adapters.local.locks import manager_runs
+from bao_backup.adapters.local.events import EventRow, EventTable
+from bao_backup.adapters.local.locks import is_manager_running
 from bao_backup.cli.commands.manager.database import open_state
-from bao_backup.cli.commands.manager.fleet import completer_for, kubernetes_fleet, local_fleet
+from bao_backup.cli.commands.manager.fleet import completer_for, read_kubernetes_fleet, read_local_fleet
 from bao_backup.cli.remedies import RemedyCompleter
 from bao_backup.cli.selection.cluster import verbose_option
-from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
+from bao_backup.cli.selection.manager import (
+    ManagerSelection,
+    import_with_operator_extra,
+    manager_options,
+    state_option,
+)
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, OperationLock
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.health.manager import lacks_role
-from bao_backup.core.health.state import TargetState, state_of, targets_of
-from bao_backup.core.reconcile.backup.conditions import pending_pods
-from bao_backup.core.reconcile.restore.warnings import warnings_of
-from bao_backup.core.text import age_in_words, size_in_words
+from bao_backup.core.health.manager import reports_missing_role
+from bao_backup.core.health.state import TargetState, summarize_state, target_states
+from bao_backup.core.reconcile.backup.conditions import find_pending_pods_condition
+from bao_backup.core.reconcile.restore.warnings import status_warnings
+from bao_backup.core.text import format_age, format_size
 from bao_backup.core.values import Value
 from bao_backup.terminal.output import output_option, print_error, print_json, print_table, terminal_width
 
 #: How long finished restores are shown.
-LATELY = timedelta(days=7)
+RECENT_RESTORE_WINDOW = timedelta(days=7)
 #: For how many clusters the same remedy is printed, each time with that cluster's commands.
 MAX_REMEDY_LINES = 3
 
@@ -71,7 +76,7 @@ class ClusterView(NamedTuple):
         return self.namespace, self.name
 
 
-class SeenRestore(Value, frozen=True, kw_only=True, omit_defaults=False):
+class RestoreView(Value, frozen=True, kw_only=True, omit_defaults=False):
     """The state of one restore on Kubernetes."""
 
     namespace: str
@@ -86,8 +91,8 @@ class _Report(NamedTuple):
 
     clusters: list[ClusterView]
     fleet: Fleet
-    restores: list[SeenRestore]
-    complaints: tuple[str, ...] = ()
+    restores: list[RestoreView]
+    file_errors: tuple[str, ...] = ()
     #: Whether `serve` runs. None on Kubernetes.
     running: bool | None = None
 
@@ -134,23 +139,25 @@ def status_command(
 
     def read_report() -> _Report:
         if manager is not None:
-            clusters = _seen_on_kubernetes(manager, namespaces, events or 0)
-            fleet = kubernetes_fleet(manager, namespaces)
-            return _Report(clusters, fleet, _restores_on_kubernetes(manager, namespaces, fleet.at))
+            clusters = _read_kubernetes_clusters(manager, namespaces, events or 0)
+            fleet = read_kubernetes_fleet(manager, namespaces)
+            return _Report(clusters, fleet, _read_recent_restores(manager, namespaces, fleet.at))
         with closing(open_state(state)) as database:
-            clusters = _seen_here(database, namespaces, events or 0)
-            file_errors = database.complaints()
-        return _Report(clusters, local_fleet(state, namespaces), [], file_errors, manager_runs(state))
+            clusters = _read_local_clusters(database, namespaces, events or 0)
+            file_errors = database.file_problems()
+        return _Report(
+            clusters, read_local_fleet(state, namespaces), [], file_errors, is_manager_running(state)
+        )
 
     show = partial(_print_json if output == "json" else _print_tables, complete=completer_for(state, manager))
     if watch:
         redraw = output != "json" and terminal_width() is not None
-        keep_showing(read_report, show, _substance, every=2.0 if manager is None else 5.0, redraw=redraw)
+        poll_and_show(read_report, show, _change_key, interval=2.0 if manager is None else 5.0, redraw=redraw)
     else:
         show(read_report())
 
 
-def _substance(report: _Report) -> object:
+def _change_key(report: _Report) -> object:
     """Return what `--watch` compares to detect a change: the report without query-dependent times."""
     findings_by_owner = (("", report.fleet.findings), *report.findings().items())
     finding_keys = [
@@ -165,14 +172,14 @@ def _print_json(report: _Report, complete: RemedyCompleter) -> None:
     kubernetes_fields = {"restores": report.restores, "notChecked": report.unchecked()}
     manager_fields = kubernetes_fields if report.running is None else {"managerRuns": report.running}
     findings = {
-        key: complete.findings(cluster_findings, "/".join(key))
+        key: complete.complete_findings(cluster_findings, "/".join(key))
         for key, cluster_findings in report.findings().items()
     }
-    clusters = [_as_json(cluster, findings.get(cluster.key, ())) for cluster in report.clusters]
+    clusters = [_cluster_json(cluster, findings.get(cluster.key, ())) for cluster in report.clusters]
     print_json(
         {
             **manager_fields,
-            "complaints": report.complaints,
+            "complaints": report.file_errors,
             "findings": report.fleet.findings,
             "clusters": clusters,
         }
@@ -183,14 +190,14 @@ def _print_tables(report: _Report, complete: RemedyCompleter) -> None:
     findings = report.findings()
     now = report.fleet.at
     columns = ("CLUSTER", "STATE", "LAST BACKUP", "SIZE", "FAILURES", "NEXT", "WHY")
-    rows = (_row(cluster, findings.get(cluster.key, ()), report.fleet) for cluster in report.clusters)
+    rows = (_cluster_row(cluster, findings.get(cluster.key, ()), report.fleet) for cluster in report.clusters)
     print_table(columns, rows, right=("SIZE", "FAILURES"), text="WHY", optional=("SIZE", "FAILURES"))
     if not report.clusters and report.running is None:
         click.echo("no clusters found; kubectl get baoc -A lists those of all namespaces", err=True)
     targets = [
         (f"{cluster.namespace}/{cluster.name}", *_target_row(target, now))
         for cluster in report.clusters
-        for target in targets_of(cluster.status, findings.get(cluster.key, ()))
+        for target in target_states(cluster.status, findings.get(cluster.key, ()))
     ]
     if targets:
         click.echo()
@@ -231,8 +238,10 @@ def _remedy_lines(
     return list(dict.fromkeys(lines))
 
 
-def _seen_here(database: Database, namespaces: tuple[str, ...], most: int) -> list[ClusterView]:
-    events = Events(database)
+def _read_local_clusters(
+    database: Database, namespaces: tuple[str, ...], max_events: int
+) -> list[ClusterView]:
+    events = EventTable(database)
     return [
         ClusterView(
             row.namespace,
@@ -240,17 +249,17 @@ def _seen_here(database: Database, namespaces: tuple[str, ...], most: int) -> li
             row.state,
             row.status,
             row.lock,
-            events.newest(row.uid, most) if most else [],
+            events.newest(row.uid, max_events) if max_events else [],
         )
-        for row in Clusters(database).present()
+        for row in ClusterTable(database).list_present()
         if not namespaces or row.namespace in namespaces
     ]
 
 
-def _seen_on_kubernetes(
-    manager: ManagerSelection, namespaces: tuple[str, ...], most: int
+def _read_kubernetes_clusters(
+    manager: ManagerSelection, namespaces: tuple[str, ...], max_events: int
 ) -> list[ClusterView]:
-    on_kubernetes = load("bao_backup.cli.commands.manager.on_kubernetes")
+    on_kubernetes = import_with_operator_extra("bao_backup.cli.commands.manager.on_kubernetes")
     return [
         ClusterView(
             cached.namespace,
@@ -258,19 +267,19 @@ def _seen_on_kubernetes(
             ClusterState.CONFIGURED,
             cached.read_status(),
             cached.read_lock(),
-            on_kubernetes.fetch_events(manager, cached, most) if most else [],
+            on_kubernetes.fetch_events(manager, cached, max_events) if max_events else [],
         )
         for cached in on_kubernetes.fetch_clusters(manager, namespaces)
     ]
 
 
-def _restores_on_kubernetes(
+def _read_recent_restores(
     manager: ManagerSelection, namespaces: tuple[str, ...], now: datetime
-) -> list[SeenRestore]:
+) -> list[RestoreView]:
     """Read the restores that are unfinished or ended recently."""
-    on_kubernetes = load("bao_backup.cli.commands.manager.on_kubernetes")
+    on_kubernetes = import_with_operator_extra("bao_backup.cli.commands.manager.on_kubernetes")
     restores = [
-        SeenRestore(
+        RestoreView(
             namespace=cached.namespace,
             name=cached.name,
             cluster=cached.cluster,
@@ -279,7 +288,11 @@ def _restores_on_kubernetes(
         )
         for cached in on_kubernetes.fetch_restores(manager, namespaces)
     ]
-    return [restore for restore in restores if now - (restore.status.completion_time or now) < LATELY]
+    return [
+        restore
+        for restore in restores
+        if now - (restore.status.completion_time or now) < RECENT_RESTORE_WINDOW
+    ]
 
 
 def _target_row(target: TargetState, now: datetime) -> tuple[str, ...]:
@@ -287,36 +300,36 @@ def _target_row(target: TargetState, now: datetime) -> tuple[str, ...]:
     last_copy = work.copy.last_success_time if work.copy else None
     last_scrub = work.scrub.last_success_time if work.scrub else None
     ages = (
-        age_in_words(moment, now) if moment else "-" for moment in (target.backed_up, last_copy, last_scrub)
+        format_age(moment, now) if moment else "-" for moment in (target.backed_up, last_copy, last_scrub)
     )
     return work.name, *ages, ", ".join(finding.code for finding in target.findings)
 
 
-def _restore_row(seen: SeenRestore, now: datetime) -> tuple[str, ...]:
-    status = seen.status
+def _restore_row(restore: RestoreView, now: datetime) -> tuple[str, ...]:
+    status = restore.status
     why = f"{status.reason}: {status.message}" if status.reason else status.message
     return (
-        f"{seen.namespace}/{seen.name}",
-        seen.cluster,
+        f"{restore.namespace}/{restore.name}",
+        restore.cluster,
         status.phase,
-        age_in_words(seen.created, now),
+        format_age(restore.created, now),
         status.snapshot_key or "-",
-        "; ".join(warnings_of(status)) if status.phase is RestorePhase.COMPLETED else why,
+        "; ".join(status_warnings(status)) if status.phase is RestorePhase.COMPLETED else why,
     )
 
 
-def _as_json(seen: ClusterView, findings: tuple[Finding, ...]) -> dict[str, Any]:
+def _cluster_json(cluster: ClusterView, findings: tuple[Finding, ...]) -> dict[str, Any]:
     return {
-        "namespace": seen.namespace,
-        "name": seen.name,
-        "state": seen.state,
-        "status": {"backup": seen.status, "operationLock": seen.lock},
+        "namespace": cluster.namespace,
+        "name": cluster.name,
+        "state": cluster.state,
+        "status": {"backup": cluster.status, "operationLock": cluster.lock},
         "findings": findings,
-        "events": [event._asdict() for event in seen.events],
+        "events": [event._asdict() for event in cluster.events],
     }
 
 
-def _without_remedy(finding: Finding) -> str:
+def _message_without_remedy(finding: Finding) -> str:
     """Return the finding's message without its trailing hint, if the remedy repeats that hint."""
     clauses = finding.message.split("; ")
     for count in range(1, len(clauses)):
@@ -325,13 +338,13 @@ def _without_remedy(finding: Finding) -> str:
     return finding.message
 
 
-def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple[str, ...]:
-    status = row.status
+def _cluster_row(cluster: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple[str, ...]:
+    status = cluster.status
     last_backup = status.last_successful_backup
-    state = state_of(status, findings, fleet.findings)
-    if row.state is ClusterState.LEAVING and state != "Running":
+    state = summarize_state(status, findings, fleet.findings)
+    if cluster.state is ClusterState.LEAVING and state != "Running":
         state = "Removed"
-    unmanaged = any(lacks_role(finding, row.namespace) for finding in fleet.findings)
+    unmanaged = any(reports_missing_role(finding, cluster.namespace) for finding in fleet.findings)
     if unmanaged:
         state = "Unknown"
     activity = {
@@ -341,10 +354,10 @@ def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple
         "Unknown": "the manager has no Role in its namespace" if unmanaged else "",
         "Waiting": "for the first scheduled backup; `list` also shows manual backups",
     }.get(state, "")
-    why = [f"{finding.code}: {_without_remedy(finding)}" for finding in findings]
+    why = [f"{finding.code}: {_message_without_remedy(finding)}" for finding in findings]
     if activity and not any(activity in f"{finding.code}: {finding.message}" for finding in findings):
         why.insert(0, activity)
-    if pending := pending_pods(status):
+    if pending := find_pending_pods_condition(status):
         why.insert(0, f"{pending.reason}: {pending.message}")
     # The document allows these on purpose, so they are not findings.
     verification_conditions = filter(None, map(status.condition, ("StoreVerified", "ServerVerified")))
@@ -354,22 +367,22 @@ def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple
         if condition.status == "False"
     ]
     return (
-        f"{row.namespace}/{row.name}",
+        f"{cluster.namespace}/{cluster.name}",
         state,
-        age_in_words(last_backup.time, fleet.at) if last_backup else "never",
-        size_in_words(last_backup.size) if last_backup else "-",
+        format_age(last_backup.time, fleet.at) if last_backup else "never",
+        format_size(last_backup.size) if last_backup else "-",
         str(status.consecutive_failures),
-        age_in_words(status.next_scheduled_backup, fleet.at),
+        format_age(status.next_scheduled_backup, fleet.at),
         "; ".join(why),
     )
 
 
-def keep_showing(
-    look: Callable[[], T],
+def poll_and_show(
+    fetch: Callable[[], T],
     show: Callable[[T], None],
-    substance: Callable[[T], object],
+    change_key: Callable[[T], object],
     *,
-    every: float,
+    interval: float,
     redraw: bool,
 ) -> None:
     """Call `fetch` every `interval` seconds and show the result, until Ctrl-C.
@@ -377,11 +390,11 @@ def keep_showing(
     With `redraw`, each result replaces the screen. Otherwise it is only shown if its `change_key` differs. An
     error of the first call is raised; later ones are printed.
     """
-    result: T | BaoBackupError = look()
+    result: T | BaoBackupError = fetch()
     previous_key: object = None
     with suppress(KeyboardInterrupt):
         while True:
-            key = result.message if isinstance(result, BaoBackupError) else substance(result)
+            key = result.message if isinstance(result, BaoBackupError) else change_key(result)
             if redraw:
                 click.clear()
             if redraw or key != previous_key:
@@ -390,8 +403,8 @@ def keep_showing(
                 else:
                     show(result)
             previous_key = key
-            time.sleep(every)
+            time.sleep(interval)
             try:
-                result = look()
+                result = fetch()
             except BaoBackupError as error:
                 result = error

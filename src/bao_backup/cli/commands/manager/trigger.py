@@ -10,25 +10,30 @@ from pathlib import Path
 import click
 
 from bao_backup.adapters.audit_trail import current_user
-from bao_backup.adapters.local.clusters import ClusterRow, Clusters, ClusterState
+from bao_backup.adapters.local.clusters import ClusterRow, ClusterState, ClusterTable
 from bao_backup.adapters.local.database import Access, Database
-from bao_backup.adapters.local.events import EventRow, Events
-from bao_backup.adapters.local.locks import manager_runs
+from bao_backup.adapters.local.events import EventRow, EventTable
+from bao_backup.adapters.local.locks import is_manager_running
 from bao_backup.adapters.local.requests import TriggerRequests
 from bao_backup.adapters.local.run_folder import RunFolder, cluster_folder_name
 from bao_backup.cli.commands.manager.database import open_state
 from bao_backup.cli.commands.manager.trigger_output import RequestPrinter
 from bao_backup.cli.selection.backups import class_option
 from bao_backup.cli.selection.cluster import verbose_option
-from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
+from bao_backup.cli.selection.manager import (
+    ManagerSelection,
+    import_with_operator_extra,
+    manager_options,
+    state_option,
+)
 from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.request import check_class
+from bao_backup.core.run.request import check_requested_class
 from bao_backup.terminal.output import output_option
 
-WAIT_STEP = 0.2
+POLL_INTERVAL = 0.2
 EPILOG = """\b
 Examples:
   bao-backup trigger vault
@@ -70,36 +75,36 @@ def trigger_command(
     """
     printer = RequestPrinter(output, waits=wait, trigger=trigger)
     if manager is not None:
-        on_kubernetes = load("bao_backup.cli.commands.manager.on_kubernetes")
+        on_kubernetes = import_with_operator_extra("bao_backup.cli.commands.manager.on_kubernetes")
         exit_code: int = on_kubernetes.trigger(manager, cluster, printer, timeout=timeout if wait else None)
         return exit_code
     with closing(open_state(state, Access.WRITE)) as database, ExitStack() as gate:
-        row = _find(database, cluster)
-        if not manager_runs(state):
+        row = _find_cluster(database, cluster)
+        if not is_manager_running(state):
             raise ConfigurationError(
                 f"trigger {cluster}",
                 f"no manager is running with the state directory {state}",
                 hint="start bao-backup serve, or use bao-backup backup",
             )
-        request = TriggerRequests(database).ask(row.uid, trigger, gate if printer.is_gate else None)
+        request = TriggerRequests(database).submit(row.uid, trigger, gate if printer.is_gate else None)
         if not request:
             raise ConfigurationError(f"trigger {cluster}", "the cluster's document was just removed")
         now = datetime.now(UTC).isoformat(timespec="seconds")
         message = f"{request} by {current_user()}"
-        Events(database).add(row.uid, EventRow(now, "BackupRequested", message, warning=False))
-        printer.requested(request, "the manager will start it within a second")
+        EventTable(database).add(row.uid, EventRow(now, "BackupRequested", message, warning=False))
+        printer.print_requested(request, "the manager will start it within a second")
         if not wait:
             return 0
-        result = _wait(database, row.uid, request, timeout, printer)
+        result = _wait_for_result(database, row.uid, request, timeout, printer)
     if result.succeeded:
-        check_class(request, result.trigger)
-        return printer.succeeded(request, result.key)
-    return printer.failed(request, result.reason, result.message, result.exit_code)
+        check_requested_class(request, result.trigger)
+        return printer.print_success(request, result.key)
+    return printer.print_failure(request, result.reason, result.message, result.exit_code)
 
 
-def _find(database: Database, cluster: str) -> ClusterRow:
+def _find_cluster(database: Database, cluster: str) -> ClusterRow:
     namespace, _, name = cluster.rpartition("/")
-    rows = [row for row in Clusters(database).present() if row.state is ClusterState.CONFIGURED]
+    rows = [row for row in ClusterTable(database).list_present() if row.state is ClusterState.CONFIGURED]
     for row in rows:
         if (row.namespace, row.name) == (namespace or "default", name):
             return row
@@ -108,7 +113,9 @@ def _find(database: Database, cluster: str) -> ClusterRow:
     raise ConfigurationError(f"trigger {cluster}", "the manager has no such cluster", hint=hint)
 
 
-def _wait(database: Database, uid: str, request: str, timeout: float, printer: RequestPrinter) -> Result:
+def _wait_for_result(
+    database: Database, uid: str, request: str, timeout: float, printer: RequestPrinter
+) -> Result:
     """Wait for the run of this request, and return its result."""
     deadline = time.monotonic() + timeout
     why = ""
@@ -120,14 +127,14 @@ def _wait(database: Database, uid: str, request: str, timeout: float, printer: R
             )
         if row.result is not None:
             return row.result
-        cluster = Clusters(database).get(uid)
+        cluster = ClusterTable(database).get(uid)
         waiting = cluster.status.waiting if cluster else None
         why = f"{waiting.reason}: {waiting.message}" if waiting else ""
         if not row.run:
-            printer.waiting(request, waiting)
+            printer.print_waiting(request, waiting)
         elif printer.is_gate:
             run = RunFolder(database.file.parent / "runs" / cluster_folder_name(uid) / row.run)
             why = run.last_output(lines=1) or "it is starting"
-            printer.running(request, row.run, why)
-        time.sleep(WAIT_STEP)
-    raise printer.timed_out(request, timeout, why)
+            printer.print_running(request, row.run, why)
+        time.sleep(POLL_INTERVAL)
+    raise printer.timeout_error(request, timeout, why)

@@ -19,33 +19,33 @@ class RequestPrinter:
     output: str
     waits: bool
     trigger: Trigger
-    _reasons: set[str] = field(default_factory=set)
+    _printed: set[str] = field(default_factory=set)
 
     @property
     def is_gate(self) -> bool:
         """Whether the command is an upgrade gate, whose request is cancelled when it exits."""
         return self.waits and self.trigger is Trigger.PRE_UPGRADE
 
-    def requested(self, request: str, then: str) -> None:
+    def print_requested(self, request: str, note: str) -> None:
         """Print that the request was submitted."""
         if self.output == "json" and not self.waits:
             print_json({"request": request})
         else:
-            click.echo(f"{request} is requested; {then}", err=self.waits)
+            click.echo(f"{request} is requested; {note}", err=self.waits)
 
-    def waiting(self, request: str, waiting: WaitingSlot | Condition | None) -> None:
+    def print_waiting(self, request: str, waiting: WaitingSlot | Condition | None) -> None:
         """Print why no run has started, once per reason, since the wait can take an hour."""
-        if waiting is not None and waiting.reason not in self._reasons:
-            self._reasons.add(waiting.reason)
+        if waiting is not None and waiting.reason not in self._printed:
+            self._printed.add(waiting.reason)
             print_message(one_line(f"{request} is waiting: {waiting.reason}: {waiting.message}"))
 
-    def running(self, request: str, run: str, state: str) -> None:
+    def print_running(self, request: str, run: str, state: str) -> None:
         """Print the progress of a gate's run, once per state."""
-        if self.is_gate and state not in self._reasons:
-            self._reasons.add(state)
+        if self.is_gate and state not in self._printed:
+            self._printed.add(state)
             print_message(one_line(f"{request} is waiting for the run {run}: {state}"))
 
-    def timed_out(self, request: str, seconds: float, why: str) -> DeadlineError:
+    def timeout_error(self, request: str, seconds: float, why: str) -> DeadlineError:
         """Return the error for a wait that timed out. `why` may be empty."""
         hint = "the request was cancelled; run the command again before you upgrade"
         return DeadlineError(
@@ -54,7 +54,7 @@ class RequestPrinter:
             hint=hint if self.is_gate else "the request stays active; follow it with bao-backup status",
         )
 
-    def succeeded(self, request: str, key: str) -> int:
+    def print_success(self, request: str, key: str) -> int:
         """Print the key of the stored backup, and return the exit code."""
         if self.output == "json":
             print_json({"request": request, "outcome": "Succeeded", "key": key, "exitCode": 0})
@@ -62,7 +62,7 @@ class RequestPrinter:
             click.echo(key)
         return 0
 
-    def failed(self, request: str, reason: str, message: str, exit_code: int) -> int:
+    def print_failure(self, request: str, reason: str, message: str, exit_code: int) -> int:
         """Print why the run failed, and return the exit code."""
         if self.output == "json":
             failure = {"reason": reason, "message": message, "exitCode": exit_code}

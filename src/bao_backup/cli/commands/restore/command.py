@@ -12,19 +12,24 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from bao_backup.cli.commands.restore.request import JobOrder, RestoreOrder
+from bao_backup.cli.commands.restore.request import JobRestoreRequest, RestoreRequest
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.encryption import encrypt_option, identity_option, warn_of_variable
-from bao_backup.cli.selection.explicit_options import check_empty, on_command_line
-from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
+from bao_backup.cli.selection.encryption import encrypt_option, identity_option, warn_if_encrypt_to_ignored
+from bao_backup.cli.selection.explicit_options import explicit_option_names, reject_empty_options
+from bao_backup.cli.selection.manager import (
+    ManagerSelection,
+    import_with_operator_extra,
+    manager_options,
+    state_option,
+)
 from bao_backup.cli.selection.server_options import allow_insecure_option
-from bao_backup.cli.selection.timeouts import retry_policy, wait_option
+from bao_backup.cli.selection.timeouts import retry_policy_from_wait, wait_option
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.restore.dry_run import plan_of
-from bao_backup.core.restore.settings import VARIABLE
-from bao_backup.core.run.outcome import NOT_CHECKED
+from bao_backup.core.restore.dry_run import build_restore_plan
+from bao_backup.core.restore.settings import RESTORE_CONFIG_VARIABLE
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 from bao_backup.executor.restore import RestoreOutcome, RestorePorts, run_restore
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.terminal.output import (
@@ -35,7 +40,7 @@ from bao_backup.terminal.output import (
     print_message,
     write_out,
 )
-from bao_backup.terminal.progress import reporter_for
+from bao_backup.terminal.progress import create_reporter
 from bao_backup.terminal.reporter import BriefReporter
 
 if TYPE_CHECKING:  # a Job has no options
@@ -71,10 +76,10 @@ as you can log in, check which data the server has:
 
 _DOING = "restore a backup"
 #: The only options of a Job.
-_OF_JOBS = {"--result", "--output", "--verbose"}
+_JOB_OPTIONS = {"--result", "--output", "--verbose"}
 
 
-def _options(command: Any) -> Any:
+def _restore_options(command: Any) -> Any:
     """Add the options of `restore` to a click command."""
     file = click.Path(path_type=Path, dir_okay=False)
     options = (
@@ -206,7 +211,7 @@ def _options(command: Any) -> Any:
 @selection_options
 @identity_option
 @encrypt_option("the safety backup in --target")
-@_options
+@_restore_options
 @output_option
 @click.pass_obj
 def restore_command(
@@ -220,7 +225,7 @@ def restore_command(
     output = options["output"]
     result_file = options["result"]
     dry_run = options["dry_run"]
-    check_empty(_DOING, options)
+    reject_empty_options(_DOING, options)
     if options["former"] and options["initialize"] and not options["find_out"]:
         why = "--former names the safety backup of an earlier restore, and new servers have none"
         raise ConfigurationError(_DOING, why, hint="remove --former, and select the backup with --key")
@@ -231,65 +236,73 @@ def restore_command(
         why = "a dry run writes nothing, not even the file of --result"
         raise ConfigurationError(_DOING, why, hint="use --output json instead")
     if options["find_out"] or options["former"]:
-        module = load("bao_backup.cli.commands.restore.find_out")
-        module.find_out(source, manager, _choice(options), options, output)
+        module = import_with_operator_extra("bao_backup.cli.commands.restore.find_out")
+        module.find_out(source, manager, _build_choice(options), options, output)
         return 0
     if manager is not None:
-        warn_of_variable()
-        module = load("bao_backup.cli.commands.restore.on_kubernetes")
+        warn_if_encrypt_to_ignored()
+        module = import_with_operator_extra("bao_backup.cli.commands.restore.on_kubernetes")
         code: int = module.restore(
-            manager, source, _choice(options), yes=options["yes"], dry_run=dry_run, output=output
+            manager, source, _build_choice(options), yes=options["yes"], dry_run=dry_run, output=output
         )
         return code
     if _is_job(dry_run=dry_run):
-        request: RestoreOrder = JobOrder()
+        request: RestoreRequest = JobRestoreRequest()
         # An operator may be about to initialise the servers.
         retry = RestoreRetryPolicy(uninitialized_wait=inf)
     else:
-        request = _by_person(source, options, verbose=invocation.verbose)
-        retry = retry_policy(RestoreRetryPolicy, options["wait"])
+        request = _interactive_request(source, options, verbose=invocation.verbose)
+        retry = retry_policy_from_wait(RestoreRetryPolicy, options["wait"])
     with request.collect_warnings():
         return _run(request, retry, result_file, output, verbose=invocation.verbose)
 
 
 def _run(
-    order: RestoreOrder, retry: RestoreRetryPolicy, result: Path | None, output: str, *, verbose: bool
+    request: RestoreRequest,
+    retry: RestoreRetryPolicy,
+    result_file: Path | None,
+    output: str,
+    *,
+    verbose: bool,
 ) -> int:
     """Execute the restore, print its outcome, and return the exit code."""
-    with reporter_for() as reporter:
+    with create_reporter() as reporter:
         outcome = run_restore(
-            order.load,
+            request.load_settings,
             environment=os.environ,
-            result_file=result,
-            reporter=reporter if order.verbose else BriefReporter(reporter),
-            agree=lambda proposal, stop: order.agree(proposal, stop, reporter),
-            hold=order.hold,
+            result_file=result_file,
+            reporter=reporter if request.verbose else BriefReporter(reporter),
+            confirm=lambda proposal, stop: request.confirm(proposal, stop, reporter),
+            hold=request.hold_lock,
             ports=RestorePorts(
-                retry=retry, advice=order.advice, reword=order.reword, check_keys=order.key_check(reporter)
+                retry=retry,
+                advice=request.advice,
+                reword=request.reword,
+                check_keys=request.key_checker(reporter),
             ),
             last=True,
-            dry_run=order.dry_run,
+            dry_run=request.dry_run,
         )
-    for warning in (*outcome.result.warnings, *order.record(outcome)):
-        if warning not in order.seen:
-            print_message(warning if warning.startswith(NOT_CHECKED) else f"warning: {warning}")
-    lines = [one_line(outcome.result.message)] if outcome.plan else order.ending(outcome)
+    for warning in (*outcome.result.warnings, *request.record_warnings(outcome)):
+        if warning not in request.shown_warnings:
+            print_message(warning if warning.startswith(NOT_CHECKED_PREFIX) else f"warning: {warning}")
+    lines = [one_line(outcome.result.message)] if outcome.plan else request.summary_lines(outcome)
     if outcome.error is not None:
         hint_in_lines = f"next: {outcome.error.hint}" in lines
         print_error(outcome.error, verbose=verbose, with_hint=not hint_in_lines)
-    _answer(outcome, lines, output, dry_run=order.dry_run)
+    _print_outcome(outcome, lines, output, dry_run=request.dry_run)
     return outcome.result.exit_code
 
 
-def _answer(ended: RestoreOutcome, lines: Sequence[str], output: str, *, dry_run: bool) -> None:
+def _print_outcome(outcome: RestoreOutcome, lines: Sequence[str], output: str, *, dry_run: bool) -> None:
     """Print the result. A closed output does not change the outcome of the restore."""
     try:
         if output == "json" and dry_run:
-            plan = plan_of(ended.plan) if ended.plan else None
-            print_json({"dryRun": True, **msgspec.to_builtins(ended.result), "plan": plan})
+            plan = build_restore_plan(outcome.plan) if outcome.plan else None
+            print_json({"dryRun": True, **msgspec.to_builtins(outcome.result), "plan": plan})
         elif output == "json":
-            print_json(ended.result)
-        elif ended.error is None and lines:
+            print_json(outcome.result)
+        elif outcome.error is None and lines:
             write_out("\n".join(lines))
             return
     except BrokenPipeError:
@@ -303,46 +316,48 @@ def _is_job(*, dry_run: bool) -> bool:
 
     Raises ConfigurationError if there are also options: they would be ignored, without any prompt.
     """
-    if not os.environ.get(VARIABLE, "").strip():
+    if not os.environ.get(RESTORE_CONFIG_VARIABLE, "").strip():
         return False
-    ignored = [option for option in on_command_line().values() if option not in _OF_JOBS]
+    ignored = [option for option in explicit_option_names().values() if option not in _JOB_OPTIONS]
     if ignored or dry_run:  # an environment variable can also request a dry run
-        why = f"{VARIABLE} is set, so {' and '.join(ignored) or '--dry-run'} would be ignored"
-        raise ConfigurationError(_DOING, why, hint=f"unset {VARIABLE}, which is for Jobs")
+        why = f"{RESTORE_CONFIG_VARIABLE} is set, so {' and '.join(ignored) or '--dry-run'} would be ignored"
+        raise ConfigurationError(_DOING, why, hint=f"unset {RESTORE_CONFIG_VARIABLE}, which is for Jobs")
     return True
 
 
-def _by_person(source: ClusterSelection, given: dict[str, Any], *, verbose: bool) -> RestoreOrder:
+def _interactive_request(
+    source: ClusterSelection, options: dict[str, Any], *, verbose: bool
+) -> RestoreRequest:
     """Build the request from command-line options. Imports lazily, since Jobs do not need it."""
-    from bao_backup.cli.commands.restore.interactive import PersonOrder
+    from bao_backup.cli.commands.restore.interactive import InteractiveRestoreRequest
 
     state_is_default = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
-    return PersonOrder(
+    return InteractiveRestoreRequest(
         source,
-        _choice(given),
-        given["yes"],
-        given["state"],
+        _build_choice(options),
+        options["yes"],
+        options["state"],
         not state_is_default,
-        dry_run=given["dry_run"],
+        dry_run=options["dry_run"],
         verbose=verbose,
     )
 
 
-def _choice(given: dict[str, Any]) -> RestoreChoice:
+def _build_choice(options: dict[str, Any]) -> RestoreChoice:
     from bao_backup.cli.selection.restore import RestoreChoice
 
     names = ("key", "latest", "before", "file", "to", "ca_file", "server_name", "token_file", "force")
     return RestoreChoice(
-        **{name: given[name] for name in names},
-        accept_other_keys=given["accept_other_keys"],
-        follow_leader=given["follow_leader"],
-        allow_insecure=given["allow_insecure"],
-        deadline=given["deadline"],
-        safety=not (given["no_safety_backup"] or given["initialize"]),
-        sha256=given["expect_sha256"],
-        version=given["expect_version"],
-        cluster_id=given["expect_cluster_id"],
-        identity_secret=given["identity_secret"],
-        initialize=given["initialize"],
-        unseal_keys=given["unseal_keys"],
+        **{name: options[name] for name in names},
+        accept_other_keys=options["accept_other_keys"],
+        follow_leader=options["follow_leader"],
+        allow_insecure=options["allow_insecure"],
+        deadline=options["deadline"],
+        safety=not (options["no_safety_backup"] or options["initialize"]),
+        sha256=options["expect_sha256"],
+        version=options["expect_version"],
+        cluster_id=options["expect_cluster_id"],
+        identity_secret=options["identity_secret"],
+        initialize=options["initialize"],
+        unseal_keys=options["unseal_keys"],
     )

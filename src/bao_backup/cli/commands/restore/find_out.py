@@ -9,31 +9,31 @@ from typing import Any
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection
-from bao_backup.cli.selection.lookup import advice_for
+from bao_backup.cli.selection.lookup import hints_for_current_command
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import (
     RestoreChoice,
-    deadline_of,
-    settings_of,
-    with_server_of_shell,
+    build_restore_settings,
+    parse_restore_deadline,
+    with_server_from_environment,
 )
-from bao_backup.cli.selection.timeouts import retry_policy
+from bao_backup.cli.selection.timeouts import retry_policy_from_wait
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.standby_check import Freshness
-from bao_backup.core.restore.standbys import headline, restart_steps
-from bao_backup.executor.restore import RestorePorts, stores_of
-from bao_backup.executor.targets.restore_source import locate
+from bao_backup.core.restore.standbys import restart_headline, restart_steps
+from bao_backup.executor.restore import RestorePorts, open_restore_stores
+from bao_backup.executor.targets.restore_source import locate_restore
 from bao_backup.flows.restore.find_out import find_out as compare
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import print_json, print_message, write_out
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import identities_in, stopped_by_signals, trusted_keys_of
+from bao_backup.terminal.progress import create_reporter
+from bao_backup.wiring import cancel_on_signals, load_identities, parse_trusted_keys
 
 _DOING = "check which data the server has"
 #: Options that only matter for a restore.
-_OF_RESTORES = {
+_RESTORE_ONLY_OPTIONS = {
     "force": "--force",
     "accept_other_keys": "--accept-other-keys",
     "yes": "--yes",
@@ -45,26 +45,30 @@ def find_out(
     source: ClusterSelection,
     manager: ManagerSelection | None,
     choice: RestoreChoice,
-    given: Mapping[str, Any],
+    options: Mapping[str, Any],
     output: str,
 ) -> None:
     """Compare the data, and print the result. Raises if the server does not have the backup's data."""
-    _check(manager, given)
-    former = given["former"]
-    choice = with_server_of_shell(source, replace(choice, safety=bool(former)))
-    settings = settings_of(source, choice)
+    _check_options(manager, options)
+    former = options["former"]
+    choice = with_server_from_environment(source, replace(choice, safety=bool(former)))
+    settings = build_restore_settings(source, choice)
     if former and "/" not in former and settings.safety is not None:
         former = f"{settings.safety.prefix}/{former}"
     ports = RestorePorts()
-    retry = retry_policy(RestoreRetryPolicy, given["wait"])
-    with reporter_for() as reporter, stopped_by_signals() as cancellation:
-        cancellation.limit(deadline_of(choice).total_seconds(), "--deadline")
-        context = RunContext(SystemClock(), cancellation, reporter, identities_in(source.identity_files))
-        located = locate(
-            settings, lambda location: ports.store(location, os.environ), context, advice_for(source), former
+    retry = retry_policy_from_wait(RestoreRetryPolicy, options["wait"])
+    with create_reporter() as reporter, cancel_on_signals() as cancellation:
+        cancellation.set_timeout(parse_restore_deadline(choice).total_seconds(), "--deadline")
+        context = RunContext(SystemClock(), cancellation, reporter, load_identities(source.identity_files))
+        located = locate_restore(
+            settings,
+            lambda location: ports.store(location, os.environ),
+            context,
+            hints_for_current_command(source),
+            former,
         )
-        settings = located.by_key()
-        source_store, safety_store = stores_of(settings, os.environ, ports)
+        settings = located.settings_with_key()
+        source_store, safety_store = open_restore_stores(settings, os.environ, ports)
         result = compare(
             settings,
             former,
@@ -72,7 +76,7 @@ def find_out(
             source=source_store,
             safety=safety_store,
             context=context,
-            trusted=trusted_keys_of(settings.trusted_keys),
+            trusted=parse_trusted_keys(settings.trusted_keys),
             retry=retry,
         )
     for warning in (*located.warnings, *result.warnings):
@@ -86,7 +90,7 @@ def find_out(
     lines = list(map(one_line, lines))
     stale = result.stale_standbys
     if stale:
-        lines += (f"next: {step}" for step in (one_line(headline(stale)), *restart_steps(stale)))
+        lines += (f"next: {step}" for step in (one_line(restart_headline(stale)), *restart_steps(stale)))
     if stale and stale.leader:
         lines.append("next: you may skip a fresh node that you restarted after the restore")
     elif any(check.state is Freshness.NOT_CHECKED for check in result.nodes):
@@ -97,16 +101,16 @@ def find_out(
     write_out("\n".join(lines))
 
 
-def _check(manager: ManagerSelection | None, given: Mapping[str, Any]) -> None:
+def _check_options(manager: ManagerSelection | None, options: Mapping[str, Any]) -> None:
     """Raise ConfigurationError for options that contradict each other."""
-    if not given["find_out"]:
+    if not options["find_out"]:
         raise ConfigurationError(_DOING, "--former requires --find-out", hint="add --find-out")
     if manager is not None:
         hint = "use --config FILE or --target URL on a machine that can reach the server"
         raise ConfigurationError(
             _DOING, "--find-out connects to the server, and cannot use --kubernetes", hint=hint
         )
-    conflicting = [option for name, option in _OF_RESTORES.items() if given[name]]
+    conflicting = [option for name, option in _RESTORE_ONLY_OPTIONS.items() if options[name]]
     if conflicting:
         why = f"--find-out restores nothing, so it cannot be used with {' or '.join(conflicting)}"
         raise ConfigurationError(_DOING, why, hint=f"remove {' and '.join(conflicting)}")

@@ -14,23 +14,23 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.cli.commands.restore.messages import (
-    done_in_words,
-    init_done_in_words,
-    init_proposal_in_words,
-    may_be_new_in_words,
-    proposal_in_words,
-    question_for,
+    confirmation_prompt,
+    format_init_proposal,
+    format_init_success,
+    format_possibly_applied,
+    format_proposal,
+    format_success,
 )
-from bao_backup.cli.commands.restore.request import RestoreOrder
-from bao_backup.cli.commands.restore.undo import find_out, way_back
+from bao_backup.cli.commands.restore.request import RestoreRequest
+from bao_backup.cli.commands.restore.undo import format_find_out_command, format_undo_instructions
 from bao_backup.cli.selection.cluster import ClusterSelection
-from bao_backup.cli.selection.lookup import advice_for
+from bao_backup.cli.selection.lookup import hints_for_current_command
 from bao_backup.cli.selection.restore import (
     DOING,
     RestoreChoice,
+    build_restore_settings,
     check_choice,
-    settings_of,
-    with_server_of_shell,
+    with_server_from_environment,
 )
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
@@ -42,20 +42,20 @@ from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.executor.keys.validation import check_unseal_keys, require_key_files
 from bao_backup.executor.restore import RestoreOutcome
-from bao_backup.file_names import shown_name
+from bao_backup.file_names import redact_path
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.find import LATEST
-from bao_backup.flows.catalog.hints import Advice
+from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.restore.initialize import CheckKeys
-from bao_backup.terminal.confirm import ask, is_terminal
+from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
 
-_NEW_SERVERS = "if the servers are new and not initialised, add --init, which needs no login"
+_NEW_SERVERS_HINT = "if the servers are new and not initialised, add --init, which needs no login"
 
 
 @dataclass
-class PersonOrder(RestoreOrder):
+class InteractiveRestoreRequest(RestoreRequest):
     """A restore from the command line. The user confirms it, or has given --yes."""
 
     source: ClusterSelection
@@ -68,25 +68,25 @@ class PersonOrder(RestoreOrder):
     verbose: bool = False
     settings: RestoreSettings | None = None
     proposal: Proposal | None = field(default=None, repr=False)
-    seen: tuple[str, ...] = ()
+    shown_warnings: tuple[str, ...] = ()
     locks: RestoreLocks | None = field(default=None, repr=False)
 
     @property
-    def advice(self) -> Advice:
-        return advice_for(self.source)
+    def advice(self) -> LookupHints:
+        return hints_for_current_command(self.source)
 
-    def key_check(self, reporter: ScopedReporter) -> CheckKeys | None:
+    def key_checker(self, reporter: ScopedReporter) -> CheckKeys | None:
         if not self.choice.unseal_keys:
             return None
         return partial(check_unseal_keys, self.choice.unseal_keys, reporter)
 
-    def load(self) -> RestoreSettings:
+    def load_settings(self) -> RestoreSettings:
         check_choice(self.choice)
         if not (self.yes or self.dry_run or is_terminal()):
             hint = "confirm with --yes, or see what would happen with --dry-run"
             raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
-        self.choice = with_server_of_shell(self.source, self.choice, without_login=_NEW_SERVERS)
-        self.settings = replace(settings_of(self.source, self.choice), unattended=self.yes)
+        self.choice = with_server_from_environment(self.source, self.choice, no_login_hint=_NEW_SERVERS_HINT)
+        self.settings = replace(build_restore_settings(self.source, self.choice), unattended=self.yes)
         _check_files(self.choice)
         self._check_manager(self.settings)
         return self.settings
@@ -97,7 +97,7 @@ class PersonOrder(RestoreOrder):
             settings.namespace,
             settings.name,
             settings.bao.connection.addresses,
-            by_name=bool(settings.uid) and not self.choice.to,
+            match_by_name=bool(settings.uid) and not self.choice.to,
         )
         if self.state_given:
             from bao_backup.cli.commands.manager.database import open_state
@@ -107,69 +107,73 @@ class PersonOrder(RestoreOrder):
         if not self.locks.check() and self.state_given:
             print_message(f"no lock is needed: the manager in {self.state} does not manage this cluster")
 
-    def agree(self, proposal: Proposal, stop: Cancellation, reporter: ScopedReporter) -> None:
+    def confirm(self, proposal: Proposal, stop: Cancellation, reporter: ScopedReporter) -> None:
         stop.raise_if_cancelled()
         self.proposal = proposal
         now = datetime.now(UTC)
         lines = (
-            init_proposal_in_words(proposal, now, verbose=self.verbose)
+            format_init_proposal(proposal, now, verbose=self.verbose)
             if isinstance(proposal, InitProposal)
-            else proposal_in_words(proposal, now, verbose=self.verbose)
+            else format_proposal(proposal, now, verbose=self.verbose)
         )
         for line in lines:
             reporter.report(line)
-        self.seen = proposal.warnings
+        self.shown_warnings = proposal.warnings
         if self.yes or self.dry_run:
             return
         cluster = f"{proposal.namespace}/{proposal.name}"
         doing = f"restore {cluster}"
         hint = "nothing was changed"
         try:
-            with reporter.aside(), stop.paused():
-                confirmed = ask(question_for(cluster), {cluster, proposal.name, "yes"}, stop)
+            with reporter.hide_progress(), stop.deadline_paused():
+                confirmed = prompt_confirmation(
+                    confirmation_prompt(cluster), {cluster, proposal.name, "yes"}, stop
+                )
         except InterruptedRunError as error:
             raise InterruptedRunError(doing, error.why, hint=hint) from error
         if not confirmed:
             raise ConfigurationError(doing, "the restore was not confirmed", hint=hint)
 
     @contextmanager
-    def hold(self) -> Iterator[None]:
+    def hold_lock(self) -> Iterator[None]:
         if self.locks is None:
             yield
             return
         with self.locks.hold(datetime.now(UTC)):
             yield
 
-    def record(self, ended: RestoreOutcome) -> Sequence[str]:
-        return self.locks.record_warnings(ended.result) if self.locks else ()
+    def record_warnings(self, outcome: RestoreOutcome) -> Sequence[str]:
+        return self.locks.record_warnings(outcome.result) if self.locks else ()
 
-    def ending(self, ended: RestoreOutcome) -> list[str]:
-        safety_key = ended.result.safety_key
-        error = ended.error
+    def summary_lines(self, outcome: RestoreOutcome) -> list[str]:
+        safety_key = outcome.result.safety_key
+        error = outcome.error
         if self.settings is None:
             return []
         if self.choice.initialize:  # its errors already describe the server's state
-            completed = ended.restored
+            completed = outcome.restored
             return (
-                init_done_in_words(completed)
+                format_init_success(completed)
                 if isinstance(completed, CompletedInit)
-                else self._other_target(error)
+                else self._suggest_other_target(error)
             )
         undo_lines: list[str] = []
         if safety_key:
             state = str(self.state) if self.state_given else ""
-            undo_lines = way_back(self.source, self.choice, self.settings, safety_key, state)
-        find_out_line = find_out(self.source, self.choice, self.settings, ended.result.key, safety_key)
-        if ended.restored is not None:
-            return done_in_words(ended.restored, undo_lines, find_out_line, verbose=self.verbose)
-        if error is not None and ended.may_be_new:
+            undo_lines = format_undo_instructions(self.source, self.choice, self.settings, safety_key, state)
+        find_out_line = format_find_out_command(
+            self.source, self.choice, self.settings, outcome.result.key, safety_key
+        )
+        if outcome.restored is not None:
+            return format_success(outcome.restored, undo_lines, find_out_line, verbose=self.verbose)
+        if error is not None and outcome.may_be_applied:
             old_cluster_name = self.proposal.leader.cluster_name if self.proposal is not None else ""
-            return may_be_new_in_words(error, old_cluster_name, safety_key, undo_lines, find_out_line)
+            return format_possibly_applied(error, old_cluster_name, safety_key, undo_lines, find_out_line)
         if not safety_key:
-            return self._other_target(error)
+            return self._suggest_other_target(error)
         return [f"nothing was restored; the safety backup is {safety_key}"]
 
-    def _other_target(self, error: BaoBackupError | None) -> list[str]:
+    def _suggest_other_target(self, error: BaoBackupError | None) -> list[str]:
         """If the backup was unreadable in the target of --target-name, suggest another that has it."""
         unreadable = isinstance(error, StorageError | ArchiveError | StoredDiffersError)
         if (
@@ -181,7 +185,7 @@ class PersonOrder(RestoreOrder):
             return []
         choice = self.settings.choice
         key = choice.key.rpartition("/")[2] or LATEST
-        holder = select_backups(self.source).describe_holder(key, choice.before)
+        holder = select_backups(self.source).describe_other_location(key, choice.before)
         return [f"next: {holder}"] if holder else []
 
 
@@ -189,6 +193,6 @@ def _check_files(choice: RestoreChoice) -> None:
     """Raise ConfigurationError for missing files, before a large backup is read."""
     for option, path in (("--token-file", choice.token_file), ("--ca-file", choice.ca_file)):
         if path is not None and not os.access(path, os.R_OK):
-            why = f"{option} {shown_name(path)} is missing or unreadable"
+            why = f"{option} {redact_path(path)} is missing or unreadable"
             raise ConfigurationError(DOING, why, hint="check the file's path and permissions")
     require_key_files(choice.unseal_keys)

@@ -5,77 +5,81 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from bao_backup.cli.commands.restore.messages import TO_CHECK, TO_UNDO, UNDOING_NEEDS
+from bao_backup.cli.commands.restore.messages import CHECK_PREFIX, UNDO_NEEDS_PREFIX, UNDO_PREFIX
 from bao_backup.cli.printed_commands import CommandLine, format_command
 from bao_backup.cli.selection.cluster import ClusterSelection
-from bao_backup.cli.selection.lookup import advice_for
+from bao_backup.cli.selection.lookup import hints_for_current_command
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.reconcile.restore.next_steps import (
     ACTION_REQUIRED,
-    BY_FILE,
     FIND_OUT_NEEDS,
-    NEXT,
-    TO_FIND_OUT,
-    TO_GO_BACK,
-    refuses_safety_backup,
+    FIND_OUT_PREFIX,
+    NEXT_STEP_PREFIX,
+    UNDO_FROM_FILE_HINT,
+    UNDO_INSTRUCTIONS_PREFIX,
+    distrusts_safety_backup,
 )
 from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED, SEE_WARNINGS
-from bao_backup.core.restore.outcome import LOGINS_GONE
-from bao_backup.core.restore.rewording import as_options
-from bao_backup.flows.catalog.hints import DocumentAdvice
+from bao_backup.core.restore.outcome import LOGINS_GONE_HINT
+from bao_backup.core.restore.rewording import fields_to_options
+from bao_backup.flows.catalog.hints import DocumentLookupHints
 
 #: Captures a key or the name of a target, unless it was truncated.
-_VALUE = r"([^\s;…]+)(?=;|$)"
+_VALUE_PATTERN = r"([^\s;…]+)(?=;|$)"
 #: The parameters that the undo command repeats: it needs the same force and identity as the restore.
-_REPEATED = ("identity_secret", "force", "accept_other_keys", "deadline")
+_UNDO_PARAMETERS = ("identity_secret", "force", "accept_other_keys", "deadline")
 
 
-def for_command(message: str, source: ClusterSelection) -> str:
+def reword_for_cli(message: str, source: ClusterSelection) -> str:
     """Rewrite a status message or warning in terms of command-line options.
 
     Strips the references to warnings, undo and --find-out, which the command prints separately.
     """
-    message = message.partition(TO_FIND_OUT)[0].partition(TO_GO_BACK)[0].replace(SEE_WARNINGS, "")
-    for_document = DocumentAdvice()
-    for_cli = advice_for(source)
-    key_pattern = re.escape(for_document.restore_key("")) + _VALUE
+    message = (
+        message.partition(FIND_OUT_PREFIX)[0].partition(UNDO_INSTRUCTIONS_PREFIX)[0].replace(SEE_WARNINGS, "")
+    )
+    for_document = DocumentLookupHints()
+    for_cli = hints_for_current_command(source)
+    key_pattern = re.escape(for_document.restore_key("")) + _VALUE_PATTERN
     message = re.sub(key_pattern, lambda match: for_cli.restore_key(match[1]), message)
-    target_pattern = re.escape(for_document.read_from("")) + _VALUE
+    target_pattern = re.escape(for_document.read_from("")) + _VALUE_PATTERN
     message = re.sub(target_pattern, lambda match: for_cli.read_from(match[1]), message)
-    return as_options(message)
+    return fields_to_options(message)
 
 
-def result_in_words(status: RestoreStatus, source: ClusterSelection) -> str:
+def format_result(status: RestoreStatus, source: ClusterSelection) -> str:
     """Format the message of a successful restore, without its next steps."""
-    return for_command(status.message.partition(NEXT)[0], source).replace(f"; {LOGINS_GONE}", "")
+    return reword_for_cli(status.message.partition(NEXT_STEP_PREFIX)[0], source).replace(
+        f"; {LOGINS_GONE_HINT}", ""
+    )
 
 
-def next_steps(status: RestoreStatus) -> Iterator[str]:
+def format_next_steps(status: RestoreStatus) -> Iterator[str]:
     """Yield a "next:" line for each manual step that remains after a successful restore."""
     for kind in (ACTION_REQUIRED, RESTART_REQUIRED):
         if condition := status.condition(kind):
             yield f"next: {condition.message}"
-    if LOGINS_GONE in status.message:
-        yield f"next: {LOGINS_GONE}"
+    if LOGINS_GONE_HINT in status.message:
+        yield f"next: {LOGINS_GONE_HINT}"
 
 
-def find_out(status: RestoreStatus) -> list[str]:
+def format_find_out_lines(status: RestoreStatus) -> list[str]:
     """Return the --find-out command and its requirements, or [] if the status does not suggest it."""
-    command = status.message.partition(TO_FIND_OUT)[2]
-    return [f"The next command needs {FIND_OUT_NEEDS}.", TO_CHECK + command] if command else []
+    command = status.message.partition(FIND_OUT_PREFIX)[2]
+    return [f"The next command needs {FIND_OUT_NEEDS}.", CHECK_PREFIX + command] if command else []
 
 
-def way_back(cluster: OpenBaoCluster, source: ClusterSelection, status: RestoreStatus) -> list[str]:
+def format_undo_lines(cluster: OpenBaoCluster, source: ClusterSelection, status: RestoreStatus) -> list[str]:
     """Return the command that restores the safety backup, and its requirements. [] if there is no backup."""
     key = status.safety_backup_key
     command_line = CommandLine.current()
     if not key:
         return []
-    if refuses_safety_backup(cluster):
-        return [f"{UNDOING_NEEDS}the safety backup {key}: {BY_FILE}"]
+    if distrusts_safety_backup(cluster):
+        return [f"{UNDO_NEEDS_PREFIX}the safety backup {key}: {UNDO_FROM_FILE_HINT}"]
     arguments = ["restore", "--kubernetes", *command_line.options(("kubeconfig", "kube_context"))]
     arguments += ["--cluster", f"{cluster.metadata.namespace}/{cluster.metadata.name}", "--key", key]
     target = status.safety_backup_target or source.target_name
@@ -84,6 +88,9 @@ def way_back(cluster: OpenBaoCluster, source: ClusterSelection, status: RestoreS
     requirements = []
     if is_encrypted(key) and "identity_secret" not in command_line.parameters:
         requirements.append(
-            f"{UNDOING_NEEDS}the private key of a recipient in a Secret: add --identity-secret NAME"
+            f"{UNDO_NEEDS_PREFIX}the private key of a recipient in a Secret: add --identity-secret NAME"
         )
-    return [*requirements, TO_UNDO + format_command([*arguments, *command_line.options(_REPEATED)])]
+    return [
+        *requirements,
+        UNDO_PREFIX + format_command([*arguments, *command_line.options(_UNDO_PARAMETERS)]),
+    ]

@@ -10,47 +10,58 @@ from contextlib import suppress
 
 from bao_backup.adapters.kubernetes.api.client import RESTORES, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, decode_object
-from bao_backup.cli.selection.explicit_options import on_command_line
+from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.restore import DOING
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.kubernetes import KubernetesRefusedError
-from bao_backup.core.restore.rewording import FIELDS
+from bao_backup.core.restore.rewording import FIELD_BY_OPTION
 
 #: The options that reach the document.
-_OF_DOCUMENT = {*FIELDS, "--cluster"}
+_DOCUMENT_OPTIONS = {*FIELD_BY_OPTION, "--cluster"}
 #: The options of the command itself.
-_OF_COMMAND = {"--kubernetes", "--kubeconfig", "--context", "--yes", "--dry-run", "--output", "--verbose"}
+_COMMAND_OPTIONS = {
+    "--kubernetes",
+    "--kubeconfig",
+    "--context",
+    "--yes",
+    "--dry-run",
+    "--output",
+    "--verbose",
+}
 
-_CONNECTION = "the Job uses spec.connection of the OpenBaoCluster", "change the connection there"
-_LOCAL_FILE = "the Job cannot read local files"
-_DOCUMENT = (
+_CONNECTION_REJECTION = "the Job uses spec.connection of the OpenBaoCluster", "change the connection there"
+_LOCAL_FILE_REASON = "the Job cannot read local files"
+_DOCUMENT_REJECTION = (
     "the Job uses the OpenBaoCluster on Kubernetes, and its Secrets",
     "name the cluster with --cluster",
 )
-_TARGET = (
+_TARGET_REJECTION = (
     "the Job gets a target's credentials from a Secret",
     "name a target of the cluster with --target-name, or apply an OpenBaoRestore with spec.source.target",
 )
 #: Every other option -> (why it is rejected, what to do instead).
-REFUSED = {
-    "--config": _DOCUMENT,
-    "--secrets": _DOCUMENT,
-    "--target": _TARGET,
-    "--credentials": _TARGET,
-    "--to": _CONNECTION,
-    "--ca-file": _CONNECTION,
-    "--server-name": _CONNECTION,
-    "--allow-insecure": _CONNECTION,
+REJECTED_OPTIONS = {
+    "--config": _DOCUMENT_REJECTION,
+    "--secrets": _DOCUMENT_REJECTION,
+    "--target": _TARGET_REJECTION,
+    "--credentials": _TARGET_REJECTION,
+    "--to": _CONNECTION_REJECTION,
+    "--ca-file": _CONNECTION_REJECTION,
+    "--server-name": _CONNECTION_REJECTION,
+    "--allow-insecure": _CONNECTION_REJECTION,
     "--follow-leader": (
         "the Job sends the backup only to an address of the OpenBaoCluster",
         "name each node in its spec.connection.addresses",
     ),
-    "--from": (_LOCAL_FILE, "select a stored backup with --key, or remove --kubernetes"),
+    "--from": (_LOCAL_FILE_REASON, "select a stored backup with --key, or remove --kubernetes"),
     "--token-file": (
-        _LOCAL_FILE,
+        _LOCAL_FILE_REASON,
         "set the cluster's spec.restore.jwtAuthRole, or apply an OpenBaoRestore with spec.tokenSecretRef",
     ),
-    "--identity": (_LOCAL_FILE, "put the identity into a Secret, and name that with --identity-secret"),
+    "--identity": (
+        _LOCAL_FILE_REASON,
+        "put the identity into a Secret, and name that with --identity-secret",
+    ),
     "--unseal-keys": (
         "unseal keys never go into a document",
         "remove the option, and unseal the servers after the restore",
@@ -64,17 +75,17 @@ REFUSED = {
     "--state": ("the manager on Kubernetes has no state directory", "remove the option"),
     "--result": ("the Job's result goes to the manager", "use --output json to print the status"),
 }
-_NO_FIELD = "an OpenBaoRestore has no field for it", "remove the option"
+_DEFAULT_REJECTION = "an OpenBaoRestore has no field for it", "remove the option"
 
-_UNKNOWN = "unknown field"
+_UNKNOWN_FIELD = "unknown field"
 
 
 def check_options() -> None:
     """Raise ConfigurationError for the options on the command line that would have no effect."""
     rejected: dict[tuple[str, str], list[str]] = {}
-    for option in on_command_line().values():
-        if option not in _OF_DOCUMENT | _OF_COMMAND:
-            rejected.setdefault(REFUSED.get(option, _NO_FIELD), []).append(option)
+    for option in explicit_option_names().values():
+        if option not in _DOCUMENT_OPTIONS | _COMMAND_OPTIONS:
+            rejected.setdefault(REJECTED_OPTIONS.get(option, _DEFAULT_REJECTION), []).append(option)
     if rejected:
         reasons = (
             f"{' and '.join(options)} cannot be used with --kubernetes: {why}"
@@ -99,7 +110,7 @@ async def fit_to_crd(api: KubernetesApi, cluster: CachedCluster, document: Json)
     try:
         await api.dry_run(kind, cluster.namespace, document)
     except KubernetesRefusedError as error:
-        _, unknown, fields = error.why.partition(_UNKNOWN)
+        _, unknown, fields = error.why.partition(_UNKNOWN_FIELD)
         if not unknown:
             raise
         why = f"the installed OpenBaoRestore CRD is outdated, or another operator's: {unknown}{fields}"

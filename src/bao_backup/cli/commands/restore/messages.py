@@ -5,73 +5,73 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.restore.initialization import CompletedInit, InitProposal
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
-from bao_backup.core.text import age_in_words, size_in_words, time_in_words
+from bao_backup.core.text import format_age, format_size, format_time
 
-_WIDTH = 14
+_LABEL_WIDTH = 14
 #: Line prefixes for the suggested commands, and for the requirements of the undo command.
-TO_UNDO = "To undo this restore, run: "
-TO_CHECK = "To check which data the servers have, run: "
-UNDOING_NEEDS = "To undo this restore, you need "
+UNDO_PREFIX = "To undo this restore, run: "
+CHECK_PREFIX = "To check which data the servers have, run: "
+UNDO_NEEDS_PREFIX = "To undo this restore, you need "
 
 
-def proposal_in_words(proposal: Proposal, now: datetime, *, verbose: bool) -> list[str]:
+def format_proposal(proposal: Proposal, now: datetime, *, verbose: bool) -> list[str]:
     """Describe the current data and the backup that would overwrite it, one fact per line."""
     leader = proposal.leader
     name = f" ({leader.cluster_name})" if leader.cluster_name else ""
     server = f"{leader.address}, version {leader.version or 'unknown'}, {proposal.nodes_in_words}"
     details = (
-        pair_in_words("cluster id", leader.cluster_id or "unknown"),
-        pair_in_words("server seal", proposal.seal.describe()),
-        pair_in_words("endpoint", proposal.path),
+        format_field("cluster id", leader.cluster_id or "unknown"),
+        format_field("server seal", proposal.seal.describe()),
+        format_field("endpoint", proposal.path),
     )
     return [
         one_line(f"This restore overwrites everything in {proposal.namespace}/{proposal.name}{name}"),
-        pair_in_words("server", server),
+        format_field("server", server),
         *(details if verbose else ()),
-        *backup_in_words(proposal, now, verbose=verbose),
-        pair_in_words("unseal keys", proposal.keys_in_words),
-        pair_in_words("safety backup", proposal.safety or "NONE"),
+        *_format_backup(proposal, now, verbose=verbose),
+        format_field("unseal keys", proposal.keys_in_words),
+        format_field("safety backup", proposal.safety or "NONE"),
         *(f"warning: {one_line(warning)}" for warning in proposal.warnings),
     ]
 
 
-def backup_in_words(proposal: Proposal, now: datetime, *, verbose: bool) -> Iterator[str]:
+def _format_backup(proposal: Proposal, now: datetime, *, verbose: bool) -> Iterator[str]:
     """Describe the backup of a proposal, one fact per line."""
     contents = proposal.contents
     inventory = contents.inventory
-    yield pair_in_words("backup", proposal.location)
+    yield format_field("backup", proposal.location)
     if proposal.receipt is not None:
-        yield pair_in_words("id", short_name(proposal.stored.key))
-    yield pair_in_words("taken", _taken(proposal, now))
+        yield format_field("id", display_id(proposal.stored.key))
+    yield format_field("taken", _format_time_taken(proposal, now))
     version = proposal.version or "unknown"
-    size = size_in_words(contents.size)
-    yield pair_in_words("contents", f"{inventory.entries} entries, {size}, version {version}, verified")
+    size = format_size(contents.size)
+    yield format_field("contents", f"{inventory.entries} entries, {size}, version {version}, verified")
     if verbose:
-        yield from _areas(proposal)
-        yield from (pair_in_words(*pair) for pair in _backup_details(proposal))
+        yield from _format_areas(proposal)
+        yield from (format_field(*pair) for pair in _backup_details(proposal))
     if inventory.sealed_namespaces:
-        yield pair_in_words("own seals", inventory.sealed_namespaces_in_words)
+        yield format_field("own seals", inventory.sealed_namespaces_in_words)
 
 
-def pair_in_words(name: str, value: str) -> str:
+def format_field(name: str, value: str) -> str:
     """Format a label and its value as one indented, aligned line."""
-    return f"  {name:<{_WIDTH}} {one_line(value)}"
+    return f"  {name:<{_LABEL_WIDTH}} {one_line(value)}"
 
 
-def _taken(proposal: Proposal, now: datetime) -> str:
+def _format_time_taken(proposal: Proposal, now: datetime) -> str:
     taken = proposal.receipt.taken if proposal.receipt else None
     moment = taken or proposal.stored.modified
-    when = f"{time_in_words(moment)}, {age_in_words(moment, now)}"
+    when = f"{format_time(moment)}, {format_age(moment, now)}"
     return when if taken else f"unknown; stored {when}"
 
 
 def _backup_details(proposal: Proposal) -> Iterator[tuple[str, str]]:
     contents = proposal.contents
-    yield "size", f"{contents.size} bytes, {size_in_words(contents.inventory.size)} of data"
+    yield "size", f"{contents.size} bytes, {format_size(contents.inventory.size)} of data"
     yield "sha256", contents.sha256
     if proposal.receipt is not None:
         source = proposal.receipt.cluster
@@ -80,35 +80,41 @@ def _backup_details(proposal: Proposal) -> Iterator[tuple[str, str]]:
     yield "Raft index", str(contents.meta.index)
 
 
-def _areas(proposal: Proposal) -> Iterator[str]:
+def _format_areas(proposal: Proposal) -> Iterator[str]:
     areas = sorted(proposal.contents.inventory.areas, key=lambda area: -area.size)
     width = max((len(str(area.entries)) for area in areas), default=0)
     for area in areas:
-        yield f"  {'':<{_WIDTH}} {area.entries:>{width}} {area.name}, {size_in_words(area.size)}"
+        yield f"  {'':<{_LABEL_WIDTH}} {area.entries:>{width}} {area.name}, {format_size(area.size)}"
 
 
-def question_for(cluster: str) -> str:
+def confirmation_prompt(cluster: str) -> str:
     """Return the prompt that confirms a restore into `cluster` ("namespace/name")."""
     return f"Type {cluster} to continue (anything else cancels):"
 
 
-def done_in_words(done: CompletedRestore, back: Sequence[str], find_out: str, *, verbose: bool) -> list[str]:
+def format_success(
+    completed: CompletedRestore, undo_lines: Sequence[str], find_out_line: str, *, verbose: bool
+) -> list[str]:
     """Describe a successful restore: the next steps, how to undo it, and last the result."""
-    result = f"{done.key} is restored to {done.namespace}/{done.name}"
-    stale = done.stale_standbys
+    result = f"{completed.key} is restored to {completed.namespace}/{completed.name}"
+    stale = completed.stale_standbys
     if stale:
         result += f"; now restart {'every node' if stale.leader else 'the standbys'} as shown above"
     lines = []
     if verbose:
-        lines.append(one_line(f"{done.leader.address} {done.evidence}"))
-    lines += [f"next: {step}" for step in done.next_steps]
+        lines.append(one_line(f"{completed.leader.address} {completed.evidence}"))
+    lines += [f"next: {step}" for step in completed.next_steps]
     if stale:
-        lines.append(find_out)
-    return [*lines, *back, one_line(result)]
+        lines.append(find_out_line)
+    return [*lines, *undo_lines, one_line(result)]
 
 
-def may_be_new_in_words(
-    error: BaoBackupError, before: str, safety_key: str, back: Sequence[str], find_out: str
+def format_possibly_applied(
+    error: BaoBackupError,
+    old_cluster_name: str,
+    safety_key: str,
+    undo_lines: Sequence[str],
+    find_out_line: str,
 ) -> list[str]:
     """Describe a failed restore after which the server may have the backup's data. The next step is first.
 
@@ -121,28 +127,28 @@ def may_be_new_in_words(
     """
     lines = [f"next: {error.hint}"]
     if safety_key:
-        of_cluster = f" of the cluster {one_line(before)}" if before else ""
+        of_cluster = f" of the cluster {one_line(old_cluster_name)}" if old_cluster_name else ""
         lines.append(f"the old data{of_cluster} is in the safety backup {safety_key}")
-    return [*lines, *back, find_out]
+    return [*lines, *undo_lines, find_out_line]
 
 
-def init_proposal_in_words(proposal: InitProposal, now: datetime, *, verbose: bool) -> list[str]:
+def format_init_proposal(proposal: InitProposal, now: datetime, *, verbose: bool) -> list[str]:
     """Describe the new servers and the backup that they would get, one fact per line."""
     first, *others = proposal.new_nodes
     return [
         f"This restore initialises new servers for {proposal.namespace}/{proposal.name}",
-        pair_in_words("first node", f"{first.name}, version {first.version or 'unknown'}"),
-        *(pair_in_words("joining node", node.name) for node in others),
-        *backup_in_words(proposal, now, verbose=verbose),
-        pair_in_words("unseal keys", proposal.keys_in_words),
+        format_field("first node", f"{first.name}, version {first.version or 'unknown'}"),
+        *(format_field("joining node", node.name) for node in others),
+        *_format_backup(proposal, now, verbose=verbose),
+        format_field("unseal keys", proposal.keys_in_words),
         *(f"warning: {one_line(warning)}" for warning in proposal.warnings),
     ]
 
 
-def init_done_in_words(done: CompletedInit) -> list[str]:
+def format_init_success(completed: CompletedInit) -> list[str]:
     """Describe a successful restore: the next steps, and last the result."""
     return [
-        *(f"{name} has joined, and is unsealed" for name in done.joined),
-        *(f"next: {step}" for step in done.next_steps),
-        one_line(done.headline),
+        *(f"{name} has joined, and is unsealed" for name in completed.joined),
+        *(f"next: {step}" for step in completed.next_steps),
+        one_line(completed.headline),
     ]

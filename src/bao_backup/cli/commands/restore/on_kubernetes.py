@@ -10,56 +10,56 @@ from typing import Any, NamedTuple
 
 from bao_backup.adapters.kubernetes.api.client import RESTORES, Json, Kind, KubernetesApi
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.reader import find_named
+from bao_backup.adapters.kubernetes.cache.reader import resolve_cluster
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
-from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, require_manager, with_api
+from bao_backup.cli.commands.manager.on_kubernetes import exit_code_for_reason, require_manager, with_api
 from bao_backup.cli.commands.restore.kubernetes_messages import (
-    find_out,
-    for_command,
-    next_steps,
-    result_in_words,
-    way_back,
+    format_find_out_lines,
+    format_next_steps,
+    format_result,
+    format_undo_lines,
+    reword_for_cli,
 )
 from bao_backup.cli.commands.restore.kubernetes_options import check_options, fit_to_crd
-from bao_backup.cli.commands.restore.messages import pair_in_words, question_for
+from bao_backup.cli.commands.restore.messages import confirmation_prompt, format_field
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import (
     DOING,
     RestoreChoice,
     check_choice,
-    deadline_of,
-    key_to_restore,
+    parse_restore_deadline,
+    resolve_restore_key,
 )
 from bao_backup.core.catalog.name_matching import is_id
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.selection import parse_moment
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, RestoreStatus, parse_restore
-from bao_backup.core.errors import restore as restore_errors  # noqa: F401 - so that `exit_code_of` finds their reasons
+from bao_backup.core.errors import restore as restore_errors  # noqa: F401 - so that `exit_code_for_reason` finds their reasons
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 from bao_backup.core.errors.kubernetes import KubernetesError, KubernetesMissingError
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.health.manager import ROLE_REMEDY
-from bao_backup.core.reconcile.restore.warnings import warnings_of
+from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.resolve.restore_job import restore_problems
-from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP
-from bao_backup.core.restore.rewording import as_options
-from bao_backup.core.restore.standbys import IF_ANY, IF_SEVERAL
-from bao_backup.core.run.outcome import DRY_RUN, NOT_CHECKED
-from bao_backup.core.text import age_in_words, size_in_words
+from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP_WARNING
+from bao_backup.core.restore.rewording import fields_to_options
+from bao_backup.core.restore.standbys import RESTART_ALL_NODES_HINT, RESTART_ANY_STANDBYS_HINT
+from bao_backup.core.run.outcome import DRY_RUN_NOTICE, NOT_CHECKED_PREFIX
+from bao_backup.core.text import format_age, format_size
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.terminal.confirm import ask, is_terminal
+from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
 from bao_backup.terminal.output import print_json, print_message, print_run_error, write_out
-from bao_backup.wiring import stopped_by_signals
+from bao_backup.wiring import cancel_on_signals
 
 #: Seconds between two requests for the state of the restore.
-WAIT_STEP = 1.0
+POLL_INTERVAL = 1.0
 #: If a restore has no phase after this time, perhaps no manager is running.
-UNSEEN = timedelta(seconds=30)
+NO_MANAGER_WARNING_DELAY = timedelta(seconds=30)
 #: Velero does not restore objects with this label: a restored document would be a new request.
-NOT_TO_BE_MADE_ANEW = {"velero.io/exclude-from-backup": "true"}
+VELERO_EXCLUDE_LABELS = {"velero.io/exclude-from-backup": "true"}
 _ONLY_IN_JOB = (
     "the backup, the login and the servers, which only the Job can reach; to check them from here, use"
     " --dry-run with --target and --to instead of --kubernetes"
@@ -69,12 +69,12 @@ _ONLY_IN_JOB = (
 class _ClusterToRestore(NamedTuple):
     """The cluster that would be overwritten."""
 
-    known: CachedCluster
+    cached: CachedCluster
     document: OpenBaoCluster
 
     @property
-    def named(self) -> str:
-        return f"{self.known.namespace}/{self.known.name}"
+    def full_name(self) -> str:
+        return f"{self.cached.namespace}/{self.cached.name}"
 
 
 def restore(
@@ -97,29 +97,31 @@ def restore(
         hint = "confirm with --yes, or see what would happen with --dry-run"
         raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
     now = datetime.now(UTC)
-    cluster = _find(manager, source.cluster)
-    draft = document_of(cluster.document, choice, now, source.target_name)
-    document = with_api(manager, lambda api: fit_to_crd(api, cluster.known, draft))
-    require_manager(manager, cluster.known, f"restore {cluster.named}")
-    for line in _in_words(cluster, document, now):
+    cluster = _fetch_cluster(manager, source.cluster)
+    draft = build_restore_document(cluster.document, choice, now, source.target_name)
+    document = with_api(manager, lambda api: fit_to_crd(api, cluster.cached, draft))
+    require_manager(manager, cluster.cached, f"restore {cluster.full_name}")
+    for line in _format_proposal(cluster, document, now):
         print_message(line)
     if dry_run:
         _report_dry_run(document, output)
         return 0
-    with stopped_by_signals() as stop:
-        accepted_answers = {cluster.named, cluster.known.name, "yes"}
-        if not yes and not ask(question_for(cluster.named), accepted_answers, stop):
-            doing = f"restore {cluster.named}"
+    with cancel_on_signals() as stop:
+        accepted_answers = {cluster.full_name, cluster.cached.name, "yes"}
+        if not yes and not prompt_confirmation(
+            confirmation_prompt(cluster.full_name), accepted_answers, stop
+        ):
+            doing = f"restore {cluster.full_name}"
             raise ConfigurationError(doing, "the restore was not confirmed", hint="nothing was changed")
         stop.raise_if_cancelled()
-        status = with_api(manager, lambda api: _carry_out(api, document, stop))
-    return _report_end(source, cluster, document, status, output)
+        status = with_api(manager, lambda api: _create_and_wait(api, document, stop))
+    return _report_outcome(source, cluster, document, status, output)
 
 
-def _find(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
+def _fetch_cluster(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
     async def get(api: KubernetesApi) -> CachedCluster:
         try:
-            return await find_named(api, cluster, print_message)
+            return await resolve_cluster(api, cluster, print_message)
         except KubernetesMissingError as error:
             hint = "list the clusters with kubectl get baoc -A"
             raise ConfigurationError(f"restore {cluster}", "there is no such cluster", hint=hint) from error
@@ -131,12 +133,12 @@ def _find(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
     return _ClusterToRestore(cached, document)
 
 
-def document_of(
+def build_restore_document(
     cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target: str | None = None
 ) -> Json:
     """Build the OpenBaoRestore for these options. Raises DocumentError if no Job can execute it."""
     metadata = cluster.metadata
-    deadline = ceil(deadline_of(choice).total_seconds())
+    deadline = ceil(parse_restore_deadline(choice).total_seconds())
     optional_fields = {
         "expectedDigest": f"sha256:{choice.sha256.lower().removeprefix('sha256:')}" if choice.sha256 else "",
         "targetName": target,
@@ -144,7 +146,7 @@ def document_of(
         "expectedClusterID": choice.cluster_id,
     }
     source = {
-        **_which(cluster, choice, now, target),
+        **_backup_selector(cluster, choice, now, target),
         **{name: value for name, value in optional_fields.items() if value},
     }
     spec: dict[str, Any] = {"cluster": metadata.name, "source": source}
@@ -166,7 +168,7 @@ def document_of(
         "metadata": {
             "name": f"{metadata.name[:47].rstrip('-.')}-{now:%Y%m%d-%H%M%S}",
             "namespace": metadata.namespace,
-            "labels": NOT_TO_BE_MADE_ANEW,
+            "labels": VELERO_EXCLUDE_LABELS,
         },
         "spec": spec,
     }
@@ -175,28 +177,30 @@ def document_of(
     except DocumentError as error:
         problems = error.problems
     if problems:
-        raise _refusal(f"restore {metadata.namespace}/{metadata.name} in a Job", problems)
+        raise _invalid_request_error(f"restore {metadata.namespace}/{metadata.name} in a Job", problems)
     return document
 
 
-def _refusal(doing: str, problems: Sequence[Problem]) -> DocumentError:
+def _invalid_request_error(doing: str, problems: Sequence[Problem]) -> DocumentError:
     """Build an error that names what the user can correct: an option, or the OpenBaoCluster."""
-    reworded = [_as_option(problem) for problem in problems]
+    reworded = [_problem_as_option(problem) for problem in problems]
     culprits = (
         problem.path if problem.path.startswith("--") else "the OpenBaoCluster" for problem in reworded
     )
     return DocumentError(doing, reworded, hint=f"correct {' and '.join(dict.fromkeys(culprits))}")
 
 
-def _as_option(problem: Problem) -> Problem:
-    path = as_options(problem.path)
+def _problem_as_option(problem: Problem) -> Problem:
+    path = fields_to_options(problem.path)
     if not path.startswith("--"):
         return problem
     option = path.partition(".")[0]  # --identity-secret sets a field below its own
     return Problem(option, "expected 64 hex digits" if option == "--expect-sha256" else problem.expected)
 
 
-def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target: str | None) -> Json:
+def _backup_selector(
+    cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target: str | None
+) -> Json:
     """Return the field of `spec.source` that selects the backup: `latest`, `before` or `key`."""
     metadata = cluster.metadata
     backup = cluster.spec.backup
@@ -207,42 +211,44 @@ def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target
     if backup is None:
         return {"key": choice.key}
     # `restore_problems` reports an unknown target.
-    store = backup.at(target).target if target and target in backup.target_names else backup.target
+    store = backup.for_target(target).target if target and target in backup.target_names else backup.target
     prefix = cluster_prefix(backup.target.path_prefix, metadata.namespace, metadata.name)
-    return {"key": key_to_restore(choice.key, store, prefix, backup)}
+    return {"key": resolve_restore_key(choice.key, store, prefix, backup)}
 
 
 # --- the confirmation prompt -------------------------------------------------------------------
 
 
-def _in_words(found: _ClusterToRestore, document: Json, now: datetime) -> Iterator[str]:
+def _format_proposal(cluster: _ClusterToRestore, document: Json, now: datetime) -> Iterator[str]:
     spec = document["spec"]
     action = "initialises an empty server of" if spec.get("initialize") else "overwrites everything in"
-    yield f"This restore {action} the cluster {found.named}"
-    yield pair_in_words("backup", _backup_in_words(found, spec["source"], now))
+    yield f"This restore {action} the cluster {cluster.full_name}"
+    yield format_field("backup", _describe_backup(cluster, spec["source"], now))
     if target := spec["source"].get("targetName"):
-        yield pair_in_words("target", target)
+        yield format_field("target", target)
     for name, value in spec["source"].items():
         if name.startswith("expected"):
-            yield pair_in_words("requires", f"{name} {value}")
+            yield format_field("requires", f"{name} {value}")
     if spec.get("initialize"):
         if spec.get("force"):
-            yield pair_in_words("force", "accepts a backup from a newer version")
-        yield pair_in_words("unseal keys", "the servers will need the backup's unseal keys, or its seal")
+            yield format_field("force", "accepts a backup from a newer version")
+        yield format_field("unseal keys", "the servers will need the backup's unseal keys, or its seal")
         yield "The Job verifies the backup first, and changes nothing if any server is initialised."
         return
     if spec.get("force"):
         accepts = "accepts a backup from a newer version, or with other keys, which may seal the server"
-        yield pair_in_words("force", accepts)
+        yield format_field("force", accepts)
     if spec.get("force") and spec.get("acceptOtherKeys"):
-        yield pair_in_words("unseal keys", "the current keys may no longer unseal the cluster afterwards")
+        yield format_field("unseal keys", "the current keys may no longer unseal the cluster afterwards")
     takes_safety_backup = spec.get("safetyBackup", True)
-    yield pair_in_words("safety backup", "taken first" if takes_safety_backup else "NONE")
+    yield format_field("safety backup", "taken first" if takes_safety_backup else "NONE")
     if not takes_safety_backup:
-        yield f"warning: {NO_SAFETY_BACKUP}"
-    cluster_spec = found.document.spec
+        yield f"warning: {NO_SAFETY_BACKUP_WARNING}"
+    cluster_spec = cluster.document.spec
     if cluster_spec.connection is not None or cluster_spec.replicas > 1:
-        restart = IF_SEVERAL if spec.get("force") else IF_ANY  # another cluster's backup needs force
+        restart = (
+            RESTART_ALL_NODES_HINT if spec.get("force") else RESTART_ANY_STANDBYS_HINT
+        )  # another cluster's backup needs force
         yield f"warning: {restart}; without an automatic seal, each must then be unsealed"
 
 
@@ -252,39 +258,40 @@ def _report_dry_run(document: Json, output: str) -> None:
     The API server has accepted the document in its own dry run. Only a Job could check more.
     """
     metadata = document["metadata"]
-    print_message(NOT_CHECKED + _ONLY_IN_JOB)
+    print_message(NOT_CHECKED_PREFIX + _ONLY_IN_JOB)
     if output == "json":
         print_json({"dryRun": True, "document": document, "notChecked": [_ONLY_IN_JOB]})
     else:
         write_out(
-            f"the OpenBaoRestore {metadata['namespace']}/{metadata['name']} would be created; {DRY_RUN}"
+            f"the OpenBaoRestore {metadata['namespace']}/{metadata['name']} would be created; "
+            f"{DRY_RUN_NOTICE}"
         )
 
 
-def _backup_in_words(found: _ClusterToRestore, source: Mapping[str, Any], now: datetime) -> str:
+def _describe_backup(cluster: _ClusterToRestore, source: Mapping[str, Any], now: datetime) -> str:
     if "key" in source:
         name = source["key"].rpartition("/")[2]
         return f"the one whose ID starts with {name}" if is_id(name) else str(source["key"])
     if "before" in source:
         return f"the newest good backup until {source['before']}"
-    last = found.known.read_status().last_successful_backup
+    last = cluster.cached.read_status().last_successful_backup
     if last is None:
         return "the newest good backup; the manager knows of none"
-    details = f"{last.key}, {size_in_words(last.size)}, {age_in_words(last.time, now)}"
+    details = f"{last.key}, {format_size(last.size)}, {format_age(last.time, now)}"
     return f"the newest good backup; the manager last saw {details}"
 
 
 # --- the document, from its creation to its end ------------------------------------------------
 
 
-async def _carry_out(api: KubernetesApi, document: Json, stop: Cancellation) -> RestoreStatus:
+async def _create_and_wait(api: KubernetesApi, document: Json, stop: Cancellation) -> RestoreStatus:
     namespace = document["metadata"]["namespace"]
     name = document["metadata"]["name"]
     kind = (document["apiVersion"], RESTORES[1])
     await api.create(kind, namespace, document)
     print_message(f"created the OpenBaoRestore {namespace}/{name}")
     try:
-        return await _follow(api, kind, namespace, name, stop)
+        return await _poll_until_final(api, kind, namespace, name, stop)
     except (InterruptedRunError, KubernetesError) as error:
         print_message(f"To follow it, run: kubectl -n {namespace} get obrestore {name} -o wide --watch")
         hint = "the restore continues without this command: do not run it again"
@@ -292,7 +299,7 @@ async def _carry_out(api: KubernetesApi, document: Json, stop: Cancellation) -> 
         raise error_class(f"follow the restore {namespace}/{name}", error.why, hint=hint) from error
 
 
-async def _follow(
+async def _poll_until_final(
     api: KubernetesApi, kind: Kind, namespace: str, name: str, stop: Cancellation
 ) -> RestoreStatus:
     """Poll the restore until it completes or fails, and print each new status message."""
@@ -302,25 +309,25 @@ async def _follow(
     while status.phase not in FINAL_PHASES:
         stop.raise_if_cancelled()
         try:
-            status = CachedRestore.of(await api.get(kind, namespace, name)).read_status()
+            status = CachedRestore.from_json(await api.get(kind, namespace, name)).read_status()
         except KubernetesMissingError as error:
             why = "the OpenBaoRestore was deleted; its Job's log has the outcome"
             raise RestoreUnknownError(f"follow the restore {namespace}/{name}", why) from error
         except KubernetesError as error:
             if not error.transient:  # the restore outlasts an outage of the API server
                 raise
-        message = f"{status.phase}: {as_options(status.message)}" if status.message else ""
-        if not message and datetime.now(UTC) - started > UNSEEN:
+        message = f"{status.phase}: {fields_to_options(status.message)}" if status.message else ""
+        if not message and datetime.now(UTC) - started > NO_MANAGER_WARNING_DELAY:
             message = f"no manager has started it yet; check that one is running; {ROLE_REMEDY}"
         if message != last_message and status.phase not in FINAL_PHASES:
             print_message(message)
             last_message = message
-        await asyncio.sleep(WAIT_STEP if status.phase not in FINAL_PHASES else 0)
+        await asyncio.sleep(POLL_INTERVAL if status.phase not in FINAL_PHASES else 0)
     return status
 
 
-def _report_end(
-    source: ClusterSelection, found: _ClusterToRestore, document: Json, status: RestoreStatus, output: str
+def _report_outcome(
+    source: ClusterSelection, cluster: _ClusterToRestore, document: Json, status: RestoreStatus, output: str
 ) -> int:
     """Print the final status of the restore, and return the exit code."""
     metadata = document["metadata"]
@@ -329,19 +336,19 @@ def _report_end(
     succeeded = status.phase is RestorePhase.COMPLETED
     complete = status.condition("RestoreComplete")
     reason = status.reason or (complete.reason if complete else "")  # the OpenBao operator's CRD drops it
-    for warning in warnings_of(status):
-        print_message(f"warning: {for_command(warning, source)}")
+    for warning in status_warnings(status):
+        print_message(f"warning: {reword_for_cli(warning, source)}")
     if not succeeded:
-        print_run_error(reason, for_command(status.message, source))
+        print_run_error(reason, reword_for_cli(status.message, source))
     elif output != "json":
-        for line in next_steps(status):
+        for line in format_next_steps(status):
             write_out(line)
-    for line in (*find_out(status), *way_back(found.document, source, status)):
+    for line in (*format_find_out_lines(status), *format_undo_lines(cluster.document, source, status)):
         print_message(line)
     if succeeded:
         if output != "json":
-            write_out(result_in_words(status, source))
+            write_out(format_result(status, source))
         return 0
     if complete is not None and complete.status == "Unknown":
         return RestoreUnknownError.exit_code
-    return exit_code_of(reason)
+    return exit_code_for_reason(reason)

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
-from bao_backup.cli.commands.restore.messages import TO_CHECK, TO_UNDO, UNDOING_NEEDS
+from bao_backup.cli.commands.restore.messages import CHECK_PREFIX, UNDO_NEEDS_PREFIX, UNDO_PREFIX
 from bao_backup.cli.printed_commands import CommandLine, format_command
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import RestoreChoice
-from bao_backup.core.catalog.names import is_encrypted, short_name
+from bao_backup.core.catalog.names import display_id, is_encrypted
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.file_names import PLACEHOLDER, ends_with_command, shown_name
+from bao_backup.file_names import FILE_PLACEHOLDER, is_descriptor_path, redact_path
 
 #: Parameters that concern the restored backup, or only a single invocation.
 _NOT_REPEATED = frozenset(
@@ -28,12 +28,12 @@ _RESOLVED = frozenset(
     | {"deadline", "state", "force", "accept_other_keys", "follow_leader", "encrypt_to"}
 )
 #: Options whose value is a path. It may be a pipe, or a file that the restore never opened.
-_OF_FILES = frozenset(
+_FILE_OPTIONS = frozenset(
     {"--identity", "--token-file", "--credentials", "--secrets", "--ca-file", "--trusted-key"}
 )
 
 
-def way_back(
+def format_undo_instructions(
     source: ClusterSelection, choice: RestoreChoice, settings: RestoreSettings, safety_key: str, state: str
 ) -> list[str]:
     """Return the lines that explain how to undo the restore: its requirements, then the command.
@@ -48,19 +48,19 @@ def way_back(
         safety_key: the key of the safety backup.
         state: the manager's folder, if it was given.
     """
-    store_options = [*_place(source), *_identities(source)]
+    store_options = [*_store_options(source), *_identity_options(source)]
     needs: list[str] = []
     if is_encrypted(safety_key) and not source.identity_files:
         needs.append("the private key of a recipient: add --identity FILE")
-    selector = ["--key", short_name(safety_key)]
+    selector = ["--key", display_id(safety_key)]
     if settings.trusted_keys and not settings.signing_key and "--config" in store_options:
         cluster = f"{settings.namespace}/{settings.name}"
         file = safety_key.rpartition("/")[2]
         download = format_command(["download", *store_options, "--cluster", cluster, safety_key, file])
         needs.append(f"the safety backup in a file, because no trusted key signed it: {download}")
         selector = ["--from", file]
-    arguments = [*selector, *store_options, *_server(choice, settings)]
-    arguments += _options({"--deadline": choice.deadline, "--state": state})
+    arguments = [*selector, *store_options, *_server_options(choice, settings)]
+    arguments += _to_arguments({"--deadline": choice.deadline, "--state": state})
     if choice.force:  # the old data may have other unseal keys
         arguments.append("--force")
     if choice.accept_other_keys:
@@ -70,19 +70,19 @@ def way_back(
     for recipient in source.recipients:
         arguments += ["--encrypt-to", recipient]
     if settings.signing_key:  # an unsigned safety backup would be refused
-        arguments += _trusted_keys(source)
+        arguments += _trusted_key_options(source)
     arguments += _other_options()
     if token := choice.token_file or choice.token_variable:
-        token_source = _file(token) if choice.token_file else token
+        token_source = _display_path(token) if choice.token_file else token
         needs.append(f"a token that is valid after the restore: put it in {token_source}")
     elif choice.token_helper:
         needs.append("a token that is valid after the restore: get one with bao login")
-    if any(map(ends_with_command, arguments)):
-        needs.append(f"each secret that came from a pipe again: pass it in place of {PLACEHOLDER}")
-    return [*(UNDOING_NEEDS + need for need in needs), TO_UNDO + _command(arguments)]
+    if any(map(is_descriptor_path, arguments)):
+        needs.append(f"each secret that came from a pipe again: pass it in place of {FILE_PLACEHOLDER}")
+    return [*(UNDO_NEEDS_PREFIX + need for need in needs), UNDO_PREFIX + _format_restore_command(arguments)]
 
 
-def find_out(
+def format_find_out_command(
     source: ClusterSelection, choice: RestoreChoice, settings: RestoreSettings, key: str, former: str
 ) -> str:
     """Return the line that suggests `restore --find-out`, to compare the server with the backup.
@@ -95,11 +95,20 @@ def find_out(
         former: the key of the safety backup. Empty without one.
     """
     selector = ["--from", key] if choice.file is not None else ["--key", key]
-    arguments = [*selector, *_options({"--former": former}), *_place(source), *_server(choice, settings)]
-    arguments += [*_trusted_keys(source), *_identities(source), *_options({"--deadline": choice.deadline})]
+    arguments = [
+        *selector,
+        *_to_arguments({"--former": former}),
+        *_store_options(source),
+        *_server_options(choice, settings),
+    ]
+    arguments += [
+        *_trusted_key_options(source),
+        *_identity_options(source),
+        *_to_arguments({"--deadline": choice.deadline}),
+    ]
     if choice.follow_leader:
         arguments.append("--follow-leader")
-    return TO_CHECK + _command(["--find-out", *arguments, *_other_options()])
+    return CHECK_PREFIX + _format_restore_command(["--find-out", *arguments, *_other_options()])
 
 
 def _other_options() -> list[str]:
@@ -108,35 +117,35 @@ def _other_options() -> list[str]:
     return line.options(line.parameters - _NOT_REPEATED - _RESOLVED)
 
 
-def _trusted_keys(source: ClusterSelection) -> list[str]:
+def _trusted_key_options(source: ClusterSelection) -> list[str]:
     return [argument for file in source.trusted_keys for argument in ("--trusted-key", str(file))]
 
 
-def _identities(source: ClusterSelection) -> list[str]:
+def _identity_options(source: ClusterSelection) -> list[str]:
     return [argument for file in source.identity_files for argument in ("--identity", str(file))]
 
 
-def _command(words: Sequence[str]) -> str:
+def _format_restore_command(arguments: Sequence[str]) -> str:
     displayed = (
-        _file(argument) if previous in _OF_FILES else argument
-        for previous, argument in pairwise(["", *words])
+        _display_path(argument) if previous in _FILE_OPTIONS else argument
+        for previous, argument in pairwise(["", *arguments])
     )
     return format_command(["restore", *displayed])
 
 
-def _file(name: object) -> str:
+def _display_path(name: object) -> str:
     """Return a path for a printed command, or a placeholder for a pipe that closes with this command."""
-    return PLACEHOLDER if ends_with_command(str(name)) else shown_name(str(name))
+    return FILE_PLACEHOLDER if is_descriptor_path(str(name)) else redact_path(str(name))
 
 
-def _server(choice: RestoreChoice, settings: RestoreSettings) -> list[str]:
+def _server_options(choice: RestoreChoice, settings: RestoreSettings) -> list[str]:
     """Return the options that name the cluster, its servers and the login."""
     arguments = ["--cluster", f"{settings.namespace}/{settings.name}"]
     for address in choice.to:
         arguments += ["--to", address]
     if choice.allow_insecure:
         arguments.append("--allow-insecure")
-    return arguments + _options(
+    return arguments + _to_arguments(
         {
             "--ca-file": choice.ca_file,
             "--server-name": choice.server_name,
@@ -145,19 +154,24 @@ def _server(choice: RestoreChoice, settings: RestoreSettings) -> list[str]:
     )
 
 
-def _options(given: Mapping[str, object]) -> list[str]:
+def _to_arguments(options: Mapping[str, object]) -> list[str]:
     """Flatten {option: value} to command-line arguments, skipping empty values."""
     arguments: list[str] = []
-    for name, value in given.items():
+    for name, value in options.items():
         if value:
             arguments += [name, str(value)]
     return arguments
 
 
-def _place(source: ClusterSelection) -> Sequence[str]:
+def _store_options(source: ClusterSelection) -> Sequence[str]:
     """Return the options that select the store of the safety backup."""
-    if source.config is not None and (source.target is None or source.config_by_hand):
+    if source.config is not None and (source.target is None or source.config_is_explicit):
         secrets = ["--secrets", str(source.secrets)] if source.secrets is not None else []
-        return ["--config", str(source.config), *secrets, *_options({"--target-name": source.target_name})]
+        return [
+            "--config",
+            str(source.config),
+            *secrets,
+            *_to_arguments({"--target-name": source.target_name}),
+        ]
     credentials = ["--credentials", str(source.credentials)] if source.credentials is not None else []
     return ["--target", source.target, *credentials] if source.target else credentials

@@ -12,14 +12,14 @@ from bao_backup.adapters.audit_trail import current_user
 from bao_backup.cli.commands.catalog.list import key_argument
 from bao_backup.cli.commands.retention.pin import reason_option
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.lookup import lookup_of
-from bao_backup.cli.selection.prune_credentials import pruner_of
+from bao_backup.cli.selection.lookup import open_lookup
+from bao_backup.cli.selection.prune_credentials import prune_store_opener
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
-from bao_backup.flows.retention.release import accept_everywhere, names_of
+from bao_backup.flows.retention.release import accept_everywhere, unique_backup_names
 from bao_backup.ports import Store
 from bao_backup.terminal.output import output_option, print_message, print_result
 from bao_backup.terminal.progress import LogReporter
@@ -43,39 +43,43 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
 
     BACKUP is an ID from `list`, a key, or "latest". Review it first with `show` and `diff`.
     """
-    selected = select_backups(source, key=key, others=False, stand_in=False)
+    selected = select_backups(source, key=key, allow_foreign=False, failover=False)
     backup = selected.find(key)
     result = accept_everywhere(
-        _every_target(source),
+        _list_targets(source),
         backup.key,
         selected.settings.inventory_drop_percent if selected.settings else DEFAULT_DROP_PERCENT,
         by=current_user(),
         reason=one_line(reason),
         now=datetime.now(UTC),
         signing_key=selected.signing_key,
-        pruner_of=partial(pruner_of, source),
+        prune_store_opener=partial(prune_store_opener, source),
     )
     for warning in result.warnings:
         print_message(f"warning: {warning}")
-    targets = list(dict.fromkeys(entry.target for entry in result.ended))
+    targets = list(dict.fromkeys(entry.target for entry in result.released))
     in_targets = "" if targets == [source.target_name or PRIMARY] else f" in {', '.join(targets)}"
-    if result.left:
-        status = f"retention still waits for {', '.join(names_of(result.left))}"
+    if result.remaining:
+        status = f"retention still waits for {', '.join(unique_backup_names(result.remaining))}"
     else:
         status = "retention continues"
     fields = {
         "key": backup.key,
         "targets": targets,
-        "stillShrunk": list(dict.fromkeys(entry.backup.key for entry in result.left if entry.backup.shrunk)),
-        "stillForked": list(dict.fromkeys(entry.backup.key for entry in result.left if entry.backup.forked)),
+        "stillShrunk": list(
+            dict.fromkeys(entry.backup.key for entry in result.remaining if entry.backup.shrunk)
+        ),
+        "stillForked": list(
+            dict.fromkeys(entry.backup.key for entry in result.remaining if entry.backup.forked)
+        ),
     }
     print_result(output, f"{backup.key}\naccepted{in_targets}: {status}", fields)
 
 
-def _every_target(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:
+def _list_targets(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:
     """Return the store and the backups of each selected target that responds, by name."""
     selected = select_backups(source)
-    lookup = lookup_of(source, selected)
+    lookup = open_lookup(source, selected)
     if lookup is None:
         return {source.target_name or PRIMARY: (selected.store, selected.backups(LogReporter()))}
     available = lookup.targets.wait_for(lookup.targets.names)

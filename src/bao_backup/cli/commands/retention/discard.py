@@ -16,16 +16,16 @@ from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.drill import DrillOptions, server_binary_option
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
-from bao_backup.cli.selection.snapshot import NamedSnapshot
+from bao_backup.cli.selection.snapshot import SelectedSnapshot
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.executor.discard import NOT_NEEDED, DiscardCause, discard_backup
 from bao_backup.flows.run_context import RunContext
-from bao_backup.terminal.confirm import ask, is_terminal
+from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
 from bao_backup.terminal.output import output_option, print_result, quiet_option
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import identities_in, stopped_by_signals
+from bao_backup.terminal.progress import create_reporter
+from bao_backup.wiring import cancel_on_signals, load_identities
 
 EPILOG = """\b
 Examples:
@@ -64,9 +64,9 @@ def discard_command(  # noqa: PLR0913 - one for each option
     backups are refused, except safety backups and break-glass copies, which retention never deletes. Pinned,
     held and locked backups are always refused. report shows who discarded a backup, and why.
     """
-    selected = select_backups(source, key=key if source.target else "", others=False)
+    selected = select_backups(source, key=key if source.target else "", allow_foreign=False)
     options = DrillOptions(server_binary, keys, key_details=key_details or {})
-    with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
+    with cancel_on_signals() as stop, create_reporter(quiet=quiet) as reporter:
 
         def confirm(backup_key: str, cause: DiscardCause) -> None:
             doing = f"discard {backup_key}"
@@ -80,8 +80,8 @@ def discard_command(  # noqa: PLR0913 - one for each option
             question = (
                 f"{backup_key}: {cause.why}\nDelete it from {selected.target.location} permanently? (yes/no)"
             )
-            with reporter.aside():
-                if not ask(question, {"yes", "y"}, stop):
+            with reporter.hide_progress():
+                if not prompt_confirmation(question, {"yes", "y"}, stop):
                     raise ConfigurationError(
                         doing, "the deletion was not confirmed", hint="nothing was deleted"
                     )
@@ -89,9 +89,9 @@ def discard_command(  # noqa: PLR0913 - one for each option
         discarded_key, record = discard_backup(
             selected,
             key,
-            RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files)),
-            order_of=lambda snapshot: options.order(
-                NamedSnapshot(snapshot.store, snapshot.stored, selected), reporter
+            RunContext(SystemClock(), stop, reporter, load_identities(source.identity_files)),
+            drill_request_for=lambda snapshot: options.build_request(
+                SelectedSnapshot(snapshot.store, snapshot.stored, selected), reporter
             ),
             confirm=confirm,
             by=current_user(),

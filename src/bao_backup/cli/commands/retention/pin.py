@@ -10,17 +10,17 @@ import msgspec
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.cli.commands.catalog.list import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.prune_credentials import pruner_of
+from bao_backup.cli.selection.prune_credentials import prune_store_opener
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER
-from bao_backup.core.catalog.selection import describe_fault, parse_future
+from bao_backup.core.catalog.selection import describe_fault, parse_future_time
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.retention.holds import Pin
-from bao_backup.core.text import time_in_words
-from bao_backup.flows.retention.pins import end_exemption, exempt_pinned, pin_backup
-from bao_backup.flows.retention.release import release
+from bao_backup.core.text import format_time
+from bao_backup.flows.retention.pins import exempt_pinned, pin_backup, remove_exemption
+from bao_backup.flows.retention.release import release_hold
 from bao_backup.terminal.output import output_option, print_message, print_result
 
 PIN_EPILOG = """\b
@@ -57,8 +57,8 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
     BACKUP is an ID from `list`, a key, or "latest".
     """
     now = datetime.now(UTC)
-    expiry = FOREVER if until in {None, "forever", "for ever"} else parse_future(until or "", now)
-    selected = select_backups(source, key=key, others=False, stand_in=False)
+    expiry = FOREVER if until in {None, "forever", "for ever"} else parse_future_time(until or "", now)
+    selected = select_backups(source, key=key, allow_foreign=False, failover=False)
     backup = selected.find(key)
     if backup.lost:
         hint = selected.describe_repair(backup.key) or "bao-backup list shows the other backups"
@@ -67,7 +67,9 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
     pin_backup(selected.store, backup, expiry, msgspec.json.encode(pin) + b"\n")
     if warning := exempt_pinned(selected.store, selected.target.target, backup, expiry):
         print_message(f"warning: {warning}")
-    print_result(output, f"{backup.key}\npinned {_until(expiry)}", {"key": backup.key, "pinnedUntil": expiry})
+    print_result(
+        output, f"{backup.key}\npinned {_format_expiry(expiry)}", {"key": backup.key, "pinnedUntil": expiry}
+    )
 
 
 @click.command("unpin", epilog=UNPIN_EPILOG)
@@ -80,7 +82,7 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
 
     BACKUP is an ID from `list`, a key, or "latest". The next copy unpins it in the secondary target, too.
     """
-    selected = select_backups(source, key=key, others=False, stand_in=False)
+    selected = select_backups(source, key=key, allow_foreign=False, failover=False)
     backup = selected.find(key)
     if backup.pinned_until is None:
         raise ConfigurationError(
@@ -88,9 +90,9 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
             "the backup is not pinned",
             hint="bao-backup list shows which backups are pinned",
         )
-    if warning := end_exemption(selected.store, selected.target.target, backup):
+    if warning := remove_exemption(selected.store, selected.target.target, backup):
         print_message(f"warning: {warning}")
-    warning = release(
+    warning = release_hold(
         selected.store,
         backup,
         AttestationKind.UNPINNED,
@@ -98,12 +100,12 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
         reason=one_line(reason),
         now=datetime.now(UTC),
         signing_key=selected.signing_key,
-        pruner=pruner_of(source, selected.target_name),
+        open_prune_store=prune_store_opener(source, selected.target_name),
     )
     if warning:
         print_message(f"warning: {warning}")
     print_result(output, f"{backup.key}\nunpinned", {"key": backup.key, "pinnedUntil": None})
 
 
-def _until(end: datetime) -> str:
-    return "forever" if end == FOREVER else f"until {time_in_words(end)}"
+def _format_expiry(expiry: datetime) -> str:
+    return "forever" if expiry == FOREVER else f"until {format_time(expiry)}"

@@ -10,21 +10,21 @@ from typing import Any
 
 import click
 
-from bao_backup.cli.notifications import announce, announced
-from bao_backup.cli.selection.all_targets import each_target
+from bao_backup.cli.notifications import record_run_result, with_notifications
+from bao_backup.cli.selection.all_targets import for_each_target
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
-from bao_backup.core.catalog.names import Task, short_name
+from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
+from bao_backup.core.catalog.names import Task, display_id
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.resolve.overrides import retention_with
+from bao_backup.core.resolve.overrides import override_retention
 from bao_backup.core.retention.plan import Plan
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.run.tasks import MARGIN, PRUNE_SECONDS
+from bao_backup.core.run.tasks import KILL_MARGIN_SECONDS, PRUNE_SECONDS
 from bao_backup.core.schedule.cron import check_time_zone
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import size_in_words, time_in_words
-from bao_backup.executor.tasks.prune import PruneOrder
+from bao_backup.core.text import format_size, format_time
+from bao_backup.executor.tasks.prune import PruneRequest
 from bao_backup.executor.tasks.runner import plan_task, run_task
 from bao_backup.executor.tasks.table import PRUNE
 from bao_backup.flows.retention.plan import JustifiedPlan
@@ -49,7 +49,15 @@ Backups without a receipt, such as those of the OpenBao operator, are an
 exception: they do not count for the other rules, and only --max-age deletes
 them, once they are a day old and there are --min-keep good backups.
 """
-_COUNTS = ("max_count", "keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "min_keep")
+_COUNT_OPTIONS = (
+    "max_count",
+    "keep_hourly",
+    "keep_daily",
+    "keep_weekly",
+    "keep_monthly",
+    "keep_yearly",
+    "min_keep",
+)
 
 
 def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -57,10 +65,10 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
     @functools.wraps(command)
     def with_policy(*, max_age: str | None, time_zone: str | None, **options: Any) -> Any:
-        rules = {name: options.pop(name) for name in _COUNTS}
+        rules = {name: options.pop(name) for name in _COUNT_OPTIONS}
         overrides: dict[str, Any] = {name: count for name, count in rules.items() if count is not None}
         if max_age is not None:
-            overrides["max_age"] = _age(max_age)
+            overrides["max_age"] = _parse_max_age(max_age)
         if time_zone is not None:
             check_time_zone(time_zone)
             overrides["time_zone"] = time_zone
@@ -76,7 +84,7 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
         metavar="DURATION",
         help="Delete backups older than this, e.g. 7d. Keep rules take precedence.",
     )(with_policy)
-    for name in reversed(_COUNTS):
+    for name in reversed(_COUNT_OPTIONS):
         help_texts = {
             "max_count": "Keep the newest N. Any --max-* or --keep-* option replaces the document's rules.",
             "min_keep": "Always keep the newest N good backups, whatever the rules say. Default: the"
@@ -92,7 +100,7 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
     return with_policy
 
 
-def _age(text: str) -> timedelta:
+def _parse_max_age(text: str) -> timedelta:
     age = parse_duration(text)
     if age <= timedelta():
         raise ConfigurationError(f"read --max-age {text!r}", "expected a positive duration")
@@ -113,8 +121,8 @@ def _age(text: str) -> timedelta:
 @click.option("--timeout", metavar="DURATION", help="Stop after this time. The next prune continues.")
 @result_option
 @quiet_option
-@announced("prune")
-@each_target(lambda options, target: target.policy is not None and not options["given"])
+@with_notifications("prune")
+@for_each_target(lambda options, target: target.policy is not None and not options["given"])
 def prune_command(
     *,
     source: ClusterSelection,
@@ -132,12 +140,12 @@ def prune_command(
     backups, which are named like ours.
     """
 
-    def load() -> PruneOrder:
+    def load() -> PruneRequest:
         selected = select_backups(source, Task.PRUNE)
-        policy = retention_with(selected.retention, selected.spec, given)
+        policy = override_retention(selected.retention, selected.spec, given)
         if output == "table" and not quiet and policy is not None and _has_keep_rules(policy):
             print_message(f"keep rules use the time zone {policy.time_zone}")
-        return PruneOrder(selected, policy, cluster_id)
+        return PruneRequest(selected, policy, cluster_id)
 
     def show(justified: JustifiedPlan) -> None:
         if output == "table":
@@ -152,17 +160,19 @@ def prune_command(
             print_json({"dryRun": True, "timeZone": plan.time_zone, "plan": plan.decisions, "outcome": None})
         return 0
     # A manager kills the run at its timeout, so stop earlier and write a result.
-    default_timeout = PRUNE_SECONDS - MARGIN if source.config is None and source.target is None else None
+    default_timeout = (
+        PRUNE_SECONDS - KILL_MARGIN_SECONDS if source.config is None and source.target is None else None
+    )
     pruned, run_result = run_task(
         PRUNE,
         load,
-        seconds=lambda: seconds_of(timeout) or default_timeout,
-        pause=lambda: longest_pause(source),
+        read_timeout=lambda: parse_timeout(timeout) or default_timeout,
+        read_stall_timeout=lambda: load_stall_timeout(source),
         result_file=result,
         reporter=LogReporter(quiet=quiet),
         on_plan=show,
     )
-    announce(run_result)
+    record_run_result(run_result)
     if not quiet:
         print_message(pruned.summary)
     if output == "json":
@@ -189,9 +199,9 @@ def _print_plan(plan: Plan) -> None:
     rows = [
         (
             "keep" if decision.keep else "drop",
-            time_in_words(decision.backup.taken),
-            size_in_words(decision.backup.size),
-            short_name(decision.backup.key),
+            format_time(decision.backup.taken),
+            format_size(decision.backup.size),
+            display_id(decision.backup.key),
             decision.why,
         )
         for decision in plan.decisions

@@ -9,9 +9,9 @@ from typing import Any
 
 import click
 
-from bao_backup.cli.commands.secrets.formatting import value_text
+from bao_backup.cli.commands.secrets.formatting import format_value
 from bao_backup.cli.selection.secrets import report_gaps
-from bao_backup.cli.selection.snapshot import Opening, opening_options
+from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.flows.secrets.diff import ComparedBackup, Difference, SecretSummary, compare_secrets
 from bao_backup.flows.secrets.diff_structure import StructuralChange, Subject, compare_structure, has_path
@@ -35,7 +35,9 @@ COLUMNS = ("CHANGE", "PATH", "VERSION", "STATE", "NOTE")
 @click.argument("new", metavar="NEW")
 @click.argument("path", default="")
 @click.option("--values", is_flag=True, help="Also print the secret values of changed fields.")
-def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str, values: bool) -> None:
+def diff_command(
+    *, opening: SnapshotOpener, output: str, old: str, new: str, path: str, values: bool
+) -> None:
     """Show which secrets were added, removed, changed or moved between two backups.
 
     OLD and NEW are local files or stored backups. Without --values, only names and versions are printed. The
@@ -54,10 +56,12 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
         ]
         now = opened[0].source.context.clock.now()
         rows = Repeatable(
-            lambda: chain((_row(difference, now, values=values) for difference in differences), structure)
+            lambda: chain(
+                (_item_row(difference, now, values=values) for difference in differences), structure
+            )
         )
         path_exists = compared or not path or any(has_path(side, path) for side in sides)
-        with opened[0].reporter.aside():
+        with opened[0].reporter.hide_progress():
             if path_exists and output == "json":
                 print_json_list(rows)
             elif path_exists:
@@ -65,7 +69,7 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
                 print_long_table(
                     columns,
                     rows,
-                    lambda row: _cells(row)[: len(columns)],
+                    lambda row: _table_cells(row)[: len(columns)],
                     text="NOTE",
                     empty="no differences found",
                 )
@@ -92,12 +96,12 @@ def _structure_row(change: StructuralChange, *, values: bool) -> dict[str, Any]:
     return row
 
 
-def _row(difference: Difference, now: datetime, *, values: bool) -> dict[str, Any]:
+def _item_row(difference: Difference, now: datetime, *, values: bool) -> dict[str, Any]:
     """Return the JSON row for a changed item. With `values`, it includes the changed fields."""
     secret = difference.secret
     new = difference.new
     value = difference.new_value
-    versioned = new is not None and new.mount.unversioned_name(new.place) is None
+    versioned = new is not None and new.mount.unversioned_name(new.storage_path) is None
     row: dict[str, Any] = {
         "change": difference.change,
         "kind": Subject.ITEM,
@@ -105,7 +109,7 @@ def _row(difference: Difference, now: datetime, *, values: bool) -> dict[str, An
         "path": secret.mount.path + secret.name,
         "oldVersion": _version(difference.old),
         "newVersion": _version(new),
-        "newState": value.stock.describe(secret.state, now) if versioned else None,
+        "newState": value.status.describe(secret.state, now) if versioned else None,
     }
     if difference.old is not None and difference.old.path != secret.path:
         row["oldNamespace"] = difference.old.mount.namespace
@@ -115,7 +119,7 @@ def _row(difference: Difference, now: datetime, *, values: bool) -> dict[str, An
     return row
 
 
-def _cells(row: Mapping[str, Any]) -> tuple[str, ...]:
+def _table_cells(row: Mapping[str, Any]) -> tuple[str, ...]:
     versions = " to ".join(str(row[side]) for side in ("oldVersion", "newVersion") if row[side])
     moved = f"{row['oldNamespace']}{row['oldPath']} to " if "oldPath" in row else ""
     path = moved + row["namespace"] + row["path"]
@@ -125,8 +129,8 @@ def _cells(row: Mapping[str, Any]) -> tuple[str, ...]:
 def _field_lines(rows: Iterable[Mapping[str, Any]]) -> Iterator[str]:
     for row in rows:
         for field, sides in row["fields"].items():
-            old = value_text(sides["old"])
-            new = value_text(sides["new"])
+            old = format_value(sides["old"])
+            new = format_value(sides["new"])
             yield f"\n{row['namespace']}{row['path']} {field}\n- {old}\n+ {new}"
 
 

@@ -11,13 +11,13 @@ import msgspec
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.secrets.kv import Secret
 
-_GAP = "    "
+_COLUMN_GAP = "    "
 
 
-def secret_text(mount: Mount, name: str, secret: Secret) -> str:
+def format_secret(mount: Mount, name: str, secret: Secret) -> str:
     """Format a whole secret: its path and metadata if the engine has versions, and its fields."""
     if mount.is_policies:  # as `policy read`
-        return _without_controls(secret.data["policy"].replace("\r\n", "\n").strip())
+        return _replace_control_characters(secret.data["policy"].replace("\r\n", "\n").strip())
     parts = []
     if secret.state is not None:
         state = secret.state
@@ -29,8 +29,8 @@ def secret_text(mount: Mount, name: str, secret: Secret) -> str:
             "destroyed": state.destroyed,
             "version": state.version,
         }
-        parts = [_titled("Secret Path", path), _table("Metadata", metadata)]
-    return "\n\n".join([*parts, _table("Data", secret.data)])
+        parts = [_format_titled_line("Secret Path", path), _format_table("Metadata", metadata)]
+    return "\n\n".join([*parts, _format_table("Data", secret.data)])
 
 
 def secret_json(secret: Secret) -> dict[str, Any]:
@@ -48,7 +48,7 @@ def secret_json(secret: Secret) -> dict[str, Any]:
     return {"data": {"data": secret.data, "metadata": metadata}}
 
 
-def value_text(value: Any, *, rounded: bool = False) -> str:
+def format_value(value: Any, *, rounded: bool = False) -> str:
     """Format a value as Go does: true, <nil>, [a b], map[k:v].
 
     With `rounded`, numbers pass through a 64-bit float, as they do in KV version 2.
@@ -59,39 +59,40 @@ def value_text(value: Any, *, rounded: bool = False) -> str:
         return "true" if value else "false"
     if isinstance(value, int | msgspec.Raw):  # Raw: a fraction
         number = str(value) if isinstance(value, int) else bytes(value).decode()
-        return _float_text(float(number)) if rounded else number
+        return _format_float(float(number)) if rounded else number
     if isinstance(value, Mapping):
-        entries = (f"{key}:{value_text(value[key], rounded=rounded)}" for key in sorted(value))
+        entries = (f"{key}:{format_value(value[key], rounded=rounded)}" for key in sorted(value))
         return f"map[{' '.join(entries)}]"
     if isinstance(value, Sequence) and not isinstance(value, str):
-        return f"[{' '.join(value_text(element, rounded=rounded) for element in value)}]"
+        return f"[{' '.join(format_value(element, rounded=rounded) for element in value)}]"
     return str(value)
 
 
-def _float_text(number: float) -> str:
+def _format_float(number: float) -> str:
     """Format a float like Go's JSON encoder: the fewest digits, and an exponent only for extreme values."""
     notation = "f" if not number or 1e-6 <= abs(number) < 1e21 else "e"
     return format(Decimal(repr(number)).normalize(), notation)
 
 
-def _table(title: str, rows: Mapping[str, Any]) -> str:
+def _format_table(title: str, rows: Mapping[str, Any]) -> str:
     """Format a key-value table below a title of the same width."""
     width = max([len("Key"), *map(len, rows)])
-    lines = [("Key", "Value"), ("---", "-----"), *((key, value_text(rows[key])) for key in sorted(rows))]
-    body = "\n".join(f"{key:<{width}}{_GAP}{value}" for key, value in lines)
-    return f"{_title(title, width + len(_GAP) + len('Value'))}\n{_without_controls(body)}"
+    lines = [("Key", "Value"), ("---", "-----"), *((key, format_value(rows[key])) for key in sorted(rows))]
+    body = "\n".join(f"{key:<{width}}{_COLUMN_GAP}{value}" for key, value in lines)
+    heading = _format_title(title, width + len(_COLUMN_GAP) + len("Value"))
+    return f"{heading}\n{_replace_control_characters(body)}"
 
 
-def _without_controls(text: str) -> str:
+def _replace_control_characters(text: str) -> str:
     """Replace control characters, which could manipulate the terminal. `--field` and JSON keep them."""
     return "".join(c if c.isprintable() or c in "\n\t" else "\N{REPLACEMENT CHARACTER}" for c in text)
 
 
-def _titled(title: str, line: str) -> str:
-    return f"{_title(title, len(line))}\n{line}"
+def _format_titled_line(title: str, line: str) -> str:
+    return f"{_format_title(title, len(line))}\n{line}"
 
 
-def _title(title: str, width: int) -> str:
+def _format_title(title: str, width: int) -> str:
     """Center a title between equals signs, with at least two on each side."""
     side = "=" * max(2, (width - len(title) - 2) // 2)
     return f"{side} {title} {side}"

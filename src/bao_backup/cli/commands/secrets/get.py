@@ -8,9 +8,9 @@ from datetime import datetime
 import click
 import msgspec
 
-from bao_backup.cli.commands.secrets.formatting import secret_json, secret_text, value_text
+from bao_backup.cli.commands.secrets.formatting import format_secret, format_value, secret_json
 from bao_backup.cli.selection.secrets import find_engine, namespace_option
-from bao_backup.cli.selection.snapshot import Opening, opening_options
+from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.secrets.kv import Secret
 from bao_backup.flows.secrets.get import read_entry, read_secret
@@ -41,7 +41,7 @@ Examples:
 @click.option("--raw", is_flag=True, help="Print the raw storage entry, for other engines and auth/.")
 def get_command(
     *,
-    opening: Opening,
+    opening: SnapshotOpener,
     output: str,
     what: str,
     path: str,
@@ -65,20 +65,20 @@ def get_command(
     if raw:
         _print_entry(entry)
         return
-    _warn_of_deleted(secret, snapshot.context.clock.now())
+    _warn_if_deleted(secret, snapshot.context.clock.now())
     if field is not None:
         if secret.data.get(field) is None:  # like `kv get`: a script would mistake "<nil>" for the value
             why = "the field's value is null" if field in secret.data else "the secret has no such field"
             raise SecretNotInBackupError(f"read the field {field} of {path}", why)
-        text = value_text(secret.data[field], rounded=secret.state is not None)
+        text = format_value(secret.data[field], rounded=secret.state is not None)
         write_out(text.encode() if terminal_width() is None else text)
     elif output == "json":
         print_json(secret_json(secret))
     else:
-        write_out(secret_text(mount, name, secret))
+        write_out(format_secret(mount, name, secret))
 
 
-def _warn_of_deleted(secret: Secret, now: datetime) -> None:
+def _warn_if_deleted(secret: Secret, now: datetime) -> None:
     if secret.state is not None and secret.state.is_deleted(now):
         print_message(f"warning: version {secret.state.version} was deleted at {secret.state.deletion_time}")
 

@@ -8,25 +8,25 @@ from heapq import merge
 import click
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.commands.secrets.formatting import value_text
+from bao_backup.cli.commands.secrets.formatting import format_value
 from bao_backup.cli.selection.backups import time_options
-from bao_backup.cli.selection.lookup import lookup_of
+from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.secrets import namespace_option
-from bao_backup.cli.selection.snapshot import Opening, opening_options
+from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import one_line, printable
 from bao_backup.core.secrets.changes import ChangeKind, SecretChange, UnopenedBackup
-from bao_backup.core.text import count_in_words, time_in_words
+from bao_backup.core.text import format_count, format_time
 from bao_backup.executor.secrets.history import find_history
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.history import History
 from bao_backup.flows.secrets.spill import Repeatable
 from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
 from bao_backup.terminal.output import output_option, print_message
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import identities_in, stopped_by_signals
+from bao_backup.terminal.progress import create_reporter
+from bao_backup.wiring import cancel_on_signals, load_identities
 
 EPILOG = """\b
 Examples:
@@ -36,7 +36,7 @@ Examples:
     --unseal-keys keys.txt --unseal-keys old-keys.txt --since 30d
 """
 COLUMNS = ("AFTER", "BY", "CHANGE", "PATH", "VERSION", "RESTORE FROM", "NOTE")
-_RESTORE = (
+_RESTORE_FROM_LEGEND = (
     "RESTORE FROM is the newest backup that has the row's value, or the last value before it was lost. "
     "Pass it as BACKUP to bao-backup secrets restore"
 )
@@ -50,7 +50,7 @@ _RESTORE = (
 @namespace_option
 @click.option("--values", is_flag=True, help="Also print the secret values.")
 def history_command(
-    *, opening: Opening, selection: Selection, output: str, path: str, namespace: str, values: bool
+    *, opening: SnapshotOpener, selection: Selection, output: str, path: str, namespace: str, values: bool
 ) -> None:
     """Show when a secret, folder or policy was added, changed or removed, and which backup has it.
 
@@ -60,13 +60,13 @@ def history_command(
     """
     path = namespace + path.lstrip("/")
     selected = select_backups(opening.backups)
-    with stopped_by_signals() as stop, reporter_for(quiet=opening.quiet) as reporter:
+    with cancel_on_signals() as stop, create_reporter(quiet=opening.quiet) as reporter:
 
         def warn(warning: str) -> None:
-            with reporter.aside():
+            with reporter.hide_progress():
                 print_message(f"warning: {one_line(warning)}")
 
-        context = RunContext(SystemClock(), stop, reporter, identities_in(opening.backups.identity_files))
+        context = RunContext(SystemClock(), stop, reporter, load_identities(opening.backups.identity_files))
         history = find_history(
             selected,
             selection,
@@ -76,21 +76,26 @@ def history_command(
             context=context,
             prompts=reporter,
             warn=warn,
-            lookup=lookup_of(opening.backups, selected, context),
+            lookup=open_lookup(opening.backups, selected, context),
         )
     if output == "json":
         header = {"path": path, "backups": history.backups, "notOpened": history.not_opened}
-        print_json_list(history.changes, name="changes", before={**header, "warnings": history.warnings})
+        print_json_list(history.changes, name="changes", header={**header, "warnings": history.warnings})
     else:
-        rows = Repeatable(lambda: _in_order(history))
+        rows = Repeatable(lambda: _chronological_entries(history))
         print_long_table(
-            COLUMNS, rows, _row, right=("VERSION",), text="NOTE", optional=("VERSION", "NOTE", "AFTER")
+            COLUMNS,
+            rows,
+            _table_cells,
+            right=("VERSION",),
+            text="NOTE",
+            optional=("VERSION", "NOTE", "AFTER"),
         )
         write_lines(_value_lines(history.changes if values else ()))
-    _print_summary(history, explains=output != "json" and not opening.quiet)
+    _print_summary(history, show_legend=output != "json" and not opening.quiet)
 
 
-def _in_order(history: History) -> Iterable[SecretChange | UnopenedBackup]:
+def _chronological_entries(history: History) -> Iterable[SecretChange | UnopenedBackup]:
     return merge(
         history.not_opened,
         history.changes,
@@ -98,30 +103,30 @@ def _in_order(history: History) -> Iterable[SecretChange | UnopenedBackup]:
     )
 
 
-def _row(each: SecretChange | UnopenedBackup) -> tuple[str, ...]:
-    if isinstance(each, UnopenedBackup):
+def _table_cells(entry: SecretChange | UnopenedBackup) -> tuple[str, ...]:
+    if isinstance(entry, UnopenedBackup):
         return (
             "-",
-            time_in_words(each.time),
+            format_time(entry.time),
             "not opened",
             "-",
             "-",
             "-",
-            f"{short_name(each.key)}: {each.why}",
+            f"{display_id(entry.key)}: {entry.why}",
         )
-    notes = [each.note]
-    if each.state not in {None, "there", "deleted", each.change}:
-        notes.append(str(each.state))
-    if each.not_opened:
-        where = "before it" if each.change is ChangeKind.FOUND else "in between"
-        notes.append(f"{count_in_words(each.not_opened, 'backup')} {where} not opened")
+    notes = [entry.note]
+    if entry.state not in {None, "there", "deleted", entry.change}:
+        notes.append(str(entry.state))
+    if entry.not_opened:
+        where = "before it" if entry.change is ChangeKind.FOUND else "in between"
+        notes.append(f"{format_count(entry.not_opened, 'backup')} {where} not opened")
     return (
-        time_in_words(each.after),
-        time_in_words(each.by),
-        each.change,
-        each.namespace + each.path,
-        str(each.version or "-"),
-        short_name(each.restore_from or "-"),
+        format_time(entry.after),
+        format_time(entry.by),
+        entry.change,
+        entry.namespace + entry.path,
+        str(entry.version or "-"),
+        display_id(entry.restore_from or "-"),
         ", ".join(filter(None, notes)),
     )
 
@@ -130,16 +135,16 @@ def _value_lines(changes: Iterable[SecretChange]) -> Iterator[str]:
     for change in changes:
         if isinstance(change.fields, dict):
             path = one_line(change.namespace + change.path)
-            yield f"\n{path}, {change.change} by {time_in_words(change.by)}"
+            yield f"\n{path}, {change.change} by {format_time(change.by)}"
             for name, value in sorted(change.fields.items()):
-                yield "\n    ".join(map(printable, f"  {name}: {value_text(value)}".split("\n")))
+                yield "\n    ".join(map(printable, f"  {name}: {format_value(value)}".split("\n")))
 
 
-def _print_summary(history: History, *, explains: bool) -> None:
+def _print_summary(history: History, *, show_legend: bool) -> None:
     for warning in history.warnings:
         print_message(f"warning: {one_line(warning)}")
-    if explains:
-        print_message(_RESTORE)
+    if show_legend:
+        print_message(_RESTORE_FROM_LEGEND)
     if history.not_opened:
         count = f"{len(history.not_opened)} of {len(history.not_opened) + len(history.backups)} backups"
         hints = dict.fromkeys(backup.hint for backup in history.not_opened if backup.hint)

@@ -9,13 +9,13 @@ from typing import Any
 import click
 
 from bao_backup.cli.selection.secrets import find_engine, namespace_option, report_gaps
-from bao_backup.cli.selection.snapshot import Opening, OpenSnapshot, opening_options
+from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, opening_options
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.secrets.gaps import Gaps
-from bao_backup.core.secrets.kv import Stock
-from bao_backup.flows.secrets.get import find_similar, read_mounts
+from bao_backup.core.secrets.kv import ValueStatus
+from bao_backup.flows.secrets.get import read_mounts, similar_paths_hint
 from bao_backup.flows.secrets.listing import ListedSecret, list_entries, list_secrets
 from bao_backup.terminal.long_output import print_json_list, print_long_table
 from bao_backup.terminal.output import output_option, print_json, print_message, print_table
@@ -37,7 +37,7 @@ Examples:
 @click.option("--raw", is_flag=True, help="List raw storage entries, for any type of engine.")
 def list_command(
     *,
-    opening: Opening,
+    opening: SnapshotOpener,
     output: str,
     what: str,
     path: str,
@@ -59,17 +59,17 @@ def list_command(
             mount, below = find_engine(opened, namespace, path, raw=raw, values=False)
             list_names = list_entries if raw else list_secrets
             secrets = list_names(snapshot, keyrings, mount, below, gaps)
-            with opened.reporter.aside():
+            with opened.reporter.hide_progress():
                 _print_secrets(mount, secrets, output, snapshot.context.clock.now())
                 if below and not secrets:
-                    suggestion = "" if raw else find_similar(snapshot, keyrings, mount, below)
+                    suggestion = "" if raw else similar_paths_hint(snapshot, keyrings, mount, below)
                     hint = suggestion or "check the path"
                     print_message(printable(f"warning: nothing was found under {path}; {hint}"))
                 elif not secrets:
                     print_message(printable(f"{mount.full_path} is empty in this backup"))
         else:
             mounts = _find_mounts(opened, namespace, gaps, raw=raw)
-            with opened.reporter.aside():
+            with opened.reporter.hide_progress():
                 _print_mounts(mounts, output, raw=raw)
         report_gaps([(opened, gaps)])
 
@@ -110,21 +110,26 @@ def _print_mounts(mounts: list[Mount], output: str, *, raw: bool) -> None:
     print_table((*columns, "AREA") if raw else columns, rows, empty="no mounts found")
 
 
-def _print_secrets(mount: Mount, found: Iterable[ListedSecret], output: str, now: datetime) -> None:
+def _print_secrets(mount: Mount, secrets: Iterable[ListedSecret], output: str, now: datetime) -> None:
     def row(listed: ListedSecret) -> tuple[str, ...]:
-        described = _describe(listed, now)
+        described = _version_and_state(listed, now)
         return mount.path + listed.name, str(described.get("version", "-")), described.get("state", "-")
 
     if output == "json":
-        print_json_list({"path": mount.path + secret.name, **_describe(secret, now)} for secret in found)
+        print_json_list(
+            {"path": mount.path + secret.name, **_version_and_state(secret, now)} for secret in secrets
+        )
     else:
         print_long_table(
-            ("PATH", "VERSION", "STATE"), found, row, right=("VERSION",), empty="no secrets found"
+            ("PATH", "VERSION", "STATE"), secrets, row, right=("VERSION",), empty="no secrets found"
         )
 
 
-def _describe(listed: ListedSecret, now: datetime) -> dict[str, Any]:
+def _version_and_state(listed: ListedSecret, now: datetime) -> dict[str, Any]:
     """Return the JSON fields for a secret's current version and its state, where they apply."""
     if listed.metadata is None:
-        return {} if listed.stock is Stock.THERE else {"state": listed.stock.value}
-    return {"version": listed.metadata.current, "state": listed.stock.describe(listed.metadata.find(0), now)}
+        return {} if listed.status is ValueStatus.PRESENT else {"state": listed.status.value}
+    return {
+        "version": listed.metadata.current,
+        "state": listed.status.describe(listed.metadata.find_version(0), now),
+    }

@@ -8,13 +8,17 @@ from typing import Any
 
 import click
 
-from bao_backup.cli.commands.secrets.restore_dialog import RestoreOptions, restore_items, restore_one
-from bao_backup.cli.selection.drill import binary_of, server_binary_option
-from bao_backup.cli.selection.secrets import namespace_option, warner
+from bao_backup.cli.commands.secrets.restore_dialog import (
+    RestoreOptions,
+    run_bulk_restore,
+    run_single_restore,
+)
+from bao_backup.cli.selection.drill import resolve_server_binary, server_binary_option
+from bao_backup.cli.selection.secrets import namespace_option, warning_printer
 from bao_backup.cli.selection.secrets_server import select_secret_server
 from bao_backup.cli.selection.server_options import ServerOptions, server_options
-from bao_backup.cli.selection.snapshot import Opening, opening_options
-from bao_backup.flows.secrets.single_restore import OneRestore
+from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
+from bao_backup.flows.secrets.single_restore import SingleRestore
 from bao_backup.terminal.output import output_option
 
 EPILOG = """\b
@@ -107,7 +111,7 @@ The token needs these permissions (list is needed only with --recursive):
 @output_option
 def restore_command(  # noqa: PLR0913 - its options
     *,
-    opening: Opening,
+    opening: SnapshotOpener,
     what: str,
     path: str,
     namespace: str,
@@ -133,18 +137,20 @@ def restore_command(  # noqa: PLR0913 - its options
 
     If PATH is a namespace, everything in it and in its child namespaces is restored. The root namespace is /.
     """
-    from bao_backup.executor.secrets.restore import ItemRequest, ItemRestore
+    from bao_backup.executor.secrets.restore import SecretsRestore, SecretsRestoreRequest
 
     access = select_secret_server(opening.backups, server, namespace)
-    request = ItemRequest(
+    request = SecretsRestoreRequest(
         path, recursive, overwrite, into, version or 0, namespace, enable, allow_lost_restrictions
     )
-    with closing(ItemRestore(request, access)) as restorer, opening.open(what) as opened:
-        warn = warner(opened)
+    with closing(SecretsRestore(request, access)) as restorer, opening.open(what) as opened:
+        warn = warning_printer(opened)
         warn(f"the leader is {restorer.address}")
-        restore = restorer.plan(opened.source, opened.unsealed, binary_of(opened.named, server_binary), warn)
+        restore = restorer.plan(
+            opened.source, opened.unsealed, resolve_server_binary(opened.snapshot, server_binary), warn
+        )
         options = RestoreOptions(server=restorer.address.endpoint.address, **flags)
-        if isinstance(restore, OneRestore):
-            restore_one(opened, restore, options)
+        if isinstance(restore, SingleRestore):
+            run_single_restore(opened, restore, options)
         else:
-            restore_items(opened, restore, options)
+            run_bulk_restore(opened, restore, options)

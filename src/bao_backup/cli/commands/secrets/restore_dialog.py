@@ -12,22 +12,24 @@ from datetime import datetime
 import click
 from msgspec.structs import astuple
 
-from bao_backup.cli.printed_commands import CommandLine, Part, format_command
+from bao_backup.cli.printed_commands import CommandLine, CommandPart, format_command
 from bao_backup.cli.selection.snapshot import OpenSnapshot
-from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.secrets.kv import Secret
 from bao_backup.core.secrets.plan import Action
-from bao_backup.flows.secrets.bulk_restore import ManyRestore
-from bao_backup.flows.secrets.single_restore import OneRestore
-from bao_backup.terminal.confirm import ask, is_terminal
+from bao_backup.flows.secrets.bulk_restore import BulkRestore
+from bao_backup.flows.secrets.single_restore import SingleRestore
+from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
 from bao_backup.terminal.long_output import print_json_list, print_long_table
 from bao_backup.terminal.output import print_message, print_result, write_out
 
-_MAY_WAIT = "if the loss made a backup shrink, retention stays paused until you run bao-backup accept"
+_RETENTION_REMINDER = (
+    "if the loss made a backup shrink, retention stays paused until you run bao-backup accept"
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,74 +43,74 @@ class RestoreOptions:
     output: str
 
 
-def restore_items(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
+def run_bulk_restore(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptions) -> None:
     """Show the plan of a bulk restore, ask for confirmation, and write."""
-    with opened.reporter.aside():
+    with opened.reporter.hide_progress():
         _show_plan(opened, restore, options)
     try:
-        _carry_out(opened, restore, options)
+        _execute_plan(opened, restore, options)
     finally:
         if options.output == "json":  # even after a failure, because it reports what was written
-            with opened.reporter.aside():
-                _print_document(restore, options)
+            with opened.reporter.hide_progress():
+                _print_json_result(restore, options)
 
 
-def confirm(opened: OpenSnapshot, what: str, question: str, options: RestoreOptions) -> None:
+def _confirm(opened: OpenSnapshot, path: str, question: str, options: RestoreOptions) -> None:
     """Raise ConfigurationError unless the user confirms, or --yes was given."""
-    doing = f"restore {what}"
+    doing = f"restore {path}"
     if options.yes:
         return
     if not is_terminal():
         raise ConfigurationError(doing, "there is no terminal to ask for confirmation", hint="use --yes")
-    with opened.reporter.aside():
-        if not ask(f"{question} (yes/no)", {"yes", "y"}, opened.source.context.cancellation):
+    with opened.reporter.hide_progress():
+        if not prompt_confirmation(f"{question} (yes/no)", {"yes", "y"}, opened.source.context.cancellation):
             raise ConfigurationError(doing, "the restore was not confirmed", hint="nothing was written")
 
 
-def remind_of_marks(opened: OpenSnapshot, *, many: bool) -> None:
+def _remind_about_paused_retention(opened: OpenSnapshot, *, bulk: bool) -> None:
     """Print the backups whose `shrunk` mark pauses retention, since a restore does not clear marks.
 
     A local file has no marks, so it gets a general reminder, and only after a `bulk` restore.
     """
-    text = _MAY_WAIT if many else ""
-    if (selected := opened.named.selected) is not None:
+    text = _RETENTION_REMINDER if bulk else ""
+    if (selected := opened.snapshot.selected) is not None:
         try:
-            marked = ", ".join(short_name(backup.key) for backup in selected.backups() if backup.shrunk)
+            marked = ", ".join(display_id(backup.key) for backup in selected.backups() if backup.shrunk)
             if marked:
                 text = f"retention stays paused until you run bao-backup accept; marked as shrunk: {marked}"
             else:
                 text = ""
         except StorageError as error:  # the restore itself has succeeded
-            text = f"{_MAY_WAIT}; cannot list the backups: {error.why}"
+            text = f"{_RETENTION_REMINDER}; cannot list the backups: {error.why}"
     if text:
-        with opened.reporter.aside():
+        with opened.reporter.hide_progress():
             print_message(text)
 
 
-def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
+def _execute_plan(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptions) -> None:
     """Check the token's capabilities, confirm and write unless this is a dry run, and print the outcome."""
     try:
-        restore.check_rights()
+        restore.check_capabilities()
     except SecretNotWrittenError as error:
         if not options.dry_run:
             raise
-        with opened.reporter.aside():
+        with opened.reporter.hide_progress():
             print_message(f"warning: the restore would fail: {error.why}")
     if options.dry_run:
         outcome = "dry run: nothing was written"
     else:
         if restore.to_write:
-            confirm(opened, restore.path, f"Write {restore.to_write:,} to {options.server}?", options)
+            _confirm(opened, restore.path, f"Write {restore.to_write:,} to {options.server}?", options)
         restore.write()
         if restore.written:
-            remind_of_marks(opened, many=True)
-        outcome = _outcome(restore)
+            _remind_about_paused_retention(opened, bulk=True)
+        outcome = _format_outcome(restore)
     if options.output != "json":
-        with opened.reporter.aside():
+        with opened.reporter.hide_progress():
             write_out(outcome)
 
 
-def _outcome(restore: ManyRestore) -> str:
+def _format_outcome(restore: BulkRestore) -> str:
     """Return the final line of output, which counts everything that may still differ from the backup."""
     counts = restore.counts
     unrestored = {
@@ -122,7 +124,7 @@ def _outcome(restore: ManyRestore) -> str:
     return "; ".join(["nothing was written", *notes]) if notes else "nothing to restore"
 
 
-def _show_plan(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
+def _show_plan(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptions) -> None:
     if options.output != "json":
         print_long_table(("ACTION", "PATH", "NOTE"), restore.steps, astuple, text="NOTE")
     elif not (options.yes or options.dry_run):  # standard output is reserved for the JSON result
@@ -149,10 +151,10 @@ def _show_plan(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptio
             "items that were not compared may differ. To overwrite them, which may undo a rotation, run:"
         )
         for path in restore.replaceable:
-            print_message(printable(f"  {overwrite_command(opened, path)}"))
+            print_message(printable(f"  {_overwrite_command(opened, path)}"))
 
 
-def _print_document(restore: ManyRestore, options: RestoreOptions) -> None:
+def _print_json_result(restore: BulkRestore, options: RestoreOptions) -> None:
     header = {
         "server": options.server,
         "dryRun": options.dry_run,
@@ -162,15 +164,15 @@ def _print_document(restore: ManyRestore, options: RestoreOptions) -> None:
         "heldBack": restore.held_back,
         "warnings": [*restore.earlier_warnings, *restore.warnings],
     }
-    print_json_list(restore.steps, name="plan", before=header)
+    print_json_list(restore.steps, name="plan", header=header)
 
 
-def restore_one(opened: OpenSnapshot, restore: OneRestore, options: RestoreOptions) -> None:
+def run_single_restore(opened: OpenSnapshot, restore: SingleRestore, options: RestoreOptions) -> None:
     """Show what a single restore replaces, ask for confirmation, and write. No value is printed."""
-    with opened.reporter.aside():
+    with opened.reporter.hide_progress():
         now = opened.source.context.clock.now()
-        print_message(printable(f"from the backup: {_describe(restore.secret, now)}"))
-        print_message(printable(f"on the server: {_present(restore)}"))
+        print_message(printable(f"from the backup: {_describe_backup_secret(restore.secret, now)}"))
+        print_message(printable(f"on the server: {_describe_server_secret(restore)}"))
         for warning in restore.warnings:
             print_message(f"warning: {warning}")
     fields = {"path": restore.path, "server": options.server, "existed": restore.existed}
@@ -180,15 +182,15 @@ def restore_one(opened: OpenSnapshot, restore: OneRestore, options: RestoreOptio
         text = "dry run: nothing was written"
         fields = fields | {"dryRun": True}
     else:
-        confirm(opened, restore.path, "Write it?", options)
+        _confirm(opened, restore.path, "Write it?", options)
         restore.write()
-        remind_of_marks(opened, many=False)
+        _remind_about_paused_retention(opened, bulk=False)
         text = f"{restore.path} is restored"
-    with opened.reporter.aside():
+    with opened.reporter.hide_progress():
         print_result(options.output, text, fields)
 
 
-def _describe(secret: Secret, now: datetime) -> str:
+def _describe_backup_secret(secret: Secret, now: datetime) -> str:
     state = secret.state
     text = f"version {state.version}, created {state.created_time}" if state else "the value"
     text += f", with the fields {', '.join(sorted(secret.data)) or 'none'}"
@@ -199,19 +201,19 @@ def _describe(secret: Secret, now: datetime) -> str:
     return text
 
 
-def _present(restore: OneRestore) -> str:
+def _describe_server_secret(restore: SingleRestore) -> str:
     if not restore.existed:
         return f"{restore.path} does not exist"
     if restore.deletion:
         undo = "" if restore.deletion == "destroyed" else " (kv undelete reverses a deletion)"
         return f"version {restore.version}, which is {restore.deletion}{undo}; a new version will be written"
     if restore.version:
-        fate = "will be kept as an older version" if restore.stays else "will be overwritten"
+        fate = "will be kept as an older version" if restore.version_survives else "will be overwritten"
         return f"version {restore.version}, which {fate}"
     return f"{restore.path} exists, and will be overwritten"
 
 
-def overwrite_command(opened: OpenSnapshot, server_path: str) -> str:
+def _overwrite_command(opened: OpenSnapshot, server_path: str) -> str:
     """Return a command that overwrites only `server_path`, with this run's backup, keys and server."""
     params = click.get_current_context().params
     line = CommandLine.current().without("recursive", "enable", "overwrite", "dry_run")
@@ -226,8 +228,8 @@ def overwrite_command(opened: OpenSnapshot, server_path: str) -> str:
         line = line.without("into")
         options = ["--into", f"/{server_path}", *options]
     # `latest` may be another backup by the time this runs. A URL also selects the target, so it stays.
-    is_exact = opened.named.selected is None or "://" in params["what"]
-    backup = params["what"] if is_exact else short_name(opened.named.stored.key)
+    is_exact = opened.snapshot.selected is None or "://" in params["what"]
+    backup = params["what"] if is_exact else display_id(opened.snapshot.stored.key)
     return format_command(_with_last_arguments(line, [backup, path]).with_options(*options))
 
 
@@ -238,5 +240,5 @@ def _with_last_arguments(line: CommandLine, arguments: list[str]) -> CommandLine
     for index, part in reversed(list(enumerate(parts))):
         if not part.parameter:
             words = [remaining.pop() if remaining and word != "--" else word for word in reversed(part.words)]
-            parts[index] = Part("", tuple(reversed(words)))
+            parts[index] = CommandPart("", tuple(reversed(words)))
     return CommandLine(tuple(parts))

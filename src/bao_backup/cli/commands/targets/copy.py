@@ -9,34 +9,34 @@ from pathlib import Path
 import click
 
 from bao_backup.cli.commands.verify.verify import print_verdicts
-from bao_backup.cli.notifications import announce, announce_targets, announced
+from bao_backup.cli.notifications import record_run_result, record_run_targets, with_notifications
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     load_document,
-    secrets_beside,
+    resolve_secrets_folder,
     selection_options,
 )
 from bao_backup.cli.selection.destination import open_destination
-from bao_backup.cli.selection.encryption import encrypt_option, identity_option, refuse_recipients
-from bao_backup.cli.selection.lookup import advice_for
+from bao_backup.cli.selection.encryption import encrypt_option, identity_option, reject_encrypt_to
+from bao_backup.cli.selection.lookup import hints_for_current_command
 from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, select_backups
-from bao_backup.cli.selection.target_url import url_of_option
-from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
+from bao_backup.cli.selection.target_url import normalize_target_option
+from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.resolve.local import fallback_locations, settings_of_copy
-from bao_backup.core.resolve.overrides import copies_with
+from bao_backup.core.resolve.local import fallback_locations, settings_for_copy
+from bao_backup.core.resolve.overrides import apply_copy_max_age
 from bao_backup.core.run.settings import RunSettings, SecondaryRules
-from bao_backup.executor.targets.copy_route import Role
-from bao_backup.executor.tasks.copy import CopyOrder, check_same_keys, open_second
+from bao_backup.executor.targets.copy_route import SourceRole
+from bao_backup.executor.tasks.copy import CopyRequest, check_same_prefix, open_copy_destination
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import COPY
 from bao_backup.flows.verify.verify import VerifyVerdict
 from bao_backup.terminal.output import output_option, print_message, quiet_option, result_option
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import identities_in
+from bao_backup.terminal.progress import create_reporter
+from bao_backup.wiring import load_identities
 
 EPILOG = """\b
 Examples:
@@ -75,7 +75,7 @@ The document's copy.maxAge applies unless you give --into, --since or --until.
 @click.option("--timeout", metavar="DURATION", help="Stop after this time. The next run continues.")
 @result_option
 @quiet_option
-@announced("copy")
+@with_notifications("copy")
 def copy_command(
     *,
     source: ClusterSelection,
@@ -92,72 +92,72 @@ def copy_command(
     Only backups that are missing or damaged there are copied. Each is verified on the way.
     """
     destination_names: list[str] = []  # `load` appends the name, from another thread
-    announce_targets(destination_names)
+    record_run_targets(destination_names)
 
-    def load() -> CopyOrder:
+    def load() -> CopyRequest:
         # A wrong BAO_BACKUP_IDENTITY must not stop the regular copies, which decrypt nothing.
-        identities = identities_in(source.identity_files) if into else ()
+        identities = load_identities(source.identity_files) if into else ()
         selected = replace(select_backups(source), identities=identities)
         if into is not None and (":" in into or "/" in into or selected.spec is None):
-            url = url_of_option(into)
-            check_same_keys(selected, url)
+            url = normalize_target_option(into)
+            check_same_prefix(selected, url)
             destination = open_destination(source, selected, url, into_credentials)
-            return _order(source, selected, destination, selection, None)
-        refuse_recipients(source)
+            return _build_request(source, selected, destination, selection, None)
+        reject_encrypt_to(source)
         if into_credentials is not None:
             hint = "give --into URL, or put the target's Secret into the folder of --secrets"
             raise ConfigurationError("copy backups", "--into-credentials needs --into", hint=hint)
-        wanted = selection if into else copies_with(selected.spec, selection, datetime.now(UTC))
+        wanted = selection if into else apply_copy_max_age(selected.spec, selection, datetime.now(UTC))
         if wanted != selection and not quiet:
             print_message("spec.backup.copy.maxAge excludes older backups; give --since to copy them, too")
-        settings = _settings_for(selected, into, source)
+        settings = _copy_settings(selected, into, source)
         if settings is not None and settings.secondary is not None:
             destination_names.append(settings.secondary.name)
-        destination = open_second(settings)
+        destination = open_copy_destination(settings)
         for warning in destination.target.warnings:
             print_message(f"warning: {warning}")
-        return _order(source, selected, destination, wanted, settings.secondary if settings else None)
+        return _build_request(source, selected, destination, wanted, settings.secondary if settings else None)
 
-    with reporter_for(quiet=quiet) as reporter:
+    with create_reporter(quiet=quiet) as reporter:
         outcome, run_result = run_task(
             COPY,
             load,
-            seconds=lambda: seconds_of(timeout),
-            pause=lambda: longest_pause(source),
+            read_timeout=lambda: parse_timeout(timeout),
+            read_stall_timeout=lambda: load_stall_timeout(source),
             result_file=result,
             reporter=reporter,
         )
-    announce(run_result)
+    record_run_result(run_result)
     if not outcome.verdicts and outcome.error is None and not quiet:
         print_message("nothing to copy")
     possible = (VerifyVerdict.COPIED, VerifyVerdict.FAILED)
     return print_verdicts(outcome.verdicts, outcome.error, possible, output=output, quiet=quiet)
 
 
-def _order(
+def _build_request(
     source: ClusterSelection,
     selected: SelectedBackups,
-    second: OpenTarget,
+    destination: OpenTarget,
     selection: Selection,
     rules: SecondaryRules | None,
-) -> CopyOrder:
+) -> CopyRequest:
     """Build the copy request. Its source is the named target, or else the primary and the fallbacks."""
     if source.target_name not in {None, "", PRIMARY}:
-        hint = advice_for(source).with_identity()
-        return CopyOrder(selected, second, selection, rules, Role.SECONDARY, identity_hint=hint)
+        hint = hints_for_current_command(source).with_identity()
+        return CopyRequest(selected, destination, selection, rules, SourceRole.SECONDARY, identity_hint=hint)
     if selected.settings is not None and source.config is None:  # a manager's run
-        role = Role.FALLBACK if selected.settings.fallback else Role.PRIMARY
-        return CopyOrder(selected, second, selection, rules, role, routine=True)
+        role = SourceRole.FALLBACK if selected.settings.fallback else SourceRole.PRIMARY
+        return CopyRequest(selected, destination, selection, rules, role, routine=True)
     if selected.spec is None or source.config is None:
-        return CopyOrder(selected, second, selection, rules)
+        return CopyRequest(selected, destination, selection, rules)
     fallbacks = fallback_locations(
-        selected.spec, selected.prefix, secrets_beside(source.config, source.secrets)
+        selected.spec, selected.prefix, resolve_secrets_folder(source.config, source.secrets)
     )
     fallbacks.pop(rules.name if rules else "", None)
-    return CopyOrder(selected, second, selection, rules, Role.PRIMARY, fallbacks)
+    return CopyRequest(selected, destination, selection, rules, SourceRole.PRIMARY, fallbacks)
 
 
-def _settings_for(
+def _copy_settings(
     selected: SelectedBackups, name: str | None, source: ClusterSelection
 ) -> RunSettings | None:
     """Return the settings for a copy to the target `name`, or else to the only secondary target."""
@@ -168,7 +168,7 @@ def _settings_for(
     if name is not None:
         # --target-name has left only its own target in the selection.
         spec = load_document(source.config, source.cluster, source.secrets)[1] or spec
-        return settings_of_copy(settings, spec, name, secrets_beside(source.config, source.secrets))
+        return settings_for_copy(settings, spec, name, resolve_secrets_folder(source.config, source.secrets))
     if spec.copy is None and len(spec.secondaries) > 1:
         hint = f"give --into with one of {', '.join(spec.target_names[1:])}"
         raise ConfigurationError("copy backups", "the document has several secondary targets", hint=hint)

@@ -6,19 +6,19 @@ from pathlib import Path
 
 import click
 
-from bao_backup.adapters.new_file import check_new_file, new_file
+from bao_backup.adapters.new_file import check_new_file, create_atomically
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.catalog.list import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.target import find_copies, select_backups
-from bao_backup.core.text import size_in_words
+from bao_backup.core.text import format_size
 from bao_backup.executor.download import download_to
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.reader import download_unverified
 from bao_backup.terminal.output import output_option, print_result, quiet_option
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import identities_in, stopped_by_signals
+from bao_backup.terminal.progress import create_reporter
+from bao_backup.wiring import cancel_on_signals, load_identities
 
 EPILOG = """\b
 Examples:
@@ -57,13 +57,13 @@ def download_command(
 
     BACKUP is an ID from `list`, a key, or "latest". FILE appears only after the whole backup is verified.
     """
-    check_new_file(file, overwrite=overwrite, option="--overwrite")
-    with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
-        context = RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files))
+    check_new_file(file, overwrite=overwrite, overwrite_option="--overwrite")
+    with cancel_on_signals() as stop, create_reporter(quiet=quiet) as reporter:
+        context = RunContext(SystemClock(), stop, reporter, load_identities(source.identity_files))
         if unverified:  # no failover: nothing would show that a copy has the same bytes
-            selected = select_backups(source, key=key, stand_in=False)
-            key = selected.find_readable(key).key
-            with new_file(file, overwrite=overwrite) as (out, _):
+            selected = select_backups(source, key=key, failover=False)
+            key = selected.find_backup_or_foreign(key).key
+            with create_atomically(file, overwrite=overwrite) as (out, _):
                 size = download_unverified(selected.store, key, out.write, context)
             sha256 = None
             summary = "not checked"
@@ -81,4 +81,4 @@ def download_command(
         "sha256": sha256,
         "verified": not unverified,
     }
-    print_result(output, f"{file}\n{size_in_words(size)}, {summary}", fields)
+    print_result(output, f"{file}\n{format_size(size)}, {summary}", fields)

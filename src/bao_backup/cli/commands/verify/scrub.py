@@ -9,29 +9,29 @@ import click
 from click.core import ParameterSource
 
 from bao_backup.cli.commands.verify.verify import print_verdict_table
-from bao_backup.cli.notifications import announce, announced
-from bao_backup.cli.selection.all_targets import each_target
+from bao_backup.cli.notifications import record_run_result, with_notifications
+from bao_backup.cli.selection.all_targets import for_each_target
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
-from bao_backup.core.catalog.names import short_name
-from bao_backup.core.resolve.overrides import scrub_with
-from bao_backup.core.text import age_in_words, count_in_words, size_in_words
-from bao_backup.core.verify.scrub import DEFAULT_EVERY_DAYS, ScrubPlan, last_read
+from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
+from bao_backup.core.catalog.names import display_id
+from bao_backup.core.resolve.overrides import override_scrub_policy
+from bao_backup.core.text import format_age, format_count, format_size
+from bao_backup.core.verify.scrub import DEFAULT_SCRUB_INTERVAL_DAYS, ScrubPlan, last_verified_time
 from bao_backup.executor.tasks.runner import plan_task, run_task
-from bao_backup.executor.tasks.scrub import ScrubOrder, summary_of
+from bao_backup.executor.tasks.scrub import ScrubRequest, format_scrub_summary
 from bao_backup.executor.tasks.table import SCRUB
 from bao_backup.flows.verify.scrub import ScrubOutcome
 from bao_backup.terminal.output import (
+    complete_hint_commands,
     output_option,
     print_json,
     print_message,
     print_table,
     quiet_option,
     result_option,
-    with_complete_commands,
 )
-from bao_backup.terminal.progress import LogReporter, reporter_for
+from bao_backup.terminal.progress import LogReporter, create_reporter
 
 EPILOG = """\b
 Examples:
@@ -52,7 +52,7 @@ _NOTHING_DUE = "no backup is due for verification; bao-backup verify --all reads
 @click.option(
     "--every-days",
     type=click.IntRange(1, 3650),
-    default=DEFAULT_EVERY_DAYS,
+    default=DEFAULT_SCRUB_INTERVAL_DAYS,
     show_default=True,
     metavar="DAYS",
     help="Verify each backup at least this often.",
@@ -68,8 +68,8 @@ _NOTHING_DUE = "no backup is due for verification; bao-backup verify --all reads
 @click.option("--dry-run", is_flag=True, help="Show which backups are due, without reading them.")
 @result_option
 @quiet_option
-@announced("scrub")
-@each_target()
+@with_notifications("scrub")
+@for_each_target()
 def scrub_command(
     *,
     source: ClusterSelection,
@@ -88,43 +88,43 @@ def scrub_command(
         name: value for name, value in options.items() if option_source(name) is not ParameterSource.DEFAULT
     }
 
-    def load() -> ScrubOrder:
+    def load() -> ScrubRequest:
         selected = select_backups(source, tiers=True)
-        return ScrubOrder(selected, scrub_with(selected.spec, overrides))
+        return ScrubRequest(selected, override_scrub_policy(selected.spec, overrides))
 
     if dry_run:
-        _show_plan(plan_task(SCRUB, load, result, LogReporter(quiet=quiet)), output, datetime.now(UTC))
+        _print_plan(plan_task(SCRUB, load, result, LogReporter(quiet=quiet)), output, datetime.now(UTC))
         return 0
-    with reporter_for(quiet=quiet) as reporter:
+    with create_reporter(quiet=quiet) as reporter:
         outcome, run_result = run_task(
             SCRUB,
             load,
-            seconds=lambda: seconds_of(timeout),
-            pause=lambda: longest_pause(source),
+            read_timeout=lambda: parse_timeout(timeout),
+            read_stall_timeout=lambda: load_stall_timeout(source),
             result_file=result,
             reporter=reporter,
         )
-    announce(run_result)
-    _show(outcome, output, quiet=quiet)
+    record_run_result(run_result)
+    _print_outcome(outcome, output, quiet=quiet)
     return run_result.exit_code
 
 
-def _show(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
+def _print_outcome(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
     if output == "json":
         print_json(outcome)
     else:
         rows = [
-            (backup.verdict.label, backup.size, backup.key, with_complete_commands(backup.message))
+            (backup.verdict.label, backup.size, backup.key, complete_hint_commands(backup.message))
             for backup in (*outcome.backups, *outcome.damaged)
         ]
         rows += [("Archived", 0, key, "not checked: thaw it first") for key in outcome.archived]
         print_verdict_table(rows)
     if not quiet:
         idle = not (outcome.backups or outcome.postponed or outcome.archived or outcome.damaged)
-        print_message(_NOTHING_DUE if idle else summary_of(outcome))
+        print_message(_NOTHING_DUE if idle else format_scrub_summary(outcome))
 
 
-def _show_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
+def _print_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
     if output == "json":
         archived = {"archived": plan.archived} if plan.archived else {}
         print_json({"due": plan.chosen, "postponed": plan.postponed, "overdue": plan.overdue, **archived})
@@ -134,16 +134,16 @@ def _show_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
         return
     rows = [
         (
-            size_in_words(backup.size),
-            age_in_words(last_read(backup, now), now),
-            short_name(backup.key),
+            format_size(backup.size),
+            format_age(last_verified_time(backup, now), now),
+            display_id(backup.key),
             backup.key,
         )
         for backup in plan.chosen
     ]
     print_table(("SIZE", "LAST READ", "ID", "KEY"), rows, right=("SIZE",), optional=("KEY",))
-    size = size_in_words(sum(backup.size for backup in plan.chosen))
-    chosen = count_in_words(len(plan.chosen), "backup")
+    size = format_size(sum(backup.size for backup in plan.chosen))
+    chosen = format_count(len(plan.chosen), "backup")
     skipped = f"{len(plan.postponed)} deferred"
     if plan.archived:
         skipped += f", {len(plan.archived)} archived"

@@ -11,37 +11,37 @@ from pathlib import Path
 
 import click
 
-from bao_backup.cli.notifications import announce, announced
-from bao_backup.cli.selection.all_targets import each_target
+from bao_backup.cli.notifications import record_run_result, with_notifications
+from bao_backup.cli.selection.all_targets import for_each_target
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
-from bao_backup.cli.selection.explicit_options import on_command_line
+from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.snapshot import has_store, require_store
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
-from bao_backup.core.catalog.name_matching import backup_path, is_id
-from bao_backup.core.catalog.names import short_name
+from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
+from bao_backup.core.catalog.name_matching import is_id, parse_backup_path
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
-from bao_backup.core.text import size_in_words
+from bao_backup.core.text import format_size
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import VERIFY
-from bao_backup.executor.tasks.verify import VERIFY_FILE, FileRequest, VerifyRequest
-from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, describe_nearby
+from bao_backup.executor.tasks.verify import VERIFY_FILE, VerifyFileRequest, VerifyRequest
+from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, describe_nearby_folders
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
 from bao_backup.terminal.output import (
+    complete_hint_commands,
     output_option,
     print_json,
     print_message,
     print_table,
     quiet_option,
-    with_complete_commands,
 )
-from bao_backup.terminal.progress import reporter_for
-from bao_backup.wiring import identities_in
+from bao_backup.terminal.progress import create_reporter
+from bao_backup.wiring import load_identities
 
 EPILOG = """\b
 Examples:
@@ -73,8 +73,8 @@ _RECEIVER_OPTIONS = {"notify", "notify_file", "ping"}
 @time_options
 @click.option("--timeout", metavar="DURATION", help="Stop after this time. Default: no limit.")
 @quiet_option
-@announced("verify")
-@each_target(lambda options, _: options["key"] is None and options["everything"] != options["unproven"])
+@with_notifications("verify")
+@for_each_target(lambda options, _: options["key"] is None and options["everything"] != options["unproven"])
 def verify_command(
     *,
     source: ClusterSelection,
@@ -95,17 +95,17 @@ def verify_command(
     def load() -> VerifyRequest:
         if key not in {None, LATEST, OLDEST, RANDOM}:
             require_store(key or "", source)
-        selected = select_backups(source, key=key or "", stand_in=False)
+        selected = select_backups(source, key=key or "", failover=False)
         stored = selected.backups(reporter)
         if key is not None:
-            backups = [replace(selected, listed=stored).find_readable(key)]
+            backups = [replace(selected, listed=stored).find_backup_or_foreign(key)]
         else:
-            backups = [backup for backup in selection.of(stored) if everything or not backup.proven]
+            backups = [backup for backup in selection.apply(stored) if everything or not backup.proven]
             if everything and not stored:
                 doing = f"verify {selected.store.location}/{selected.prefix}"
-                hint = describe_nearby(selected.store, selected.prefix)
+                hint = describe_nearby_folders(selected.store, selected.prefix)
                 hint = hint or "check the target and the cluster, or run bao-backup backup first"
-                if location_hint := selected.describe_holder(LATEST):
+                if location_hint := selected.describe_other_location(LATEST):
                     raise ObjectNotFoundError(doing, "there is no backup in this target", hint=location_hint)
                 raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
             if everything and not backups and not quiet:
@@ -116,26 +116,27 @@ def verify_command(
             backup.key for backup in stored if backup.damaged and backup not in backups
         ]
         skipped = damaged if is_dynamic else ()
-        return VerifyRequest(selected, backups, identities_in(source.identity_files), skipped, len(stored))
+        return VerifyRequest(selected, backups, load_identities(source.identity_files), skipped, len(stored))
 
     is_file = key is not None and _is_file(key, source)
-    with reporter_for(quiet=quiet) as reporter:
+    with create_reporter(quiet=quiet) as reporter:
         run = partial(
             run_task,
-            seconds=lambda: seconds_of(timeout),
-            pause=lambda: longest_pause(source),
+            read_timeout=lambda: parse_timeout(timeout),
+            read_stall_timeout=lambda: load_stall_timeout(source),
             result_file=None,
             reporter=reporter,
         )
         if is_file:
             collected, run_result = run(
-                VERIFY_FILE, lambda: FileRequest(Path(key or ""), identities_in(source.identity_files))
+                VERIFY_FILE,
+                lambda: VerifyFileRequest(Path(key or ""), load_identities(source.identity_files)),
             )
         else:
             collected, run_result = run(VERIFY, load)
     # A file says nothing about the cluster's backups, so the usual receivers are not notified.
-    if not is_file or _RECEIVER_OPTIONS & on_command_line().keys():
-        announce(run_result)
+    if not is_file or _RECEIVER_OPTIONS & explicit_option_names().keys():
+        record_run_result(run_result)
     if not collected.verdicts and collected.error is None and output != "json":
         if unproven and not quiet:
             print_message("nothing to verify: no selected backup is damaged or lacks a receipt")
@@ -145,9 +146,9 @@ def verify_command(
     return print_verdicts(collected.verdicts, collected.error, possible, output=output, quiet=quiet)
 
 
-def _check_options(key: str | None, flags: int, selection: Selection) -> None:
+def _check_options(key: str | None, flag_count: int, selection: Selection) -> None:
     doing = "choose what to verify"
-    if (key is not None) + flags != 1:
+    if (key is not None) + flag_count != 1:
         why = "exactly one of a backup, --all and --unproven is required"
         raise ConfigurationError(doing, why, hint="give latest, an ID, a file, --all or --unproven")
     if key is not None and not selection.is_all:
@@ -155,24 +156,24 @@ def _check_options(key: str | None, flags: int, selection: Selection) -> None:
         raise ConfigurationError(doing, why, hint="omit them, or omit the backup")
 
 
-def _is_file(what: str, source: ClusterSelection) -> bool:
+def _is_file(name: str, source: ClusterSelection) -> bool:
     """Whether the argument means a local file.
 
     A name that may also be a stored backup's means the backup, since only a backup's verification is
     recorded.
     """
-    if not os.path.isfile(what):
+    if not os.path.isfile(name):
         return False
-    is_backup_name = what in {LATEST, OLDEST, RANDOM} or backup_path(what) or is_id(what)
-    if is_backup_name and has_store(source) and not what.startswith(("/", ".")):
-        print_message(one_line(f"verifying the stored backup; for the file of this name, give ./{what}"))
+    is_backup_name = name in {LATEST, OLDEST, RANDOM} or parse_backup_path(name) or is_id(name)
+    if is_backup_name and has_store(source) and not name.startswith(("/", ".")):
+        print_message(one_line(f"verifying the stored backup; for the file of this name, give ./{name}"))
         return False
     return True
 
 
-def _remarks(verified: VerifiedBackup) -> str:
+def _format_details(verified: VerifiedBackup) -> str:
     """Return the verdict's message, preceded for an encrypted backup by whether it was decrypted."""
-    message = with_complete_commands(verified.message)
+    message = complete_hint_commands(verified.message)
     if verified.decrypted is None:
         return message
     compared = "not decrypted, only compared with its receipt; give --identity to verify the snapshot inside"
@@ -182,7 +183,7 @@ def _remarks(verified: VerifiedBackup) -> str:
 def print_verdict_table(verdicts: Iterable[tuple[str, int, str, str]]) -> None:
     """Print a table of (verdict, size, key, explanation) rows. A narrow terminal keeps the ID column."""
     rows = [
-        (verdict, size_in_words(size) if size else "-", short_name(key), key, why)
+        (verdict, format_size(size) if size else "-", display_id(key), key, why)
         for verdict, size, key, why in verdicts
     ]
     columns = ("VERDICT", "SIZE", "ID", "KEY", "WHY")
@@ -197,7 +198,7 @@ def print_verdict_table(verdicts: Iterable[tuple[str, int, str, str]]) -> None:
 def print_verdicts(
     verified: list[VerifiedBackup],
     interrupted: BaoBackupError | None,
-    possible: Sequence[VerifyVerdict],
+    counted_verdicts: Sequence[VerifyVerdict],
     *,
     output: str,
     quiet: bool,
@@ -209,18 +210,20 @@ def print_verdicts(
 
     def format_verdict(backup: VerifiedBackup) -> str:
         # For `copy`, a backup that was not copied has failed, even if it is only archived.
-        unchecked = backup.reason == ObjectArchivedError.reason and VerifyVerdict.COPIED not in possible
+        unchecked = (
+            backup.reason == ObjectArchivedError.reason and VerifyVerdict.COPIED not in counted_verdicts
+        )
         return _NOT_CHECKED if unchecked else backup.verdict.label
 
     if output == "json":
         print_json(verified)
     else:
         print_verdict_table(
-            (format_verdict(backup), backup.size, backup.key, _remarks(backup)) for backup in verified
+            (format_verdict(backup), backup.size, backup.key, _format_details(backup)) for backup in verified
         )
     if not quiet:
         counts = Counter(map(format_verdict, verified))
-        labels = [verdict.label for verdict in possible]
+        labels = [verdict.label for verdict in counted_verdicts]
         if _NOT_CHECKED in counts:
             labels.append(_NOT_CHECKED)
         print_message(", ".join(f"{counts[label]} {label.lower()}" for label in labels))

@@ -35,7 +35,7 @@ class TextRule(NamedTuple):
     #: ConfigurationError with a `why` that is more precise than `expected`.
     check: Callable[[str], object] | None = None
     #: Whether an error may quote the text. False for texts that may hold a password.
-    repeated: bool = True
+    may_quote: bool = True
 
     def __call__(self, text: str) -> None:
         """Validate a string.
@@ -43,7 +43,7 @@ class TextRule(NamedTuple):
         Raises:
             ConfigurationError: `why` has the expected form.
         """
-        doing = f"parse {text[:100]!r}" if self.repeated else "parse the value"
+        doing = f"parse {text[:100]!r}" if self.may_quote else "parse the value"
         try:
             if self.check is not None:
                 self.check(text)
@@ -56,17 +56,17 @@ class TextRule(NamedTuple):
         """Whether the text satisfies the patterns and the length, which is all that the API server checks."""
         return (
             (self.max_length is None or len(text) <= self.max_length)
-            and _compiled(self.pattern).fullmatch(text) is not None
-            and not (self.excluded and _compiled(self.excluded).search(text))
+            and _compile(self.pattern).fullmatch(text) is not None
+            and not (self.excluded and _compile(self.excluded).search(text))
         )
 
 
 @cache
-def _compiled(pattern: str) -> re.Pattern[str]:
+def _compile(pattern: str) -> re.Pattern[str]:
     return re.compile(pattern)
 
 
-def _port_of(url: str) -> int | None:
+def _parse_port(url: str) -> int | None:
     """Return a URL's port. Raises ValueError for a port above 65535, or an invalid IPv6 address."""
     return urlsplit(url).port
 
@@ -81,20 +81,20 @@ def _parse_schedule(text: str) -> object:
     return Schedule.parse(text)
 
 
-def _check_positive(text: str) -> None:
+def _check_positive_duration(text: str) -> None:
     if parse_duration(text) <= timedelta():
         raise ConfigurationError(f"parse {text[:100]!r}", "expected a duration greater than 0")
 
 
-_NAME = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
-_HOST = r"(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])"
-_PORT = r"(?::0*[1-9][0-9]{0,4})?"
-_AMOUNT = r"(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)"
-_SCHEME = r"[hH][tT][tT][pP][sS]?"
+_DNS_LABEL_PATTERN = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
+_HOST_PATTERN = r"(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])"
+_PORT_PATTERN = r"(?::0*[1-9][0-9]{0,4})?"
+_DURATION_TERM_PATTERN = r"(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)"
+_SCHEME_PATTERN = r"[hH][tT][tT][pP][sS]?"
 
 check_object_name = TextRule(
     expected="expected a Kubernetes name: lower-case letters, digits, - and .",
-    pattern=rf"{_NAME}(?:\.{_NAME})*",
+    pattern=rf"{_DNS_LABEL_PATTERN}(?:\.{_DNS_LABEL_PATTERN})*",
     max_length=253,
 )
 check_bucket = TextRule(
@@ -118,19 +118,19 @@ check_folder = TextRule(
 #: The URL of a store. Some stores' libraries crash on other input.
 check_endpoint = TextRule(
     expected='expected a URL like "https://s3.example.com", without user name, query or fragment',
-    pattern=rf"{_SCHEME}://{_HOST}{_PORT}(?:/[^?# ]*)?\??#?",
-    check=_port_of,
-    repeated=False,
+    pattern=rf"{_SCHEME_PATTERN}://{_HOST_PATTERN}{_PORT_PATTERN}(?:/[^?# ]*)?\??#?",
+    check=_parse_port,
+    may_quote=False,
 )
 #: The URL of an HTTP proxy. Proxies that require a password are not supported.
 check_proxy = TextRule(
     expected='expected a URL like "http://proxy.example.com:3128", without user name or path',
-    pattern=rf"[hH][tT][tT][pP]://{_HOST}{_PORT}/?\??#?",
-    check=_port_of,
-    repeated=False,
+    pattern=rf"[hH][tT][tT][pP]://{_HOST_PATTERN}{_PORT_PATTERN}/?\??#?",
+    check=_parse_port,
+    may_quote=False,
 )
 #: A host name or an address, as in certificates.
-check_host = TextRule(expected='expected a host name, such as "bao.example.com"', pattern=_HOST)
+check_host = TextRule(expected='expected a host name, such as "bao.example.com"', pattern=_HOST_PATTERN)
 
 check_schedule = TextRule(
     expected="expected five fields (minute hour day-of-month month day-of-week), @hourly, @daily, @weekly, "
@@ -142,8 +142,8 @@ check_schedule = TextRule(
 #: A positive duration.
 check_age = TextRule(
     expected=EXPECTED_DURATION,
-    pattern=rf"(?:\+?{_AMOUNT}|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:{_AMOUNT})*",
+    pattern=rf"(?:\+?{_DURATION_TERM_PATTERN}|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:{_DURATION_TERM_PATTERN})*",
     excluded=r"^[^1-9]*$",
     max_length=100,
-    check=_check_positive,
+    check=_check_positive_duration,
 )

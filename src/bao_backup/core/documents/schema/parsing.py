@@ -16,22 +16,29 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 from msgspec import NODEFAULT, inspect
 
-from bao_backup.core.decoding import name_look_alike
+from bao_backup.core.decoding import describe_look_alike
 from bao_backup.core.documents.schema.checks import TextRule
 from bao_backup.core.documents.schema.part import DocumentPart
-from bao_backup.core.documents.schema.scalars import Leaf, any_text, bytes_of, in_words, leaf_of, struct_info
+from bao_backup.core.documents.schema.scalars import (
+    ScalarParser,
+    describe_type,
+    parse_any_text,
+    scalar_parser,
+    size_to_bytes,
+    struct_info,
+)
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 
 P = TypeVar("P", bound=DocumentPart)
 
 #: Fields of the structs that authors do not write.
-_NOT_READ = ("status", "warnings", "ignored")
-_OWN_NAMESPACE = (
+_SKIPPED_FIELDS = ("status", "warnings", "ignored")
+_EXPECTED_SAME_NAMESPACE = (
     "expected the document's own namespace: runs cannot read Secrets in other namespaces, so copy the Secret"
 )
 
 #: Reads the value at a path. An invalid value is reported to the reader, and treated as absent.
-Read = Callable[["DocumentReader", object, str], object]
+ValueReader = Callable[["DocumentReader", object, str], object]
 
 
 class DocumentReader:
@@ -41,73 +48,77 @@ class DocumentReader:
         """Reject unknown fields at and below the paths `strict_below`. `namespace` is the document's."""
         self._namespace = namespace
         #: Path -> problem. Only the first problem of each path is kept.
-        self._found: dict[str, Problem] = {}
+        self._problems: dict[str, Problem] = {}
         self._strict_below = tuple(strict_below)
 
     @property
     def problems(self) -> tuple[Problem, ...]:
         """All problems so far."""
-        return tuple(self._found.values())
+        return tuple(self._problems.values())
 
     @property
-    def noted(self) -> int:
+    def problem_count(self) -> int:
         """The number of problems so far."""
-        return len(self._found)
+        return len(self._problems)
 
-    def wrong(self, path: str, expected: str) -> None:
+    def add_problem(self, path: str, expected: str) -> None:
         """Record a problem, unless its path already has one."""
-        self._found.setdefault(path, Problem(path=path, expected=expected))
+        self._problems.setdefault(path, Problem(path=path, expected=expected))
 
-    def part(self, kind: type[P], value: object, path: str) -> P | None:
+    def read_part(self, part_type: type[P], value: object, path: str) -> P | None:
         """Read an object into a `part_type`. If it is invalid, record its problems and return None."""
         if not isinstance(value, Mapping):
-            self.wrong(path, _with_look_alike("expected an object", value))
+            self.add_problem(path, _add_look_alike_hint("expected an object", value))
             return None
-        problems_before_part = len(self._found)
-        self._check_names(kind, value, path)
+        problems_before_part = len(self._problems)
+        self._check_field_names(part_type, value, path)
         values: dict[str, Any] = {}
         can_check_rules = True
-        for field in _fields_to_read(kind, frozenset(value.keys() & parts_of(kind).keys())):
+        for field in _fields_to_read(
+            part_type, frozenset(value.keys() & nested_part_types(part_type).keys())
+        ):
             raw_value = value.get(field.key)
-            if raw_value is None and not field.missing:
+            if raw_value is None and not field.missing_message:
                 continue  # use the default
-            problems_before_field = len(self._found)
+            problems_before_field = len(self._problems)
             if raw_value is None:
-                self.wrong(below(path, field.key), field.missing)
+                self.add_problem(field_path(path, field.key), field.missing_message)
             else:
-                values[field.name] = field.read(self, raw_value, below(path, field.key))
-            if len(self._found) > problems_before_field:
+                values[field.name] = field.read(self, raw_value, field_path(path, field.key))
+            if len(self._problems) > problems_before_field:
                 values[field.name] = field.default()
-                can_check_rules &= not field.decides
-        part = kind(**values)
+                can_check_rules &= not field.is_decisive
+        part = part_type(**values)
         if can_check_rules:
             self._check_rules(part, path)
-        return part.canonical() if len(self._found) == problems_before_part else None
+        return part.canonical() if len(self._problems) == problems_before_part else None
 
     def _check_rules(self, part: DocumentPart, path: str) -> None:
         """Record the part's cross-field problems, except for fields that already have a problem."""
-        invalid_paths = tuple(self._found)
-        for name, expected in part.faults():
-            field = below(path, name)
+        invalid_paths = tuple(self._problems)
+        for name, expected in part.find_problems():
+            field = field_path(path, name)
             nested_prefixes = (f"{field}.", f"{field}[")
             if not any(invalid == field or invalid.startswith(nested_prefixes) for invalid in invalid_paths):
-                self.wrong(field, expected)
+                self.add_problem(field, expected)
 
-    def _check_names(self, kind: type[DocumentPart], value: Mapping[Any, object], path: str) -> None:
+    def _check_field_names(
+        self, part_type: type[DocumentPart], value: Mapping[Any, object], path: str
+    ) -> None:
         """Record a reference to another namespace and, below a strict path, each unknown field."""
-        if kind.is_local and "namespace" in value:
+        if part_type.is_local and "namespace" in value:
             if value["namespace"] not in (None, "", self._namespace):
-                self.wrong(below(path, "namespace"), _OWN_NAMESPACE)
+                self.add_problem(field_path(path, "namespace"), _EXPECTED_SAME_NAMESPACE)
             value = {name: item for name, item in value.items() if name != "namespace"}
         is_strict = any(path == strict or path.startswith(f"{strict}.") for strict in self._strict_below)
-        if not (is_strict and kind.__struct_config__.forbid_unknown_fields):
+        if not (is_strict and part_type.__struct_config__.forbid_unknown_fields):
             return
-        valid_names = [field.key for field in _fields_of(kind)]
+        valid_names = [field.key for field in _describe_fields(part_type)]
         for name in value:
             if not isinstance(name, str):
-                self.wrong(path, "expected field names to be strings")
+                self.add_problem(path, "expected field names to be strings")
             elif name not in valid_names:
-                matches = _encryption_fields(kind, name) or get_close_matches(
+                matches = _suggest_encryption_field(part_type, name) or get_close_matches(
                     name, valid_names, n=1, cutoff=0.7
                 )
                 hint = (
@@ -115,21 +126,24 @@ class DocumentReader:
                     if matches
                     else f"Valid fields: {', '.join(sorted(valid_names))}"
                 )
-                self.wrong(below(path, name), _with_look_alike(f'unknown field "{name[:100]}". {hint}', name))
+                self.add_problem(
+                    field_path(path, name),
+                    _add_look_alike_hint(f'unknown field "{name[:100]}". {hint}', name),
+                )
 
 
-def _encryption_fields(kind: type[DocumentPart], name: str) -> list[str]:
+def _suggest_encryption_field(part_type: type[DocumentPart], name: str) -> list[str]:
     """Return the relative path of `recipients` if `name` looks like an encryption setting, or else []."""
     if not name.lower().startswith(("encrypt", "recipient")):
         return []
-    parts = parts_of(kind)
+    parts = nested_part_types(part_type)
     if "encryption" in parts:
         return ["encryption.recipients"]
     target = parts.get("target")
-    return ["target.encryption.recipients"] if target and "encryption" in parts_of(target) else []
+    return ["target.encryption.recipients"] if target and "encryption" in nested_part_types(target) else []
 
 
-def read_document(kind: type[P], document: Mapping[str, object], strict_below: Iterable[str]) -> P:
+def read_document(document_type: type[P], document: Mapping[str, object], strict_below: Iterable[str]) -> P:
     """Read a decoded YAML or JSON document, without its status.
 
     Args:
@@ -142,23 +156,23 @@ def read_document(kind: type[P], document: Mapping[str, object], strict_below: I
     """
     if not isinstance(document, Mapping):
         raise DocumentError("read a document", [Problem("document", "expected an object")])
-    namespace, name = _names_of(document)
+    namespace, name = _namespace_and_name(document)
     reader = DocumentReader(strict_below=strict_below, namespace=namespace)
-    content = {key: value for key, value in document.items() if key not in _NOT_READ}
-    parsed = reader.part(kind, content, "")
+    content = {key: value for key, value in document.items() if key not in _SKIPPED_FIELDS}
+    parsed = reader.read_part(document_type, content, "")
     if parsed is None or reader.problems:
         full_name = f"{namespace}/{name}"[:200]
         raise DocumentError(f"read the document {full_name}", reader.problems)
     return parsed
 
 
-def _names_of(document: Mapping[str, object]) -> tuple[object, object]:
+def _namespace_and_name(document: Mapping[str, object]) -> tuple[object, object]:
     metadata = document.get("metadata")
     names = metadata if isinstance(metadata, Mapping) else {}
     return names.get("namespace") or "default", names.get("name") or "(no name)"
 
 
-def below(path: str, name: str) -> str:
+def field_path(path: str, name: str) -> str:
     """Join a part's path and a field name. An empty `path` is the root; an empty `name`, the part itself."""
     return f"{path}.{name}" if path and name else path or name
 
@@ -169,113 +183,121 @@ class _Field(NamedTuple):
     name: str
     #: The name in documents.
     key: str
-    read: Read
+    read: ValueReader
     #: The message for a missing field. Empty for an optional field.
-    missing: str
+    missing_message: str
     default: Callable[[], object]
     #: Whether the cross-field rules are skipped while this field is invalid.
-    decides: bool
+    is_decisive: bool
 
 
 @cache
-def _fields_of(kind: type[DocumentPart]) -> tuple[_Field, ...]:
-    info = struct_info(kind)
+def _describe_fields(part_type: type[DocumentPart]) -> tuple[_Field, ...]:
+    info = struct_info(part_type)
     return tuple(
         _Field(
             name=field.name,
             key=field.encode_name,
-            read=_reader(field.type),
-            missing=f"required field is missing (expected {in_words(field.type)})" if field.required else "",
-            default=partial(_default, field),
-            decides=_decides(kind, field),
+            read=_build_reader(field.type),
+            missing_message=f"required field is missing (expected {describe_type(field.type)})"
+            if field.required
+            else "",
+            default=partial(_default_value, field),
+            is_decisive=_is_decisive(part_type, field),
         )
         for field in info.fields
     )
 
 
 @lru_cache(maxsize=256)
-def _fields_to_read(kind: type[DocumentPart], given: frozenset[str]) -> tuple[_Field, ...]:
+def _fields_to_read(part_type: type[DocumentPart], present_keys: frozenset[str]) -> tuple[_Field, ...]:
     """Return the fields that are present or required. Cached, because documents resemble each other."""
-    return tuple(field for field in _fields_of(kind) if field.missing or field.key in given)
+    return tuple(
+        field for field in _describe_fields(part_type) if field.missing_message or field.key in present_keys
+    )
 
 
 @cache
-def parts_of(kind: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
+def nested_part_types(part_type: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
     """Map each field's name in documents to its `DocumentPart` type, or to None if it has another type."""
-    info = struct_info(kind)
-    return {field.encode_name: _part_of(field.type) for field in info.fields}
+    info = struct_info(part_type)
+    return {field.encode_name: _as_part_type(field.type) for field in info.fields}
 
 
 @cache
-def items_of(kind: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
+def list_item_types(part_type: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
     """Map each list field's name in documents to the `DocumentPart` type of its items, or to None."""
-    info = struct_info(kind)
+    info = struct_info(part_type)
     field_types = {
         field.encode_name: field.type.type if isinstance(field.type, inspect.Metadata) else field.type
         for field in info.fields
     }
     return {
-        name: _part_of(field.item_type)
+        name: _as_part_type(field.item_type)
         for name, field in field_types.items()
         if isinstance(field, inspect.VarTupleType)
     }
 
 
-def _part_of(kind: inspect.Type) -> type[DocumentPart] | None:
+def _as_part_type(type_info: inspect.Type) -> type[DocumentPart] | None:
     """Return the `DocumentPart` class behind an annotated or optional type, or None."""
-    match kind:
+    match type_info:
         case inspect.Metadata(type=inner) | inspect.UnionType(types=(inner, *_)):
-            return _part_of(inner)
+            return _as_part_type(inner)
         case inspect.StructType(cls=cls) if issubclass(cls, DocumentPart):
             return cls
     return None
 
 
-def _default(field: inspect.Field) -> object:
+def _default_value(field: inspect.Field) -> object:
     """Return the value of an absent field, or None for a required one."""
     if field.default is not NODEFAULT:
         return field.default
     return None if field.default_factory is NODEFAULT else field.default_factory()
 
 
-def _decides(kind: type[DocumentPart], field: inspect.Field) -> bool:
+def _is_decisive(part_type: type[DocumentPart], field: inspect.Field) -> bool:
     """Whether the cross-field rules must be skipped while this field is invalid."""
     field_type = field.type.type if isinstance(field.type, inspect.Metadata) else field.type
     is_part = isinstance(field_type, inspect.StructType)
-    return field.name in kind.decisive or (field.required and not is_part)
+    return field.name in part_type.decisive or (field.required and not is_part)
 
 
-def _reader(kind: inspect.Type) -> Read:  # noqa: PLR0911 - one for each kind
+def _build_reader(type_info: inspect.Type) -> ValueReader:  # noqa: PLR0911 - one for each kind
     """Build the function that reads values of this type."""
-    match kind:
+    match type_info:
         case inspect.Metadata(type=inner, extra={"size": True}):
-            return partial(_read_size, leaf_of(inner), f"expected {in_words(inner)}")
+            return partial(_read_size, scalar_parser(inner), f"expected {describe_type(inner)}")
         case inspect.Metadata(extra={"any_text": True}):
-            return partial(_read_plain, any_text, "expected a string")
+            return partial(_read_scalar, parse_any_text, "expected a string")
         case inspect.Metadata(type=inner, extra=extra):
             rule = (extra or {}).get("rule")
-            return _reader(inner) if rule is None else partial(_read_checked, _reader(inner), rule)
+            return (
+                _build_reader(inner) if rule is None else partial(_read_with_rule, _build_reader(inner), rule)
+            )
         case inspect.UnionType(types=types):
-            return _reader(next(member for member in types if not isinstance(member, inspect.NoneType)))
+            return _build_reader(next(member for member in types if not isinstance(member, inspect.NoneType)))
         case inspect.StructType(cls=cls) if issubclass(cls, DocumentPart):
             return partial(_read_part, cls)
         case inspect.VarTupleType(item_type=item, max_length=max_length):
-            return partial(_read_list, _reader(item), in_words(kind), max_length)
+            return partial(_read_list, _build_reader(item), describe_type(type_info), max_length)
         case inspect.DictType(value_type=item, max_length=max_length):
-            return partial(_read_mapping, _reader(item), in_words(kind), max_length)
+            return partial(_read_mapping, _build_reader(item), describe_type(type_info), max_length)
         case _:
-            return partial(_read_plain, leaf_of(kind), f"expected {in_words(kind)}")
+            return partial(_read_scalar, scalar_parser(type_info), f"expected {describe_type(type_info)}")
 
 
-def _read_checked(read: Read, rule: TextRule, reading: DocumentReader, value: object, path: str) -> object:
+def _read_with_rule(
+    read: ValueReader, rule: TextRule, reader: DocumentReader, value: object, path: str
+) -> object:
     """Read a string with `read`, then validate it with `rule` unless it is empty or already invalid."""
-    problems_before = reading.noted
-    text = read(reading, value, path)
-    if isinstance(text, str) and text and reading.noted == problems_before:
+    problems_before = reader.problem_count
+    text = read(reader, value, path)
+    if isinstance(text, str) and text and reader.problem_count == problems_before:
         try:
             _check_text(rule, text)
         except ConfigurationError as error:
-            reading.wrong(path, _with_look_alike(error.why, text))
+            reader.add_problem(path, _add_look_alike_hint(error.why, text))
     return text
 
 
@@ -286,53 +308,67 @@ def _check_text(rule: TextRule, text: str) -> None:
 
 
 def _read_part(
-    kind: type[DocumentPart], reading: DocumentReader, value: object, path: str
+    part_type: type[DocumentPart], reader: DocumentReader, value: object, path: str
 ) -> DocumentPart | None:
-    return reading.part(kind, value, path)
+    return reader.read_part(part_type, value, path)
 
 
 def _read_list(
-    read: Read, words: str, most: int | None, reading: DocumentReader, value: object, path: str
+    read_item: ValueReader,
+    description: str,
+    max_length: int | None,
+    reader: DocumentReader,
+    value: object,
+    path: str,
 ) -> object:
     if not isinstance(value, list | tuple):
-        reading.wrong(path, f"expected {words}")
+        reader.add_problem(path, f"expected {description}")
         return None
-    if most is not None and len(value) > most:
-        reading.wrong(path, f"expected {words} with at most {most} entries")
+    if max_length is not None and len(value) > max_length:
+        reader.add_problem(path, f"expected {description} with at most {max_length} entries")
         return None
-    return tuple(read(reading, item, f"{path}[{index}]") for index, item in enumerate(value))
+    return tuple(read_item(reader, item, f"{path}[{index}]") for index, item in enumerate(value))
 
 
 def _read_mapping(
-    read: Read, words: str, most: int | None, reading: DocumentReader, value: object, path: str
+    read_item: ValueReader,
+    description: str,
+    max_length: int | None,
+    reader: DocumentReader,
+    value: object,
+    path: str,
 ) -> object:
     if not isinstance(value, Mapping):
-        reading.wrong(path, f"expected {words}")
+        reader.add_problem(path, f"expected {description}")
         return None
-    if most is not None and len(value) > most:
-        reading.wrong(path, f"expected {words} with at most {most} entries")
+    if max_length is not None and len(value) > max_length:
+        reader.add_problem(path, f"expected {description} with at most {max_length} entries")
         return None
     if not all(isinstance(name, str) for name in value):
-        reading.wrong(path, "expected field names to be strings")
+        reader.add_problem(path, "expected field names to be strings")
         return {}
-    return {name: read(reading, item, below(path, name)) for name, item in value.items()}
+    return {name: read_item(reader, item, field_path(path, name)) for name, item in value.items()}
 
 
-def _read_size(leaf: Leaf, expected: str, reading: DocumentReader, value: object, path: str) -> object:
+def _read_size(
+    parse: ScalarParser, expected: str, reader: DocumentReader, value: object, path: str
+) -> object:
     if isinstance(value, str) and not value.isdecimal():
         expected += ' bytes, or a size like "10MiB" or "10MB" in that range'
-    return _read_plain(leaf, expected, reading, bytes_of(value), path)
+    return _read_scalar(parse, expected, reader, size_to_bytes(value), path)
 
 
-def _read_plain(leaf: Leaf, expected: str, reading: DocumentReader, value: object, path: str) -> object:
+def _read_scalar(
+    parse: ScalarParser, expected: str, reader: DocumentReader, value: object, path: str
+) -> object:
     try:
-        return leaf(value)
+        return parse(value)
     except (ValueError, msgspec.ValidationError):
-        reading.wrong(path, _with_look_alike(expected, value))
+        reader.add_problem(path, _add_look_alike_hint(expected, value))
         return None
 
 
-def _with_look_alike(expected: str, value: object) -> str:
+def _add_look_alike_hint(expected: str, value: object) -> str:
     """Append a hint to the message if the value contains an invisible or look-alike character."""
-    name = name_look_alike(value) if isinstance(value, str) else ""
+    name = describe_look_alike(value) if isinstance(value, str) else ""
     return f"{expected} (found {name}: retype it)" if name else expected

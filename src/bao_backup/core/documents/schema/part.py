@@ -24,7 +24,7 @@ SIZE = Meta(extra={"size": True})
 AnyText = Annotated[str, Meta(extra={"any_text": True})]
 
 
-def checked(rule: TextRule, description: str) -> Meta:
+def with_rule(rule: TextRule, description: str) -> Meta:
     """Return the annotation for a string field that `rule` validates."""
     return Meta(description=description, extra={"rule": rule})
 
@@ -39,7 +39,7 @@ class DocumentPart(Value, frozen=True, kw_only=True, forbid_unknown_fields=True)
     #: Cross-field rules, for the reader and the CRD.
     rules: ClassVar[tuple[Rule, ...]] = ()
 
-    def faults(self) -> Iterable[tuple[str, str]]:
+    def find_problems(self) -> Iterable[tuple[str, str]]:
         """Yield (field name, message) for each cross-field problem. The name "" means the part itself.
 
         Override this only for checks that no `Rule` can express, or that the API server must not enforce.

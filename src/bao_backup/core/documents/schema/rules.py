@@ -37,7 +37,7 @@ class Condition(Value, frozen=True):
         return Not(self)
 
 
-class Given(Condition, frozen=True):
+class IsSet(Condition, frozen=True):
     """The field is set: an object, a time, true, or a text, list or map that is not empty."""
 
     field: str
@@ -120,7 +120,7 @@ class EachValue(Condition, frozen=True):
         return all(re.fullmatch(self.pattern, value) for value in _map_at(part, self.field).values())
 
 
-class AtMost(Condition, frozen=True):
+class MaxTotalLength(Condition, frozen=True):
     """The keys and values of a map have at most this many characters in total."""
 
     field: str
@@ -169,13 +169,13 @@ class ExactlyOne(Condition, frozen=True):
 
     fields: tuple[str, ...]
 
-    def given(self, part: Value) -> tuple[str, ...]:
+    def set_fields(self, part: Value) -> tuple[str, ...]:
         """Return the fields that are set."""
-        return tuple(field for field in self.fields if Given(field).holds(part))
+        return tuple(field for field in self.fields if IsSet(field).holds(part))
 
     def holds(self, part: Value) -> bool:
         """Whether one is set, and no other."""
-        return len(self.given(part)) == 1
+        return len(self.set_fields(part)) == 1
 
 
 class Rule(NamedTuple):
@@ -191,19 +191,19 @@ class Rule(NamedTuple):
 
     def problem(self, part: Value) -> str:
         """Return the error message if the part violates the rule, or else ""."""
-        if self.only_if_given and not getattr(part, _attributes(type(part))[self.field]):
+        if self.only_if_given and not getattr(part, _attribute_names(type(part))[self.field]):
             return ""
         if self.condition.holds(part):
             return ""
         if isinstance(self.condition, ExactlyOne):
-            field_names = " and ".join(self.condition.given(part)) or "none of them"
+            field_names = " and ".join(self.condition.set_fields(part)) or "none of them"
             return f"{self.expected}, but found {field_names}"
         return self.expected
 
 
 def only_if(path: str, condition: Condition, expected: str) -> Rule:
     """Return a rule that allows the field at `path` to be set only if the condition holds."""
-    return Rule(path.partition(".")[0], ~Given(path) | condition, expected, only_if_given=True)
+    return Rule(path.partition(".")[0], ~IsSet(path) | condition, expected, only_if_given=True)
 
 
 def value_at(part: Value, path: str) -> object:
@@ -212,7 +212,7 @@ def value_at(part: Value, path: str) -> object:
     for name in path.split("."):
         if not isinstance(value, Value):
             return None
-        attribute = _attributes(type(value)).get(name)
+        attribute = _attribute_names(type(value)).get(name)
         if attribute is None:
             raise InternalError("evaluate a rule", f"{type(value).__name__} has no field {name}")
         value = getattr(value, attribute)
@@ -225,6 +225,6 @@ def _map_at(part: Value, path: str) -> Mapping[str, str]:
 
 
 @cache
-def _attributes(kind: type[Value]) -> Mapping[str, str]:
+def _attribute_names(struct_type: type[Value]) -> Mapping[str, str]:
     """Map each field's name in documents to its Python attribute."""
-    return dict(zip(kind.__struct_encode_fields__, kind.__struct_fields__, strict=True))
+    return dict(zip(struct_type.__struct_encode_fields__, struct_type.__struct_fields__, strict=True))

@@ -15,13 +15,13 @@ from enum import Enum
 import msgspec
 from msgspec import Struct, inspect
 
-from bao_backup.core.catalog.selection import with_colons
+from bao_backup.core.catalog.selection import key_time_to_rfc3339
 
 #: Converts a value. Raises ValueError or msgspec.ValidationError for an invalid one.
-Leaf = Callable[[object], object]
+ScalarParser = Callable[[object], object]
 
 #: Units of a size. "10M" and "10Mb" are missing: tools disagree on the first, and the second may be bits.
-_BYTES = {
+_UNIT_BYTES = {
     "B": 1,
     "kB": 1000,
     **{f"{letter}B": 1000**power for power, letter in enumerate("KMGT", 1)},
@@ -31,61 +31,61 @@ _BYTES = {
 SIZE_PATTERN = r"^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$"
 _BRAND_NAMES = {"approle": "AppRole", "userpass": "UserPass"}
 
-_known: dict[type[Struct], inspect.StructType] = {}
+_struct_info_cache: dict[type[Struct], inspect.StructType] = {}
 
 
-def leaf_of(kind: inspect.Type) -> Leaf:  # noqa: PLR0911 - one for each kind
+def scalar_parser(type_info: inspect.Type) -> ScalarParser:  # noqa: PLR0911 - one for each kind
     """Return the parser for scalars of this type. For a container type, it rejects every value."""
-    match kind:
+    match type_info:
         case inspect.AnyType():
             return lambda value: value
         case inspect.BoolType():
-            return _bool
+            return _parse_bool
         case inspect.IntType(ge=minimum, le=maximum):
-            return _whole_number(minimum, maximum)
+            return _integer_parser(minimum, maximum)
         case inspect.StrType(min_length=minimum, max_length=maximum):
-            return _text(minimum or 0, maximum)
+            return _string_parser(minimum or 0, maximum)
         case inspect.EnumType(cls=cls):
-            return _choice(cls)
+            return _enum_parser(cls)
         case inspect.DateTimeType(tz=requires_zone):
-            return _moment(must_have_zone=bool(requires_zone))
+            return _datetime_parser(must_have_zone=bool(requires_zone))
         case _:
-            return _nothing
+            return _reject_value
 
 
-def _nothing(_: object) -> object:
+def _reject_value(_: object) -> object:
     raise ValueError
 
 
-def _bool(value: object) -> object:
+def _parse_bool(value: object) -> object:
     if not isinstance(value, bool):
         raise ValueError
     return value
 
 
-def _whole_number(least: int | None, most: int | None) -> Leaf:
+def _integer_parser(minimum: int | None, maximum: int | None) -> ScalarParser:
     def parse(value: object) -> object:
         if not isinstance(value, int) or isinstance(value, bool):
             raise ValueError
-        if (least is not None and value < least) or (most is not None and value > most):
+        if (minimum is not None and value < minimum) or (maximum is not None and value > maximum):
             raise ValueError
         return value
 
     return parse
 
 
-def _text(least: int, most: int | None) -> Leaf:
+def _string_parser(min_length: int, max_length: int | None) -> ScalarParser:
     def parse(value: object) -> object:
         if not isinstance(value, str) or not value.isprintable():
             raise ValueError
-        if len(value) < least or (most is not None and len(value) > most):
+        if len(value) < min_length or (max_length is not None and len(value) > max_length):
             raise ValueError
         return value
 
     return parse
 
 
-def any_text(value: object) -> object:
+def parse_any_text(value: object) -> object:
     """Accept any string that can be encoded, even with unprintable characters."""
     if not isinstance(value, str):
         raise ValueError
@@ -93,24 +93,24 @@ def any_text(value: object) -> object:
     return value
 
 
-def _choice(choices: type[Enum]) -> Leaf:
+def _enum_parser(enum_type: type[Enum]) -> ScalarParser:
     values_by_spelling = {
-        spelling: member.value for member in choices for spelling in spellings_of(member.value)
+        spelling: member.value for member in enum_type for spelling in accepted_spellings(member.value)
     }
 
     def parse(value: object) -> object:
         if not isinstance(value, str):
             raise ValueError
-        return choices(values_by_spelling.get(value))
+        return enum_type(values_by_spelling.get(value))
 
     return parse
 
 
-def _moment(*, must_have_zone: bool) -> Leaf:
+def _datetime_parser(*, must_have_zone: bool) -> ScalarParser:
     def parse(value: object) -> object:
         if not isinstance(value, str | datetime):
             raise ValueError
-        moment = msgspec.convert(with_colons(value) if isinstance(value, str) else value, datetime)
+        moment = msgspec.convert(key_time_to_rfc3339(value) if isinstance(value, str) else value, datetime)
         if must_have_zone and moment.tzinfo is None:
             raise ValueError
         return moment
@@ -118,14 +118,14 @@ def _moment(*, must_have_zone: bool) -> Leaf:
     return parse
 
 
-def in_words(kind: inspect.Type) -> str:  # noqa: PLR0911 - one line for each kind
+def describe_type(type_info: inspect.Type) -> str:  # noqa: PLR0911 - one line for each kind
     """Describe the expected values of this type, as text after "expected"."""
-    match kind:
+    match type_info:
         case inspect.Metadata(type=inner):
-            return in_words(inner)
+            return describe_type(inner)
         case inspect.UnionType(types=types):
             return " or ".join(
-                in_words(member) for member in types if not isinstance(member, inspect.NoneType)
+                describe_type(member) for member in types if not isinstance(member, inspect.NoneType)
             )
         case inspect.BoolType():
             return "true or false"
@@ -153,13 +153,13 @@ def _describe_string(min_length: int | None, max_length: int | None) -> str:
     return f"{description}{comma} of at most {max_length} characters"
 
 
-def bytes_of(value: object) -> object:
+def size_to_bytes(value: object) -> object:
     """Convert a size such as "10MiB" to bytes. Any other value is returned unchanged."""
     match = re.fullmatch(SIZE_PATTERN, value) if isinstance(value, str) else None
-    return int(Decimal(match[1]) * _BYTES[match[2]]) if match else value
+    return int(Decimal(match[1]) * _UNIT_BYTES[match[2]]) if match else value
 
 
-def spellings_of(choice: str) -> tuple[str, ...]:
+def accepted_spellings(choice: str) -> tuple[str, ...]:
     """Return an enum value, followed by its other accepted capitalisations: "gcs", "GCS", "Gcs"."""
     text = str(choice)
     return tuple(
@@ -173,24 +173,24 @@ def struct_info(struct: type[Struct]) -> inspect.StructType:
     `inspect.type_info` evaluates the annotations of all nested structs on every call, which takes tens of
     milliseconds for a document. So the nested structs are cached too.
     """
-    if struct not in _known:
-        _remember(inspect.type_info(struct))
-    return _known[struct]
+    if struct not in _struct_info_cache:
+        _cache_structs(inspect.type_info(struct))
+    return _struct_info_cache[struct]
 
 
-def _remember(kind: inspect.Type) -> None:
+def _cache_structs(type_info: inspect.Type) -> None:
     """Add every struct in this type to the cache, recursively."""
-    match kind:
-        case inspect.StructType(cls=struct, fields=fields) if struct not in _known:
-            _known[struct] = kind
+    match type_info:
+        case inspect.StructType(cls=struct, fields=fields) if struct not in _struct_info_cache:
+            _struct_info_cache[struct] = type_info
             for field in fields:
-                _remember(field.type)
+                _cache_structs(field.type)
         case (
             inspect.Metadata(type=inner)
             | inspect.VarTupleType(item_type=inner)
             | inspect.DictType(value_type=inner)
         ):
-            _remember(inner)
+            _cache_structs(inner)
         case inspect.UnionType(types=members):
             for member in members:
-                _remember(member)
+                _cache_structs(member)

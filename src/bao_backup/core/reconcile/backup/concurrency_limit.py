@@ -8,7 +8,7 @@ from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.reconcile.backup.preflight import TOO_MANY_RUNS
 
 #: A cluster that is woken but starts no run within this time moves to the back of the queue.
-TURN = 10.0
+TURN_TIMEOUT_SECONDS = 10.0
 
 
 class ConcurrencyLimit:
@@ -20,9 +20,9 @@ class ConcurrencyLimit:
         running: the clusters that count against the limit, from accepting an attempt until it ends.
     """
 
-    def __init__(self, most: int) -> None:
+    def __init__(self, max_runs: int) -> None:
         """Allow up to `max_runs` concurrent runs; 0 means no limit."""
-        self._most = most
+        self._max_runs = max_runs
         self.running: set[str] = set()
         #: The waiting clusters, oldest first, with the monotonic time at which each was woken.
         self._queue: dict[str, float | None] = {}
@@ -32,14 +32,14 @@ class ConcurrencyLimit:
 
         A cluster that is already running may reuse its capacity only if no queued cluster needs it.
         """
-        if not self._most:
+        if not self._max_runs:
             return True
-        capacity = max(self._most - len(self.running) + (uid in self.running), 0)
+        capacity = max(self._max_runs - len(self.running) + (uid in self.running), 0)
         if uid in self._queue:
             return uid in islice(self._queue, capacity)
         return capacity > len(self._queue)
 
-    def update(self, uid: str, status: BackupStatus) -> bool:
+    def try_track(self, uid: str, status: BackupStatus) -> bool:
         """Track the cluster's new status if the limit allows it. Call this before saving the status.
 
         Returns False, and changes nothing, if the status has a new attempt and the limit is reached.
@@ -47,10 +47,10 @@ class ConcurrencyLimit:
         starts_run = status.attempt is not None and status.attempt.under_way and uid not in self.running
         if starts_run and not self.admits(uid):
             return False
-        self.see(uid, status)
+        self.track(uid, status)
         return True
 
-    def see(self, uid: str, status: BackupStatus) -> None:
+    def track(self, uid: str, status: BackupStatus) -> None:
         """Track the cluster as running, queued or idle according to `status`, even beyond the limit."""
         attempt = status.attempt
         waiting = status.waiting
@@ -68,15 +68,15 @@ class ConcurrencyLimit:
         self.running.discard(uid)
         self._queue.pop(uid, None)
 
-    def call_next(self, now: float) -> set[str]:
+    def wake_next(self, now: float) -> set[str]:
         """Return the clusters whose turn has come since the last call. `now` is monotonic time."""
         for uid, woken_at in tuple(self._queue.items()):
-            if woken_at is not None and now - woken_at > TURN:
+            if woken_at is not None and now - woken_at > TURN_TIMEOUT_SECONDS:
                 del self._queue[uid]
                 self._queue[uid] = None
-        to_wake = {uid for uid in islice(self._queue, self._free()) if self._queue[uid] is None}
+        to_wake = {uid for uid in islice(self._queue, self._free_capacity()) if self._queue[uid] is None}
         self._queue.update(dict.fromkeys(to_wake, now))
         return to_wake
 
-    def _free(self) -> int:
-        return max(self._most - len(self.running), 0)
+    def _free_capacity(self) -> int:
+        return max(self._max_runs - len(self.running), 0)

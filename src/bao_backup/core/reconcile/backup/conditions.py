@@ -14,14 +14,14 @@ from __future__ import annotations
 
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import BackupStatus, Condition
-from bao_backup.core.documents.target import NOT_VERIFIED
+from bao_backup.core.documents.target import SKIP_VERIFY_WARNING
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RecordEvent
 from bao_backup.core.reconcile.backup.preflight import describe_problems
-from bao_backup.core.reconcile.backup.round import Round
-from bao_backup.core.retention.continuity import advice_on_loss
+from bao_backup.core.reconcile.backup.round import ReconcileContext
+from bao_backup.core.retention.continuity import loss_hint
 from bao_backup.core.run.outcome import Result
 
-CONDITION = "DocumentValid"
+DOCUMENT_VALID = "DocumentValid"
 STORE_VERIFIED = "StoreVerified"
 SERVER_VERIFIED = "ServerVerified"
 
@@ -31,25 +31,25 @@ INVENTORY_DROPPED = "InventoryDropped"
 CLUSTER_FORKED = "ClusterForked"
 
 
-def report_document(context: Round) -> None:
+def report_document_validity(context: ReconcileContext) -> None:
     """Set `DocumentValid`, and record an event when the problems or ignored fields change.
 
     While a changed document is not valid, the last valid version remains in effect.
     """
-    previous = context.status.condition(CONDITION)
-    is_valid, reason, message = _judge(context.observed)
+    previous = context.status.condition(DOCUMENT_VALID)
+    is_valid, reason, message = _evaluate_document(context.observed)
     if reason == "Valid" and previous is None:
         return
     status = "True" if is_valid else "False"
     if reason != "Valid" and (previous is None or (previous.status, previous.message) != (status, message)):
-        context.report(reason, message, warning=True)
-    context.set_condition(CONDITION, status, reason, message)
+        context.add_event(reason, message, warning=True)
+    context.set_condition(DOCUMENT_VALID, status, reason, message)
 
 
-def report_valid_again(context: Round) -> None:
+def clear_invalid_document_reason(context: ReconcileContext) -> None:
     """Reset `BackupReady` to Unknown if it was False because of a document that has been fixed."""
     ready = context.status.condition("BackupReady")
-    previous_validity = context.observed.status.condition(CONDITION)
+    previous_validity = context.observed.status.condition(DOCUMENT_VALID)
     if (
         ready is None
         or ready.reason != "InvalidDocument"
@@ -61,14 +61,16 @@ def report_valid_again(context: Round) -> None:
     context.set_condition("BackupReady", "Unknown", "Valid", message)
 
 
-def _judge(observed: Observed) -> tuple[bool, str, str]:
+def _evaluate_document(observed: Observed) -> tuple[bool, str, str]:
     """Return whether the document is valid, and the reason and message for its condition."""
     if observed.problems:
         last_valid_note = (
             "; the last valid version remains in effect" if observed.document is not None else ""
         )
         return False, "InvalidDocument", describe_problems(observed.problems) + last_valid_note
-    ignored = (*observed.document.ignored, *observed.not_allowed) if observed.document is not None else ()
+    ignored = (
+        (*observed.document.ignored, *observed.disallowed_fields) if observed.document is not None else ()
+    )
     if observed.document is not None and observed.document.warnings:
         ignored_note = f"; ignored by this manager: {', '.join(ignored)}" if ignored else ""
         return (
@@ -81,7 +83,7 @@ def _judge(observed: Observed) -> tuple[bool, str, str]:
     return True, "Valid", "the document is valid"
 
 
-def warn_of_connections(context: Round) -> None:
+def report_insecure_connections(context: ReconcileContext) -> None:
     """Set `StoreVerified` and `ServerVerified` to False for insecure connections, else remove them.
 
     Does nothing while there is no valid document.
@@ -91,22 +93,22 @@ def warn_of_connections(context: Round) -> None:
         return
     backup = document.spec.backup
     connection = document.spec.connection
-    _show_warnings(context, STORE_VERIFIED, backup.target.warnings if backup is not None else ())
-    _show_warnings(context, SERVER_VERIFIED, connection.warnings if connection is not None else ())
+    _set_connection_condition(context, STORE_VERIFIED, backup.target.warnings if backup is not None else ())
+    _set_connection_condition(context, SERVER_VERIFIED, connection.warnings if connection is not None else ())
 
 
-def _show_warnings(context: Round, condition: str, warnings: tuple[str, ...]) -> None:
+def _set_connection_condition(context: ReconcileContext, condition: str, warnings: tuple[str, ...]) -> None:
     if not warnings:
         context.remove_condition(condition)
         return
-    reason = "InsecureSkipVerify" if NOT_VERIFIED in warnings else "AllowInsecure"
+    reason = "InsecureSkipVerify" if SKIP_VERIFY_WARNING in warnings else "AllowInsecure"
     message = "; ".join(warnings)
     if context.status.condition(condition) is None:
-        context.report(reason, message, warning=True)
+        context.add_event(reason, message, warning=True)
     context.set_condition(condition, "False", reason, message)
 
 
-def report_pending_pods(context: Round) -> None:
+def report_pending_pods(context: ReconcileContext) -> None:
     """Set `PodsStarted` to False while any run cannot start, and record an event for each new reason."""
     observed = context.observed
     runs = (*observed.runs, *observed.restore_runs, *observed.task_runs)
@@ -114,11 +116,11 @@ def report_pending_pods(context: Round) -> None:
     if not causes:
         context.remove_condition(PODS_STARTED)
         return
-    previous = pending_pods(context.status)
+    previous = find_pending_pods_condition(context.status)
     message = "; ".join(cause.message for cause in causes)
     context.set_condition(PODS_STARTED, "False", causes[0].reason, message)
     if previous is None or previous.reason != causes[0].reason:
-        context.act(cannot_start_event(Blocked(reason=causes[0].reason, message=message)))
+        context.add_action(cannot_start_event(Blocked(reason=causes[0].reason, message=message)))
 
 
 def cannot_start_event(cause: Blocked) -> RecordEvent:
@@ -126,52 +128,52 @@ def cannot_start_event(cause: Blocked) -> RecordEvent:
     return RecordEvent(reason="PodCannotStart", message=f"{cause.reason}: {cause.message}", warning=True)
 
 
-def pending_pods(status: BackupStatus, run: str = "") -> Condition | None:
+def find_pending_pods_condition(status: BackupStatus, run_name: str = "") -> Condition | None:
     """Return `PodsStarted` if the pod of the named run (by default, of any run) cannot start."""
     condition = status.condition(PODS_STARTED)
     if condition is None:
         return None
-    if run and f"start {run}:" not in condition.message:
+    if run_name and f"start {run_name}:" not in condition.message:
         return None
     return condition
 
 
-def record_holds(context: Round, result: Result, *, by_fallback: bool) -> None:
+def record_holds(context: ReconcileContext, result: Result, *, by_fallback: bool) -> None:
     """Set or clear the hold conditions from the result of a backup.
 
     They describe the primary target, so a backup into a fallback target never clears them.
     """
-    for type_, message in _messages(result).items():
+    for type_, message in _hold_messages(result).items():
         if message:
-            _set(context, type_, type_, _where(context) + message, result)
+            _set_hold_condition(context, type_, type_, _format_target_prefix(context) + message, result)
         elif not by_fallback:
             context.remove_condition(type_)
 
 
-def record_holds_of_copy(context: Round, target: str, result: Result) -> None:
+def record_copy_holds(context: ReconcileContext, target: str, result: Result) -> None:
     """Record the holds that a copy found in its target, unless the primary target has them, too."""
-    for reason, message in _messages(result).items():
+    for reason, message in _hold_messages(result).items():
         type_ = f"{reason}-{target}"
         if message and context.status.condition(reason) is None:
-            _set(context, type_, reason, f"in the target {target}, {message}", result)
+            _set_hold_condition(context, type_, reason, f"in the target {target}, {message}", result)
         elif result.succeeded:
             context.remove_condition(type_)
 
 
-def has_hold(context: Round, target: str) -> bool:
+def has_hold(context: ReconcileContext, target: str) -> bool:
     """Return whether a secondary target has a hold condition of its own."""
     return any(
         context.status.condition(f"{reason}-{target}") for reason in (INVENTORY_DROPPED, CLUSTER_FORKED)
     )
 
 
-def forget_holds(context: Round, target: str) -> None:
+def remove_hold_conditions(context: ReconcileContext, target: str) -> None:
     """Remove the hold conditions of a target that is no longer in the document."""
     for reason in (INVENTORY_DROPPED, CLUSTER_FORKED):
         context.remove_condition(f"{reason}-{target}")
 
 
-def _where(context: Round) -> str:
+def _format_target_prefix(context: ReconcileContext) -> str:
     """Return a message prefix that names the last backup's target; empty if there is only one target."""
     backup = context.document.spec.backup if context.document else None
     last_backup = context.status.last_successful_backup
@@ -180,19 +182,21 @@ def _where(context: Round) -> str:
     return ""
 
 
-def _messages(result: Result) -> dict[str, str]:
+def _hold_messages(result: Result) -> dict[str, str]:
     """Return the message for each hold condition type; empty if the result has no such hold."""
     loss = result.loss_in_words
     messages = {INVENTORY_DROPPED: "", CLUSTER_FORKED: ""}
     if loss:
-        messages[INVENTORY_DROPPED] = f"{loss}; retention keeps all older backups; {advice_on_loss(loss)}"
+        messages[INVENTORY_DROPPED] = f"{loss}; retention keeps all older backups; {loss_hint(loss)}"
     if result.forked:
         messages[CLUSTER_FORKED] = f"{result.forked}; retention is on hold"
     return messages
 
 
-def _set(context: Round, type_: str, reason: str, message: str, result: Result) -> None:
+def _set_hold_condition(
+    context: ReconcileContext, type_: str, reason: str, message: str, result: Result
+) -> None:
     previous = context.status.condition(type_)
     context.set_condition(type_, "True", reason, message, since=result.finished)
     if previous is None or previous.message != message:
-        context.report(reason, message, warning=True)
+        context.add_event(reason, message, warning=True)

@@ -13,25 +13,29 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock, StartRun
-from bao_backup.core.reconcile.backup.clock_correction import correct_clock
+from bao_backup.core.reconcile.backup.clock_correction import correct_future_times
 from bao_backup.core.reconcile.backup.conditions import (
-    report_document,
+    clear_invalid_document_reason,
+    report_document_validity,
+    report_insecure_connections,
     report_pending_pods,
-    report_valid_again,
-    warn_of_connections,
 )
-from bao_backup.core.reconcile.backup.config_check import settle_check
+from bao_backup.core.reconcile.backup.config_check import reconcile_config_check
 from bao_backup.core.reconcile.backup.due_run import (
     DueRun,
-    accepted_requests,
-    due_run,
+    find_due_run,
+    find_requested_run,
+    format_accepted_requests,
     is_accepted,
+    is_schedule_stopped,
     new_attempt,
-    requested_run,
-    schedule_stopped,
 )
-from bao_backup.core.reconcile.backup.maintenance import settle_upkeep
-from bao_backup.core.reconcile.backup.missed_slots import follow_schedule, mark_handled, record_missed
+from bao_backup.core.reconcile.backup.maintenance import reconcile_maintenance
+from bao_backup.core.reconcile.backup.missed_slots import (
+    mark_slot_handled,
+    record_missed_slots,
+    track_schedule,
+)
 from bao_backup.core.reconcile.backup.observed import (
     BackupDecision,
     Blocked,
@@ -46,59 +50,59 @@ from bao_backup.core.reconcile.backup.observed import (
 from bao_backup.core.reconcile.backup.preflight import (
     HEALTH_UNKNOWN,
     describe_problems,
-    lock_in_force,
+    effective_lock,
     preflight,
 )
-from bao_backup.core.reconcile.backup.round import Round
-from bao_backup.core.reconcile.backup.run_ended import settle_runs
+from bao_backup.core.reconcile.backup.round import ReconcileContext
+from bao_backup.core.reconcile.backup.run_ended import reconcile_runs
 from bao_backup.core.reconcile.backup.run_status import RETRY_GRACE
 
 #: The delay before retrying a blocked slot, and before checking that a started run exists.
 REQUEUE_AFTER = timedelta(seconds=60)
 #: The server is probed once more this long before a slot expires or users are notified that it waits.
-LAST_PROBE = timedelta(seconds=3)
+FINAL_PROBE_LEAD_TIME = timedelta(seconds=3)
 #: The delay before checking that a request was cleared, so that its value may be used again.
-AFTER_CLEARING = timedelta(seconds=1)
+REQUEUE_AFTER_CLEAR = timedelta(seconds=1)
 #: The delay before checking whether a silent gate has ended.
-AFTER_SILENCE = timedelta(seconds=5)
+REQUEUE_AFTER_SILENT_GATE = timedelta(seconds=5)
 
 
 def decide(observed: Observed, now: datetime) -> BackupDecision:
     """Return the status and lock to write, the actions to execute, and the time to requeue."""
     # A stale lock that a restore left behind must not block this reconcile.
-    context = Round(replace(observed, lock=lock_in_force(observed)), now)
-    _settle_request(context)
-    context.change(observed_generation=observed.generation)
-    settle_runs(context)
+    context = ReconcileContext(replace(observed, lock=effective_lock(observed)), now)
+    _clear_handled_request(context)
+    context.update_status(observed_generation=observed.generation)
+    reconcile_runs(context)
     report_pending_pods(context)
-    correct_clock(context)
-    _delete_restore_runs(context)
-    report_document(context)
-    warn_of_connections(context)
-    settle_check(context)
-    maintenance_times = settle_upkeep(context)
-    _delete_ended_tasks(context)
+    correct_future_times(context)
+    _delete_orphaned_restore_runs(context)
+    report_document_validity(context)
+    report_insecure_connections(context)
+    reconcile_config_check(context)
+    maintenance_times = reconcile_maintenance(context)
+    _delete_finished_tasks(context)
     document = context.document
     if document is None or document.spec.backup is None:
-        _refuse_requests(context)
-        return _decision(context, *maintenance_times)
+        _reconcile_unconfigured(context)
+        return _build_decision(context, *maintenance_times)
 
     previous_failures = context.status.consecutive_failures
-    follow_schedule(context, document.spec.backup)
-    record_missed(context, document.schedule)
+    track_schedule(context, document.spec.backup)
+    record_missed_slots(context, document.schedule)
     if context.status.consecutive_failures == previous_failures:
-        report_valid_again(context)
-    due = due_run(context, document.schedule)
+        clear_invalid_document_reason(context)
+    due = find_due_run(context, document.schedule)
     requeue_at = None
     if due is not None:
         requeue_at = _try_to_start(context, due)
     elif not context.start_blocked:
-        context.change(waiting=None)
-    is_stopped = schedule_stopped(observed)
-    context.change(next_scheduled_backup=None if is_stopped else document.schedule.next_after(now))
+        context.update_status(waiting=None)
+    is_stopped = is_schedule_stopped(observed)
+    context.update_status(next_scheduled_backup=None if is_stopped else document.schedule.next_after(now))
     attempt = context.status.attempt
     retry_at = attempt.retry_at if attempt is not None and not attempt.settled else None
-    return _decision(
+    return _build_decision(
         context,
         requeue_at,
         *maintenance_times,
@@ -107,55 +111,55 @@ def decide(observed: Observed, now: datetime) -> BackupDecision:
     )
 
 
-def _decision(context: Round, *requeue_times: datetime | None) -> BackupDecision:
+def _build_decision(context: ReconcileContext, *requeue_times: datetime | None) -> BackupDecision:
     """Build the decision, which requeues at the earliest of `requeue_times`.
 
     It requeues sooner if the effect of an action needs to be checked.
     """
     candidates = [moment for moment in requeue_times if moment is not None]
     if any(isinstance(action, ClearTrigger) for action in context.actions):
-        candidates.append(context.now + AFTER_CLEARING)
+        candidates.append(context.now + REQUEUE_AFTER_CLEAR)
     if any(isinstance(action, StartRun | StartTask) for action in context.actions):
         candidates.append(context.now + REQUEUE_AFTER)
     return BackupDecision(
         status=context.status,
-        lock=_lock(context),
+        lock=_desired_lock(context),
         actions=tuple(context.actions),
-        wake=min(candidates, default=None),
+        requeue_at=min(candidates, default=None),
     )
 
 
 # --- starting a run ----------------------------------------------------------------------------
 
 
-def _try_to_start(context: Round, due: DueRun) -> datetime | None:
+def _try_to_start(context: ReconcileContext, due: DueRun) -> datetime | None:
     """Start the run, or record why it is blocked. Return the time to requeue, if any."""
     blocked = preflight(context.observed, due.trigger)
     attempt = context.status.attempt
     if attempt is not None and attempt.under_way:
         blocked = Blocked(reason="BackupRunning", message=f"the run {attempt.name} is still in progress")
     if blocked is None and context.observed.gate is Gate.SILENT and due.request == context.observed.trigger:
-        return context.now + AFTER_SILENCE  # its next heartbeat starts the run
+        return context.now + REQUEUE_AFTER_SILENT_GATE  # its next heartbeat starts the run
     if blocked is None:
-        _start(context, due)
+        _start_run(context, due)
         return None
     if blocked is HEALTH_UNKNOWN:
-        context.act(ProbeHealth())
+        context.add_action(ProbeHealth())
         return None
     waiting = context.status.waiting
     slot = due.slot
     if waiting is not None and waiting.trigger is due.trigger and due.trigger is not Trigger.SCHEDULED:
         slot = waiting.slot  # a request has no fixed time until it is accepted
-    context.wait(slot, due.trigger, blocked)
+    context.set_waiting(slot, due.trigger, blocked)
     requeue_at = context.now + REQUEUE_AFTER
-    if due.give_up_at is None:
+    if due.deadline is None:
         return requeue_at
     probe_failed = context.observed.health is not None and not context.observed.health.ready
-    probe_times = _last_probes(context, due.give_up_at) if probe_failed else []
-    return min(requeue_at, due.give_up_at, *probe_times)
+    probe_times = _final_probe_times(context, due.deadline) if probe_failed else []
+    return min(requeue_at, due.deadline, *probe_times)
 
 
-def _last_probes(context: Round, give_up_at: datetime) -> list[datetime]:
+def _final_probe_times(context: ReconcileContext, slot_deadline: datetime) -> list[datetime]:
     """Return the future times just before the slot's deadline and the end of its grace period.
 
     Probing then ensures that a slot is not reported or missed because of a stale probe result.
@@ -166,18 +170,22 @@ def _last_probes(context: Round, give_up_at: datetime) -> list[datetime]:
         failing_since = status.last_failure_time
     else:
         failing_since = ready.last_transition_time if ready else None
-    deadlines = [give_up_at]
+    deadlines = [slot_deadline]
     if failing_since:
         deadlines.append(failing_since + RETRY_GRACE)
-    return [deadline - LAST_PROBE for deadline in deadlines if deadline - LAST_PROBE > context.now]
+    return [
+        deadline - FINAL_PROBE_LEAD_TIME
+        for deadline in deadlines
+        if deadline - FINAL_PROBE_LEAD_TIME > context.now
+    ]
 
 
-def _start(context: Round, due: DueRun) -> None:
+def _start_run(context: ReconcileContext, due: DueRun) -> None:
     """Record a new attempt and start its run. A requested run defers the pending retry of a slot."""
     attempt = replace(new_attempt(context, due.slot, due.trigger, due.number), counted=due.counted)
     previous = context.status.attempt
     defers_previous = due.trigger is not Trigger.SCHEDULED and previous is not None and not previous.settled
-    context.change(
+    context.update_status(
         attempt=attempt,
         deferred=previous if defers_previous else None,
         waiting=None,
@@ -185,20 +193,20 @@ def _start(context: Round, due: DueRun) -> None:
     )
     if due.request:
         _warn_of_repeated_request(context, due.request)
-        accepted = accepted_requests(context, due.request)
-        context.change(accepted_trigger=accepted, last_handled_manual_trigger=due.request)
-        context.report("BackupManualTriggerAccepted", f"requested by {due.request!r}")
-        context.act(ClearTrigger(value=due.request))
+        accepted = format_accepted_requests(context, due.request)
+        context.update_status(accepted_trigger=accepted, last_handled_manual_trigger=due.request)
+        context.add_event("BackupManualTriggerAccepted", f"requested by {due.request!r}")
+        context.add_action(ClearTrigger(value=due.request))
     if due.trigger is Trigger.SCHEDULED:
-        mark_handled(context, due.slot)
-    context.act(attempt)
-    context.report("BackupStarted", attempt.start_message)
+        mark_slot_handled(context, due.slot)
+    context.add_action(attempt)
+    context.add_event("BackupStarted", attempt.start_message)
 
 
 # --- requests, restores, the lock --------------------------------------------------------------
 
 
-def _warn_of_repeated_request(context: Round, request: str) -> None:
+def _warn_of_repeated_request(context: ReconcileContext, request: str) -> None:
     """Warn if the request has the same value as the previous one.
 
     The manager removes the annotation, so a GitOps tool would put the same value back on every sync.
@@ -209,32 +217,36 @@ def _warn_of_repeated_request(context: Round, request: str) -> None:
             " in Git, remove it there: every sync starts a backup, and with retention.maxCount these replace"
             " the older ones"
         )
-        context.report("TriggerRepeated", message, warning=True)
+        context.add_event("TriggerRepeated", message, warning=True)
 
 
-def _settle_request(context: Round) -> None:
+def _clear_handled_request(context: ReconcileContext) -> None:
     """Clear a request that was accepted or whose gate has ended, so that its value can be reused."""
     observed = context.observed
     if context.status.accepted_trigger:
-        context.change(accepted_trigger=accepted_requests(context))
+        context.update_status(accepted_trigger=format_accepted_requests(context))
     is_handled = is_accepted(context, observed.trigger) or observed.gate is Gate.ENDED
-    if is_handled and not observed.trigger_stays:
-        context.act(ClearTrigger(value=observed.trigger))
-    _end_withdrawn_wait(context)
+    if is_handled and not observed.trigger_is_read_only:
+        context.add_action(ClearTrigger(value=observed.trigger))
+    _cancel_withdrawn_request(context)
 
 
-def _end_withdrawn_wait(context: Round) -> None:
+def _cancel_withdrawn_request(context: ReconcileContext) -> None:
     """Reset `waiting` and `BackupReady` if a pre-upgrade request was withdrawn before it got a run."""
     status = context.status
     waiting = status.waiting
     attempt = status.attempt
     ready = status.condition("BackupReady")
-    if waiting is None or waiting.trigger is not Trigger.PRE_UPGRADE or requested_run(context) is not None:
+    if (
+        waiting is None
+        or waiting.trigger is not Trigger.PRE_UPGRADE
+        or find_requested_run(context) is not None
+    ):
         return
     if attempt is not None and (attempt.slot, attempt.trigger) == (waiting.slot, waiting.trigger):
         return  # it was accepted, and its run waits to be created
-    context.change(waiting=None)
-    context.report("BackupRequestEnded", "the pre-upgrade backup is no longer requested")
+    context.update_status(waiting=None)
+    context.add_event("BackupRequestEnded", "the pre-upgrade backup is no longer requested")
     if ready is None or ready.reason != waiting.reason or context.document is None:
         return
     if status.consecutive_failures:
@@ -243,32 +255,32 @@ def _end_withdrawn_wait(context: Round) -> None:
         context.set_condition("BackupReady", "Unknown", "Valid", "a request was withdrawn; no backup since")
 
 
-def _refuse_requests(context: Round) -> None:
+def _reconcile_unconfigured(context: ReconcileContext) -> None:
     """Update the status of a cluster whose document is invalid or has no `spec.backup`.
 
     No run starts. A manual request is recorded as waiting, with the reason.
     """
-    context.change(next_scheduled_backup=None)
+    context.update_status(next_scheduled_backup=None)
     if context.document is None:
         problems = describe_problems(context.observed.problems)
         context.set_condition("BackupReady", "False", "InvalidDocument", problems)
     else:
-        context.change(schedule=None, first_seen=None)
-    request = requested_run(context)
+        context.update_status(schedule=None, first_seen=None)
+    request = find_requested_run(context)
     if request is None:
-        context.change(waiting=None)
+        context.update_status(waiting=None)
     else:
         _try_to_start(context, request)
 
 
-def _delete_ended_tasks(context: Round) -> None:
+def _delete_finished_tasks(context: ReconcileContext) -> None:
     """Delete finished check and maintenance runs. Their results are already in the status."""
     for run in context.observed.task_runs:
-        if run.ours and run.state is RunState.FINISHED:
-            context.act(DeleteRun(name=run.name))
+        if run.is_managed and run.state is RunState.FINISHED:
+            context.add_action(DeleteRun(name=run.name))
 
 
-def _delete_restore_runs(context: Round) -> None:
+def _delete_orphaned_restore_runs(context: ReconcileContext) -> None:
     """Delete finished or held restore runs that no unfinished restore document needs.
 
     Runs are kept while the restore CRD is missing, as during its reinstallation: a run that is deleted before
@@ -279,11 +291,11 @@ def _delete_restore_runs(context: Round) -> None:
         return
     needed_names = {restore_run_name(restore.name) for restore in restores}
     for run in context.observed.restore_runs:
-        if run.ours and (run.held or run.state is RunState.FINISHED) and run.name not in needed_names:
-            context.act(DeleteRun(name=run.name))
+        if run.is_managed and (run.held or run.state is RunState.FINISHED) and run.name not in needed_names:
+            context.add_action(DeleteRun(name=run.name))
 
 
-def _lock(context: Round) -> OperationLock | None:
+def _desired_lock(context: ReconcileContext) -> OperationLock | None:
     """Return the operation lock to write. The manager holds it exactly while an attempt is in progress.
 
     Another holder's lock is left unchanged. The OpenBao operator's backups use the same holder name, so the
@@ -295,7 +307,7 @@ def _lock(context: Round) -> OperationLock | None:
         return lock
     if attempt is None or not attempt.under_way:
         has_foreign_run = any(
-            not run.ours and run.state is RunState.UNFINISHED for run in context.observed.runs
+            not run.is_managed and run.state is RunState.UNFINISHED for run in context.observed.runs
         )
         return lock if has_foreign_run else None
     if lock is not None and lock.message == attempt.name:

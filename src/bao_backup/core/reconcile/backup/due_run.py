@@ -11,8 +11,8 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import Attempt, BackupStatus
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.reconcile.backup.observed import Gate, Observed
-from bao_backup.core.reconcile.backup.round import Round
-from bao_backup.core.run.request import kind_of_trigger, trigger_of_request
+from bao_backup.core.reconcile.backup.round import ReconcileContext
+from bao_backup.core.run.request import kind_for_trigger, trigger_for_request
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.values import Value
 
@@ -31,24 +31,24 @@ class DueRun(Value, frozen=True, kw_only=True):
     #: The value of the request, for a manual run.
     request: str = ""
     #: When the slot expires.
-    give_up_at: datetime | None = None
+    deadline: datetime | None = None
 
 
-def schedule_stopped(observed: Observed) -> bool:
+def is_schedule_stopped(observed: Observed) -> bool:
     """Return whether the schedule is inactive: missing, suspended, or paused with the whole cluster."""
     document = observed.document
     backup = document.spec.backup if document else None
     return document is None or backup is None or backup.suspend or document.spec.paused
 
 
-def deadline_of_slot(document: OpenBaoCluster | None, slot: datetime) -> datetime:
+def get_slot_deadline(document: OpenBaoCluster | None, slot: datetime) -> datetime:
     """Return the time at which a slot of the document's schedule expires."""
     if document is None or document.spec.backup is None:
         raise InternalError("find the deadline of a slot", "the document is not valid, or has no schedule")
-    return document.schedule.deadline_of(slot, document.spec.backup.starting_deadline)
+    return document.schedule.slot_deadline(slot, document.spec.backup.starting_deadline)
 
 
-def give_up_at(observed: Observed, attempt: Attempt) -> datetime | None:
+def retry_deadline(observed: Observed, attempt: Attempt) -> datetime | None:
     """Return the time after which the attempt's slot is no longer retried.
 
     None means no retries: the run is manual, or the schedule is stopped. While there is no valid document,
@@ -58,7 +58,7 @@ def give_up_at(observed: Observed, attempt: Attempt) -> datetime | None:
         return None
     if observed.document is None:
         return _UNKNOWN_DEADLINE
-    return None if schedule_stopped(observed) else deadline_of_slot(observed.document, attempt.slot)
+    return None if is_schedule_stopped(observed) else get_slot_deadline(observed.document, attempt.slot)
 
 
 def handled_until(status: BackupStatus) -> datetime | None:
@@ -69,18 +69,20 @@ def handled_until(status: BackupStatus) -> datetime | None:
     return max(status.schedule.since, last_slot) if last_slot else status.schedule.since
 
 
-def newest_slot(schedule: Schedule, status: BackupStatus, now: datetime) -> datetime | None:
+def newest_unhandled_slot(schedule: Schedule, status: BackupStatus, now: datetime) -> datetime | None:
     """Return the newest slot that has started, and was neither attempted nor counted as missed."""
     since = handled_until(status)
     return None if since is None else schedule.newest_started(since, now)
 
 
-def requested_run(context: Round) -> DueRun | None:
+def find_requested_run(context: ReconcileContext) -> DueRun | None:
     """Return the run for the first manual request that is neither accepted nor withdrawn, if any."""
     observed = context.observed
     withdrawn = observed.trigger if observed.gate is Gate.ENDED else ""
     pending = (
-        value for value in _requests(context) if value != withdrawn and not is_accepted(context, value)
+        value
+        for value in _observed_requests(context)
+        if value != withdrawn and not is_accepted(context, value)
     )
     request = next(pending, "")
     if not request:
@@ -94,40 +96,42 @@ def requested_run(context: Round) -> DueRun | None:
             run_time += _SECOND
     return DueRun(
         slot=run_time,
-        trigger=trigger_of_request(request),
-        number=first_free_number(context, run_time),
+        trigger=trigger_for_request(request),
+        number=next_attempt_number(context, run_time),
         request=request,
     )
 
 
-def accepted_requests(context: Round, new: str = "") -> str:
+def format_accepted_requests(context: ReconcileContext, new_request: str = "") -> str:
     """Return the value for `acceptedTrigger`: the accepted requests that still exist, one per line."""
     return "\n".join(
-        request for request in _requests(context) if request == new or is_accepted(context, request)
+        request
+        for request in _observed_requests(context)
+        if request == new_request or is_accepted(context, request)
     )
 
 
-def is_accepted(context: Round, request: str) -> bool:
+def is_accepted(context: ReconcileContext, request: str) -> bool:
     """Return whether `acceptedTrigger` contains the request, which may itself span several lines."""
     return bool(request) and f"\n{request}\n" in f"\n{context.status.accepted_trigger}\n"
 
 
-def _requests(context: Round) -> list[str]:
+def _observed_requests(context: ReconcileContext) -> list[str]:
     return [request for request in (context.observed.trigger, context.observed.second_trigger) if request]
 
 
-def due_run(context: Round, schedule: Schedule) -> DueRun | None:
+def find_due_run(context: ReconcileContext, schedule: Schedule) -> DueRun | None:
     """Return the run that is due: a manual request, else the newest slot, else a pending retry."""
-    request = requested_run(context)
+    request = find_requested_run(context)
     if request is not None:
         return request
-    slot = newest_slot(schedule, context.status, context.now)
+    slot = newest_unhandled_slot(schedule, context.status, context.now)
     if slot is not None:
         return DueRun(
             slot=slot,
             trigger=Trigger.SCHEDULED,
-            number=first_free_number(context, slot),
-            give_up_at=deadline_of_slot(context.document, slot),
+            number=next_attempt_number(context, slot),
+            deadline=get_slot_deadline(context.document, slot),
         )
     attempt = context.status.attempt
     if attempt is None or attempt.settled or attempt.retry_at is None or context.now < attempt.retry_at:
@@ -135,13 +139,13 @@ def due_run(context: Round, schedule: Schedule) -> DueRun | None:
     return DueRun(
         slot=attempt.slot,
         trigger=attempt.trigger,
-        number=first_free_number(context, attempt.slot, attempt.number + 1),
+        number=next_attempt_number(context, attempt.slot, attempt.number + 1),
         counted=attempt.counted,
-        give_up_at=give_up_at(context.observed, attempt),
+        deadline=retry_deadline(context.observed, attempt),
     )
 
 
-def first_free_number(context: Round, slot: datetime, number: int = 1) -> int:
+def next_attempt_number(context: ReconcileContext, slot: datetime, number: int = 1) -> int:
     """Return the first attempt number, starting at `number`, that is unused for this slot.
 
     The last good backup's number is skipped too, even if its run was deleted: a new run with the same key
@@ -162,7 +166,9 @@ def first_free_number(context: Round, slot: datetime, number: int = 1) -> int:
     return number
 
 
-def new_attempt(context: Round, slot: datetime, trigger: Trigger, number: int, target: str = "") -> Attempt:
+def new_attempt(
+    context: ReconcileContext, slot: datetime, trigger: Trigger, number: int, target: str = ""
+) -> Attempt:
     """Build an attempt to back up to the fallback `target`, or to the primary target if it is empty."""
     observed = context.observed
     document = context.document
@@ -170,13 +176,13 @@ def new_attempt(context: Round, slot: datetime, trigger: Trigger, number: int, t
         raise InternalError(
             f"start a run of {observed.name}", "its document is not valid, or asks for no backups"
         )
-    target_spec = document.spec.backup.at(target or PRIMARY).target
+    target_spec = document.spec.backup.for_target(target or PRIMARY).target
     prefix = cluster_prefix(target_spec.path_prefix, observed.namespace, observed.name)
     backup_id = short_id(observed.uid + observed.secret, slot, number)
     return Attempt(
         name=run_name(observed.name, slot, number),
         key=stored_key(
-            backup_key(prefix, slot, backup_id, kind_of_trigger(trigger)),
+            backup_key(prefix, slot, backup_id, kind_for_trigger(trigger)),
             encrypted=bool(target_spec.recipients),
         ),
         slot=slot,
@@ -186,5 +192,5 @@ def new_attempt(context: Round, slot: datetime, trigger: Trigger, number: int, t
         target=target,
         folder=target_spec.path,
         # A manual request accepts the folder as it is, even without the earlier backup.
-        earlier=context.known_backup if trigger is Trigger.SCHEDULED and not target else "",
+        earlier=context.expected_backup_key if trigger is Trigger.SCHEDULED and not target else "",
     )

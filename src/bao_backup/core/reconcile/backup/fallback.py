@@ -5,20 +5,24 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from bao_backup.core.documents.status import Attempt, EarlierFailure
-from bao_backup.core.reconcile.backup.due_run import first_free_number, new_attempt
-from bao_backup.core.reconcile.backup.round import Round
+from bao_backup.core.reconcile.backup.due_run import new_attempt, next_attempt_number
+from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import may_blame_target
+from bao_backup.core.run.result import may_be_target_failure
 
 #: This condition is "False" from a backup to a fallback target until the next backup to the primary one.
 PRIMARY_WORKS = "PrimaryTargetWorks"
-_LONGEST_MESSAGE = 512
+_MAX_MESSAGE_LENGTH = 512
 
 
-def fall_back(context: Round, attempt: Attempt, result: Result | None) -> bool:
+def try_next_fallback(context: ReconcileContext, attempt: Attempt, result: Result | None) -> bool:
     """Immediately start an attempt on the next fallback target. Return False if there is none to try."""
     backup = context.document.spec.backup if context.document else None
-    if backup is None or context.observed.stopping or (result is not None and not may_blame_target(result)):
+    if (
+        backup is None
+        or context.observed.stopping
+        or (result is not None and not may_be_target_failure(result))
+    ):
         return False
     targets = ("", *backup.fallback_names)
     remaining = targets[targets.index(attempt.target) + 1 :] if attempt.target in targets else ()
@@ -26,14 +30,16 @@ def fall_back(context: Round, attempt: Attempt, result: Result | None) -> bool:
         return False
     reason = result.reason if result else "NoResult"
     message = result.message if result else "the run left no result"
-    primary_failure = attempt.primary or EarlierFailure(reason=reason, message=message[:_LONGEST_MESSAGE])
-    number = first_free_number(context, attempt.slot, attempt.number + 1)
+    primary_failure = attempt.primary or EarlierFailure(reason=reason, message=message[:_MAX_MESSAGE_LENGTH])
+    number = next_attempt_number(context, attempt.slot, attempt.number + 1)
     next_attempt = new_attempt(context, attempt.slot, attempt.trigger, number, remaining[0])
     next_attempt = replace(next_attempt, counted=attempt.counted, primary=primary_failure, after=attempt.name)
-    context.change(attempt=next_attempt, last_attempt_time=context.now)
-    context.report("BackupFallsBack", f"{reason}: {message}; trying the target {remaining[0]}", warning=True)
-    context.act(next_attempt)
-    context.report("BackupStarted", next_attempt.start_message)
+    context.update_status(attempt=next_attempt, last_attempt_time=context.now)
+    context.add_event(
+        "BackupFallsBack", f"{reason}: {message}; trying the target {remaining[0]}", warning=True
+    )
+    context.add_action(next_attempt)
+    context.add_event("BackupStarted", next_attempt.start_message)
     return True
 
 
@@ -52,17 +58,17 @@ def describe_fallback(target: str, reason: str, message: str) -> str:
     return f"the primary target failed, so the last backup went to {target}; {reason}: {message}"
 
 
-def record_target(context: Round, attempt: Attempt, result: Result) -> None:
+def record_used_target(context: ReconcileContext, attempt: Attempt, result: Result) -> None:
     """Record whether the primary or a fallback target took the backup. Call before `record_success`."""
     status = context.status
     if attempt.primary is not None:
         last_backup = status.last_successful_backup
         if last_backup is not None and not last_backup.target:
-            context.change(last_primary_backup=last_backup)
+            context.update_status(last_primary_backup=last_backup)
         message = describe_fallback(attempt.target, attempt.primary.reason, attempt.primary.message)
         context.set_condition(PRIMARY_WORKS, "False", attempt.primary.reason, message, since=result.finished)
     elif status.condition(PRIMARY_WORKS) is not None:
-        context.change(last_primary_backup=None)
+        context.update_status(last_primary_backup=None)
         context.set_condition(
             PRIMARY_WORKS,
             "True",

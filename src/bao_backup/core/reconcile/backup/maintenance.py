@@ -13,17 +13,29 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.names import Task, task_run_name
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import COPY
-from bao_backup.core.documents.status import ActiveUpkeep, FinishedUpkeep, ObservedSchedule, UpkeepStatus
+from bao_backup.core.documents.status import (
+    ActiveMaintenance,
+    FinishedMaintenance,
+    MaintenanceStatus,
+    ObservedSchedule,
+)
 from bao_backup.core.errors.base import InterruptedRunError
-from bao_backup.core.errors.drill import DAMAGE
-from bao_backup.core.reconcile.backup.conditions import forget_holds, record_holds_of_copy
+from bao_backup.core.errors.drill import DAMAGE_REASONS
+from bao_backup.core.reconcile.backup.conditions import record_copy_holds, remove_hold_conditions
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
-from bao_backup.core.reconcile.backup.maintenance_kinds import Upkeep, UpkeepSpec, kinds_of
-from bao_backup.core.reconcile.backup.maintenance_retries import failure_stands, repeat_after_copy
+from bao_backup.core.reconcile.backup.maintenance_kinds import (
+    MaintenanceKind,
+    MaintenanceSpec,
+    list_maintenance_kinds,
+)
+from bao_backup.core.reconcile.backup.maintenance_retries import (
+    is_failure_unresolved,
+    retry_maintenance_after_copy,
+)
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
-from bao_backup.core.reconcile.backup.preflight import restore_hold
-from bao_backup.core.reconcile.backup.round import Round
-from bao_backup.core.reconcile.backup.run_status import record_checks, record_holdings, record_warnings
+from bao_backup.core.reconcile.backup.preflight import check_restore_hold
+from bao_backup.core.reconcile.backup.round import ReconcileContext
+from bao_backup.core.reconcile.backup.run_status import record_check_times, record_holdings, record_warnings
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.verify.scrub import NOTHING_READ
@@ -35,78 +47,82 @@ REQUEUE_AFTER = timedelta(seconds=60)
 #: The delay before retrying a failed copy that has no schedule.
 RETRY_COPY_AFTER = timedelta(minutes=15)
 #: The lower bound for the default validity of a success, which lasts until the second slot after it.
-LEAST_VALID = timedelta(days=1)
+MIN_VALIDITY = timedelta(days=1)
 #: The OpenBao operator's schema limits for `restoreTest`.
-_LONGEST_REASON = 64
-_LONGEST_MESSAGE = 512
+_MAX_REASON_LENGTH = 64
+_MAX_MESSAGE_LENGTH = 512
 
 
-def settle_upkeep(context: Round) -> list[datetime]:
+def reconcile_maintenance(context: ReconcileContext) -> list[datetime]:
     """Record finished maintenance runs, and start those that are due. Return the times to requeue.
 
     While there is no valid document, active runs are tracked but no new run starts.
     """
-    kinds = _kinds(context)
+    kinds = _list_kinds(context)
     for kind in kinds:
-        _settle_end(context, kind)
+        _reconcile_active_run(context, kind)
     # Only one kind runs at a time. The least recently run comes first, so that a frequent one cannot starve
     # the others. A fallback's handover takes priority, so that other targets copy from a complete primary.
     by_priority = sorted(
-        kinds, key=lambda kind: (not _awaits_handover(context, kind), _last_end(_status_of(context, kind)))
+        kinds,
+        key=lambda kind: (
+            not _awaits_handover(context, kind),
+            _last_finish_timestamp(_get_status(context, kind)),
+        ),
     )
-    requeue_times = [_settle_start(context, kind) for kind in by_priority]
+    requeue_times = [_reconcile_next_run(context, kind) for kind in by_priority]
     return [requeue_at for requeue_at in requeue_times if requeue_at is not None]
 
 
-def _kinds(context: Round) -> tuple[Upkeep, ...]:
-    return kinds_of(context.document.spec.backup if context.document else None, context.status)
+def _list_kinds(context: ReconcileContext) -> tuple[MaintenanceKind, ...]:
+    return list_maintenance_kinds(context.document.spec.backup if context.document else None, context.status)
 
 
-def _status_of(context: Round, kind: Upkeep) -> UpkeepStatus:
-    return kind.status_in(context.status) or UpkeepStatus()
+def _get_status(context: ReconcileContext, kind: MaintenanceKind) -> MaintenanceStatus:
+    return kind.get_status(context.status) or MaintenanceStatus()
 
 
-def _start_task(context: Round, kind: Upkeep, name: str) -> None:
-    source = _source_of_copies(context, kind) if kind.task is Task.COPY else ""
+def _start_task(context: ReconcileContext, kind: MaintenanceKind, name: str) -> None:
+    source = _fallback_copy_source(context, kind) if kind.task is Task.COPY else ""
     reads_primary = not source and (not kind.target or kind.task is Task.COPY)
-    expected_backup = context.known_backup if reads_primary else ""
-    context.act(StartTask(name=name, earlier=expected_backup, target=kind.target, source=source))
+    expected_backup = context.expected_backup_key if reads_primary else ""
+    context.add_action(StartTask(name=name, earlier=expected_backup, target=kind.target, source=source))
 
 
-def _spec_of(context: Round, kind: Upkeep) -> UpkeepSpec | None:
+def _get_spec(context: ReconcileContext, kind: MaintenanceKind) -> MaintenanceSpec | None:
     document = context.document
     return kind.spec(document.spec.backup) if document and document.spec.backup else None
 
 
-def _last_end(status: UpkeepStatus) -> float:
+def _last_finish_timestamp(status: MaintenanceStatus) -> float:
     return status.last.finished_at.timestamp() if status.last and status.last.finished_at else 0.0
 
 
-def _settle_end(context: Round, kind: Upkeep) -> None:
+def _reconcile_active_run(context: ReconcileContext, kind: MaintenanceKind) -> None:
     """Track the kind's active run, or clear its status if the document no longer configures it."""
-    status = _status_of(context, kind)
-    if context.document is not None and _spec_of(context, kind) is None:
-        if kind.status_in(context.status) is not None:
-            context.status = kind.put_into(context.status, None)
+    status = _get_status(context, kind)
+    if context.document is not None and _get_spec(context, kind) is None:
+        if kind.get_status(context.status) is not None:
+            context.status = kind.replace_status(context.status, None)
             context.remove_condition(kind.condition)
-            record_warnings(context, kind.words, None)
+            record_warnings(context, kind.display_name, None)
             if kind.task is Task.COPY:
-                forget_holds(context, kind.target or COPY)
+                remove_hold_conditions(context, kind.target or COPY)
     elif status.active is not None:
-        new_status = _follow(context, kind, status, status.active)
-        context.status = kind.put_into(context.status, new_status)
+        new_status = _track_run(context, kind, status, status.active)
+        context.status = kind.replace_status(context.status, new_status)
 
 
-def _settle_start(context: Round, kind: Upkeep) -> datetime | None:
+def _reconcile_next_run(context: ReconcileContext, kind: MaintenanceKind) -> datetime | None:
     """Start the kind's run if it is due, and flag an overdue success. Return the time to requeue."""
     document = context.document
-    spec = _spec_of(context, kind)
+    spec = _get_spec(context, kind)
     if document is None or spec is None:
         return None
-    status, requeue_at = _start_if_due(context, kind, _status_of(context, kind), document, spec)
-    requeue_at = _expire(context, kind, status, _valid_until(status, document, spec), requeue_at)
-    if status != UpkeepStatus():
-        context.status = kind.put_into(context.status, status)
+    status, requeue_at = _start_if_due(context, kind, _get_status(context, kind), document, spec)
+    requeue_at = _check_overdue(context, kind, status, _valid_until(status, document, spec), requeue_at)
+    if status != MaintenanceStatus():
+        context.status = kind.replace_status(context.status, status)
     return requeue_at
 
 
@@ -114,8 +130,12 @@ def _settle_start(context: Round, kind: Upkeep) -> datetime | None:
 
 
 def _start_if_due(
-    context: Round, kind: Upkeep, status: UpkeepStatus, document: OpenBaoCluster, spec: UpkeepSpec
-) -> tuple[UpkeepStatus, datetime | None]:
+    context: ReconcileContext,
+    kind: MaintenanceKind,
+    status: MaintenanceStatus,
+    document: OpenBaoCluster,
+    spec: MaintenanceSpec,
+) -> tuple[MaintenanceStatus, datetime | None]:
     """Start a run if one is due and no other is active. Return the new status and the requeue time."""
     observed = context.observed
     now = context.now
@@ -123,12 +143,12 @@ def _start_if_due(
     slot: datetime | None = None
     if spec.every_successful_backups:
         new_backups = context.status.successful_backups - status.last_backup_count
-        requeue_at = _retry_at(kind, status)
+        requeue_at = _copy_retry_time(kind, status)
         if new_backups >= spec.every_successful_backups or (requeue_at is not None and requeue_at <= now):
             slot = now.replace(microsecond=0)
             requeue_at = None
     elif document.spec.backup is not None:
-        status, since = _follow_schedule(status, spec.schedule, document.spec.backup.time_zone, now)
+        status, since = _track_schedule(status, spec.schedule, document.spec.backup.time_zone, now)
         schedule = Schedule.parse(spec.schedule, document.spec.backup.time_zone)
         slot = schedule.latest_between(since, now)
         requeue_at = schedule.next_after(now)
@@ -138,23 +158,25 @@ def _start_if_due(
         return status, slot + timedelta(seconds=1)
     if slot is None or status.active is not None:
         return status, requeue_at
-    if document.spec.paused or restore_hold(document) or observed.stopping or observed.terminating:
+    if document.spec.paused or check_restore_hold(document) or observed.stopping or observed.terminating:
         return status, requeue_at
     if (
         kind.target
         and kind.task is Task.COPY
-        and _primary_fails(context)
-        and not _source_of_copies(context, kind)
+        and _is_primary_failing(context)
+        and not _fallback_copy_source(context, kind)
     ):
         return status, requeue_at  # no readable source; the next backup makes the copy due
-    if not observed.upkeep_room or any(_status_of(context, other).active for other in _kinds(context)):
+    if not observed.has_maintenance_capacity or any(
+        _get_status(context, other).active for other in _list_kinds(context)
+    ):
         return status, now + REQUEUE_AFTER
     name = task_run_name(kind.task, observed.name, slot, kind.target)
     _start_task(context, kind, name)
-    context.report(f"{kind.event}Started", name)
+    context.add_event(f"{kind.event}Started", name)
     new_status = replace(
         status,
-        active=ActiveUpkeep(name=name, started_at=now),
+        active=ActiveMaintenance(name=name, started_at=now),
         last_scheduled_at=slot,
         last_backup_count=context.status.successful_backups,
         repeat_due=False,
@@ -162,7 +184,7 @@ def _start_if_due(
     return new_status, requeue_at
 
 
-def _retry_at(kind: Upkeep, status: UpkeepStatus) -> datetime | None:
+def _copy_retry_time(kind: MaintenanceKind, status: MaintenanceStatus) -> datetime | None:
     """Return when to retry a failed copy that is triggered by backups, or None.
 
     The next backup may be a day away. A copy that found damage is not retried, since the damage persists.
@@ -172,37 +194,37 @@ def _retry_at(kind: Upkeep, status: UpkeepStatus) -> datetime | None:
         kind.task is not Task.COPY
         or last_run is None
         or last_run.outcome == "Passed"
-        or last_run.reason in DAMAGE
+        or last_run.reason in DAMAGE_REASONS
     ):
         return None
     return None if status.active else last_run.finished_at + RETRY_COPY_AFTER
 
 
-def _primary_fails(context: Round) -> bool:
+def _is_primary_failing(context: ReconcileContext) -> bool:
     condition = context.status.condition(PRIMARY_WORKS)
     return condition is not None and condition.status == "False"
 
 
-def _fallback_names(context: Round) -> tuple[str, ...]:
+def _fallback_names(context: ReconcileContext) -> tuple[str, ...]:
     backup = context.document.spec.backup if context.document else None
     return backup.fallback_names if backup else ()
 
 
-def _source_of_copies(context: Round, kind: Upkeep) -> str:
+def _fallback_copy_source(context: ReconcileContext, kind: MaintenanceKind) -> str:
     """Return the fallback target to copy from if it took the last backup, else an empty string."""
     last_backup = context.status.last_successful_backup
     source = last_backup.target if last_backup else ""
     return source if source != kind.target and source in _fallback_names(context) else ""
 
 
-def _awaits_handover(context: Round, kind: Upkeep) -> bool:
+def _awaits_handover(context: ReconcileContext, kind: MaintenanceKind) -> bool:
     """Return whether `kind` is a copy to a fallback that has not succeeded since the primary recovered.
 
     That copy first hands the fallback's own backups over to the primary target. It does not wait for its
     schedule, and is tried once per backup.
     """
     primary_works = context.status.condition(PRIMARY_WORKS)
-    status = _status_of(context, kind)
+    status = _get_status(context, kind)
     if kind.task is not Task.COPY or kind.target not in _fallback_names(context):
         return False
     if (
@@ -214,9 +236,9 @@ def _awaits_handover(context: Round, kind: Upkeep) -> bool:
     return status.last_success_time is None or status.last_success_time < primary_works.last_transition_time
 
 
-def _follow_schedule(
-    status: UpkeepStatus, expression: str, zone: str, now: datetime
-) -> tuple[UpkeepStatus, datetime]:
+def _track_schedule(
+    status: MaintenanceStatus, expression: str, zone: str, now: datetime
+) -> tuple[MaintenanceStatus, datetime]:
     """Return the status with the current schedule, and the time after which slots are due.
 
     That time is the last handled slot, or when the schedule was first seen. If it is in the future, because a
@@ -234,7 +256,9 @@ def _follow_schedule(
 # --- recording a result ------------------------------------------------------------------------
 
 
-def _follow(context: Round, kind: Upkeep, status: UpkeepStatus, active: ActiveUpkeep) -> UpkeepStatus:
+def _track_run(
+    context: ReconcileContext, kind: MaintenanceKind, status: MaintenanceStatus, active: ActiveMaintenance
+) -> MaintenanceStatus:
     """Return the status after checking the active run: restart it if missing, record it if it ended."""
     run = next((run for run in context.observed.task_runs if run.name == active.name), None)
     if run is not None and run.state is RunState.UNFINISHED:
@@ -242,10 +266,10 @@ def _follow(context: Round, kind: Upkeep, status: UpkeepStatus, active: ActiveUp
     if run is None and context.document is not None and context.now < active.started_at + LOST_AFTER:
         _start_task(context, kind, active.name)
         return status
-    return _record(context, kind, status, _result_of(run, active, context.now))
+    return _record_result(context, kind, status, _result_or_failure(run, active, context.now))
 
 
-def _result_of(run: Run | None, active: ActiveUpkeep, now: datetime) -> Result:
+def _result_or_failure(run: Run | None, active: ActiveMaintenance, now: datetime) -> Result:
     """Return the run's result, or build a failure if the run is lost or belongs to another manager."""
     if run is not None and run.result is not None:
         return run.result
@@ -261,15 +285,17 @@ def _result_of(run: Run | None, active: ActiveUpkeep, now: datetime) -> Result:
     )
 
 
-def _record(context: Round, kind: Upkeep, status: UpkeepStatus, result: Result) -> UpkeepStatus:
+def _record_result(
+    context: ReconcileContext, kind: MaintenanceKind, status: MaintenanceStatus, result: Result
+) -> MaintenanceStatus:
     """Record a finished run in conditions and events, and return the kind's new status."""
     assert status.active is not None  # noqa: S101 - only an active run has a result
-    last_run = FinishedUpkeep(
+    last_run = FinishedMaintenance(
         name=status.active.name,
         finished_at=result.finished,
         outcome="Passed" if result.succeeded else "Failed",
-        reason=result.reason[:_LONGEST_REASON],
-        message=result.message[:_LONGEST_MESSAGE],
+        reason=result.reason[:_MAX_REASON_LENGTH],
+        message=result.message[:_MAX_MESSAGE_LENGTH],
         key=result.key,
         digest=f"sha256:{result.sha256}" if result.sha256 else "",
     )
@@ -278,36 +304,40 @@ def _record(context: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
     status = replace(
         status, active=None, last=last_run, repeat_due=status.repeat_due and not result.succeeded
     )
-    record_warnings(context, kind.words, result)
+    record_warnings(context, kind.display_name, result)
     if kind.task is Task.COPY:
         record_holdings(context, kind.target or COPY, result, after_failure=had_failed)
-        record_holds_of_copy(context, kind.target or COPY, result)
-        repeat_after_copy(context, kind.target, result)
+        record_copy_holds(context, kind.target or COPY, result)
+        retry_maintenance_after_copy(context, kind.target, result)
     if not kind.target:
-        record_checks(context, result)
+        record_check_times(context, result)
     if result.succeeded:
         condition_status = "Unknown" if result.reason == NOTHING_READ else "True"
-        if not failure_stands(context, kind, result):
+        if not is_failure_unresolved(context, kind, result):
             context.set_condition(
                 kind.condition, condition_status, result.reason, result.message, since=result.finished
             )
-        context.report(f"{kind.event}Completed", "; ".join((result.message, *result.warnings)))
+        context.add_event(f"{kind.event}Completed", "; ".join((result.message, *result.warnings)))
         if kind.task is Task.DRILL:
             seconds = result.recovery_seconds
-            context.change(last_recovery_duration=f"{seconds:.1f}s" if seconds else "")
+            context.update_status(last_recovery_duration=f"{seconds:.1f}s" if seconds else "")
         # A scrub that had nothing to read does not count towards an objective.
         return status if result.reason == NOTHING_READ else replace(status, last_success_time=result.finished)
     # An interrupted run says nothing about the backups, so the previous result stays valid. Likewise, a run
     # that could not read them does not clear damage that an earlier run found.
     previous = context.status.condition(kind.condition)
-    hides_damage = previous is not None and previous.reason in DAMAGE and result.reason not in DAMAGE
+    hides_damage = (
+        previous is not None and previous.reason in DAMAGE_REASONS and result.reason not in DAMAGE_REASONS
+    )
     if result.exit_code != InterruptedRunError.exit_code and not hides_damage:
         context.set_condition(kind.condition, "False", result.reason, result.message, since=result.finished)
-    context.report(f"{kind.event}Failed", f"{result.reason}: {result.message}", warning=True)
+    context.add_event(f"{kind.event}Failed", f"{result.reason}: {result.message}", warning=True)
     return status
 
 
-def _valid_until(status: UpkeepStatus, document: OpenBaoCluster, spec: UpkeepSpec) -> datetime | None:
+def _valid_until(
+    status: MaintenanceStatus, document: OpenBaoCluster, spec: MaintenanceSpec
+) -> datetime | None:
     """Return when the last success expires, or None if there has been none."""
     last_success = status.last_success_time
     backup = document.spec.backup
@@ -317,20 +347,24 @@ def _valid_until(status: UpkeepStatus, document: OpenBaoCluster, spec: UpkeepSpe
         return last_success + spec.valid_for
     schedule = Schedule.parse(spec.schedule, backup.time_zone)
     # A run may take longer than the time between two slots.
-    return max(schedule.next_after(schedule.next_after(last_success)), last_success + LEAST_VALID)
+    return max(schedule.next_after(schedule.next_after(last_success)), last_success + MIN_VALIDITY)
 
 
-def _expire(
-    context: Round, kind: Upkeep, status: UpkeepStatus, end: datetime | None, wake: datetime | None
+def _check_overdue(
+    context: ReconcileContext,
+    kind: MaintenanceKind,
+    status: MaintenanceStatus,
+    valid_until: datetime | None,
+    requeue_at: datetime | None,
 ) -> datetime | None:
     """Set the condition to Overdue if the last success has expired. Return the time to requeue."""
     condition = context.status.condition(kind.condition)
     last_success = status.last_success_time
-    if condition is None or condition.status != "True" or last_success is None or end is None:
-        return wake
-    if context.now < end:
-        return end if wake is None else min(wake, end)
+    if condition is None or condition.status != "True" or last_success is None or valid_until is None:
+        return requeue_at
+    if context.now < valid_until:
+        return valid_until if requeue_at is None else min(requeue_at, valid_until)
     message = f"the last success was at {last_success:%Y-%m-%d %H:%M} UTC"
     context.set_condition(kind.condition, "False", "Overdue", message)
-    context.report(f"{kind.event}Overdue", message, warning=True)
-    return wake
+    context.add_event(f"{kind.event}Overdue", message, warning=True)
+    return requeue_at

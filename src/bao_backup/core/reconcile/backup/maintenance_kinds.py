@@ -22,10 +22,10 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
-from bao_backup.core.documents.status import BackupStatus, TargetStatus, UpkeepStatus
+from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus, TargetStatus
 
 
-class UpkeepSpec(Protocol):
+class MaintenanceSpec(Protocol):
     """The document's settings for one kind of maintenance."""
 
     @property
@@ -44,11 +44,11 @@ class UpkeepSpec(Protocol):
         ...
 
 
-class Upkeep(NamedTuple):
+class MaintenanceKind(NamedTuple):
     """One kind of scheduled maintenance."""
 
     task: Task
-    spec: Callable[[BackupSpec], UpkeepSpec | None]
+    spec: Callable[[BackupSpec], MaintenanceSpec | None]
     #: The field of `BackupStatus`.
     field: str
     #: The type of the condition that is "True" while the last success is valid.
@@ -61,31 +61,31 @@ class Upkeep(NamedTuple):
     target: str = ""
 
     @property
-    def words(self) -> str:
+    def display_name(self) -> str:
         """The name in messages, such as "scrub" or "copy to the target offsite"."""
         preposition = "to" if self.task is Task.COPY else "of"
         return f"{self.task} {preposition} the target {self.target}" if self.target else str(self.task)
 
-    def at(self, target: str) -> Upkeep:
+    def for_target(self, target: str) -> MaintenanceKind:
         """Return this kind for a secondary target, whose name is appended to the condition type."""
-        spec = partial(_spec_at, self.task, target)
+        spec = partial(_get_secondary_spec, self.task, target)
         return self._replace(target=target, spec=spec, condition=f"{self.condition}-{target}")
 
-    def status_in(self, status: BackupStatus) -> UpkeepStatus | None:
+    def get_status(self, status: BackupStatus) -> MaintenanceStatus | None:
         """Return this kind's part of the cluster's status."""
-        kind_status: UpkeepStatus | None = getattr(self._holder(status), self.field)
+        kind_status: MaintenanceStatus | None = getattr(self._parent_status(status), self.field)
         return kind_status
 
-    def put_into(self, status: BackupStatus, own: UpkeepStatus | None) -> BackupStatus:
+    def replace_status(self, status: BackupStatus, kind_status: MaintenanceStatus | None) -> BackupStatus:
         """Return a copy of `status` with this kind's part replaced by `kind_status`."""
-        parent = replace(self._holder(status), **{self.field: own})
+        parent = replace(self._parent_status(status), **{self.field: kind_status})
         if isinstance(parent, BackupStatus):
             return parent
         other_targets = [target for target in status.secondary_targets if target.name != self.target]
         targets = other_targets if parent == TargetStatus(name=self.target) else [*other_targets, parent]
         return replace(status, secondary_targets=tuple(sorted(targets, key=lambda target: target.name)))
 
-    def _holder(self, status: BackupStatus) -> BackupStatus | TargetStatus:
+    def _parent_status(self, status: BackupStatus) -> BackupStatus | TargetStatus:
         """Return the struct that has this kind's field: the cluster's status, or its target's."""
         if not self.target:
             return status
@@ -93,8 +93,8 @@ class Upkeep(NamedTuple):
         return next(matches, TargetStatus(name=self.target))
 
 
-UPKEEP = (
-    Upkeep(
+MAINTENANCE_KINDS = (
+    MaintenanceKind(
         task=Task.SCRUB,
         spec=lambda backup: backup.scrub,
         field="scrub",
@@ -102,7 +102,7 @@ UPKEEP = (
         event="Scrub",
         metric="openbao_backup_scrub",
     ),
-    Upkeep(
+    MaintenanceKind(
         task=Task.DRILL,
         # A `restoreTest` without `server` is run by the OpenBao operator itself.
         spec=lambda backup: (
@@ -113,7 +113,7 @@ UPKEEP = (
         event="Drill",
         metric="openbao_backup_drill",
     ),
-    Upkeep(
+    MaintenanceKind(
         task=Task.PRUNE,
         spec=lambda backup: backup.prune,
         field="prune",
@@ -121,7 +121,7 @@ UPKEEP = (
         event="Prune",
         metric="openbao_backup_prune",
     ),
-    Upkeep(
+    MaintenanceKind(
         task=Task.COPY,
         spec=lambda backup: backup.copy,
         field="copy",
@@ -132,7 +132,7 @@ UPKEEP = (
 )
 
 
-class _Copy(NamedTuple):
+class _CopySchedule(NamedTuple):
     """The `MaintenanceSpec` of a copy. A copy after every backup is expected on the backup schedule."""
 
     schedule: str
@@ -140,22 +140,22 @@ class _Copy(NamedTuple):
     valid_for: timedelta | None = None
 
 
-def _spec_at(task: Task, target: str, backup: BackupSpec) -> UpkeepSpec | None:
+def _get_secondary_spec(task: Task, target: str, backup: BackupSpec) -> MaintenanceSpec | None:
     secondary = next((entry for entry in backup.secondary_targets if entry.name == target), None)
     if secondary is None:
         return None
     if task is Task.COPY:
-        return _Copy(secondary.schedule, 0) if secondary.schedule else _Copy(backup.schedule)
+        return _CopySchedule(secondary.schedule, 0) if secondary.schedule else _CopySchedule(backup.schedule)
     return secondary.prune if task is Task.PRUNE else backup.scrub
 
 
 #: The kinds that apply to secondary targets. Drills only restore from the primary target.
-OF_TARGETS = tuple(kind for kind in UPKEEP if kind.task is not Task.DRILL)
+SECONDARY_TARGET_KINDS = tuple(kind for kind in MAINTENANCE_KINDS if kind.task is not Task.DRILL)
 
 
-def kinds_of(backup: BackupSpec | None, status: BackupStatus) -> tuple[Upkeep, ...]:
+def list_maintenance_kinds(backup: BackupSpec | None, status: BackupStatus) -> tuple[MaintenanceKind, ...]:
     """Return `MAINTENANCE_KINDS`, plus the kinds for each secondary target in the spec or the status."""
     spec_names = [target.name for target in backup.secondary_targets] if backup else []
     status_names = [target.name for target in status.secondary_targets]
     names = dict.fromkeys(spec_names + status_names)
-    return (*UPKEEP, *(kind.at(name) for name in names for kind in OF_TARGETS))
+    return (*MAINTENANCE_KINDS, *(kind.for_target(name) for name in names for kind in SECONDARY_TARGET_KINDS))

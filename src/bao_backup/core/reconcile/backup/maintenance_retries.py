@@ -14,81 +14,87 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.secondary_targets import COPY
-from bao_backup.core.documents.status import Attempt, UpkeepStatus
+from bao_backup.core.documents.status import Attempt, MaintenanceStatus
 from bao_backup.core.reconcile.backup.conditions import has_hold
-from bao_backup.core.reconcile.backup.maintenance_kinds import Upkeep, kinds_of
-from bao_backup.core.reconcile.backup.round import Round
+from bao_backup.core.reconcile.backup.maintenance_kinds import MaintenanceKind, list_maintenance_kinds
+from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.repairs import DAMAGED_OR_LOST, misses_damage
+from bao_backup.core.run.repairs import DAMAGED_OR_LOST_REASONS, may_have_missed_damage
 from bao_backup.core.targets.emptied import is_primary_emptied
 
 
-def repeat_after_backup(context: Round, attempt: Attempt, result: Result) -> None:
+def retry_maintenance_after_backup(context: ReconcileContext, attempt: Attempt, result: Result) -> None:
     """Mark failed maintenance for a retry after a successful backup.
 
     A manual backup retries every failed kind. Other backups retry only those whose cause seems to be fixed.
     """
-    for kind in kinds_of(None, context.status):
+    for kind in list_maintenance_kinds(None, context.status):
         if attempt.trigger is Trigger.MANUAL:
             # Only a copy can detect that a hold in its target was accepted.
             is_held = kind.task is Task.COPY and has_hold(context, kind.target or COPY)
-            is_due = is_held or bool(_failure_of(context, kind))
+            is_due = is_held or bool(_failure_reason(context, kind))
         else:
-            has_passed = not attempt.target and _has_passed_since(context, kind, result)
+            has_passed = not attempt.target and _has_passed_since_failure(context, kind, result)
             is_due = has_passed or _is_repaired(context, kind, attempt.target, result)
         if is_due:
-            _make_due(context, kind)
+            _mark_retry_due(context, kind)
 
 
-def repeat_after_copy(context: Round, target: str, result: Result) -> None:
+def retry_maintenance_after_copy(context: ReconcileContext, target: str, result: Result) -> None:
     """Mark a secondary target's failed scrub for a retry if the copy left no damage in that target."""
-    for kind in kinds_of(None, context.status):
+    for kind in list_maintenance_kinds(None, context.status):
         if target and _is_repaired(context, kind, target, result):
-            _make_due(context, kind)
+            _mark_retry_due(context, kind)
 
 
-def failure_stands(context: Round, kind: Upkeep, result: Result) -> bool:
+def is_failure_unresolved(context: ReconcileContext, kind: MaintenanceKind, result: Result) -> bool:
     """Return whether a successful run is not enough to show that the previous failure is resolved."""
-    failure = _failure_of(context, kind)
+    failure = _failure_reason(context, kind)
     if kind.task is Task.SCRUB and (result.stored, result.damaged) == (0, 0):
         return failure not in {"", "Overdue"}
-    return failure in DAMAGED_OR_LOST and misses_damage(result, emptied=_reads_emptied(context, kind))
+    return failure in DAMAGED_OR_LOST_REASONS and may_have_missed_damage(
+        result, emptied=_reads_emptied_primary(context, kind)
+    )
 
 
-def _failure_of(context: Round, kind: Upkeep) -> str:
+def _failure_reason(context: ReconcileContext, kind: MaintenanceKind) -> str:
     """Return the reason of the kind's condition if it is False, else an empty string."""
     condition = context.status.condition(kind.condition)
     return condition.reason if condition is not None and condition.status == "False" else ""
 
 
-def _is_repaired(context: Round, kind: Upkeep, listed: str, result: Result) -> bool:
+def _is_repaired(
+    context: ReconcileContext, kind: MaintenanceKind, listed_target: str, result: Result
+) -> bool:
     """Return whether the kind failed on damage in `listed_target`, and `result` shows that none is left."""
     source_target = "" if kind.task is Task.COPY else kind.target
-    is_clean = source_target == listed and result.damaged == 0 and not _reads_emptied(context, kind)
-    return is_clean and _failure_of(context, kind) in DAMAGED_OR_LOST
+    is_clean = (
+        source_target == listed_target and result.damaged == 0 and not _reads_emptied_primary(context, kind)
+    )
+    return is_clean and _failure_reason(context, kind) in DAMAGED_OR_LOST_REASONS
 
 
-def _reads_emptied(context: Round, kind: Upkeep) -> bool:
+def _reads_emptied_primary(context: ReconcileContext, kind: MaintenanceKind) -> bool:
     """Return whether the kind scrubs or copies a primary target that has lost its earlier backups."""
     reads_primary = kind.task is Task.COPY or (kind.task is Task.SCRUB and not kind.target)
     return reads_primary and is_primary_emptied(context.status.holdings)
 
 
-def _has_passed_since(context: Round, kind: Upkeep, result: Result) -> bool:
+def _has_passed_since_failure(context: ReconcileContext, kind: MaintenanceKind, result: Result) -> bool:
     """Return whether an external drill or verification of the primary passed after the kind failed."""
-    failure = _failure_of(context, kind)
-    last_run = (kind.status_in(context.status) or UpkeepStatus()).last
+    failure = _failure_reason(context, kind)
+    last_run = (kind.get_status(context.status) or MaintenanceStatus()).last
     if kind.target or not failure or last_run is None:
         return False
     passed_at: datetime | None = None
     if kind.task is Task.DRILL:
         passed_at = result.last_drilled
-    elif kind.task is Task.SCRUB and failure not in DAMAGED_OR_LOST:
+    elif kind.task is Task.SCRUB and failure not in DAMAGED_OR_LOST_REASONS:
         passed_at = result.last_verified
     # The upper bound excludes the backup's own verification with `verify: Full`.
     return passed_at is not None and last_run.finished_at < passed_at <= result.started
 
 
-def _make_due(context: Round, kind: Upkeep) -> None:
-    if (status := kind.status_in(context.status)) is not None:
-        context.status = kind.put_into(context.status, replace(status, repeat_due=True))
+def _mark_retry_due(context: ReconcileContext, kind: MaintenanceKind) -> None:
+    if (status := kind.get_status(context.status)) is not None:
+        context.status = kind.replace_status(context.status, replace(status, repeat_due=True))

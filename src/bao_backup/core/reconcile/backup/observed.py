@@ -47,7 +47,7 @@ class Run(Value, frozen=True, kw_only=True):
     name: str
     state: RunState
     #: Whether bao-backup started it; False for runs of the OpenBao operator.
-    ours: bool = True
+    is_managed: bool = True
     #: The executor's result, or one that the runtime built if the executor left none (`NoResult`).
     result: Result | None = None
     #: The Job's uid, which distinguishes it from a later Job of the same name; empty outside Kubernetes.
@@ -89,7 +89,7 @@ class Observed(Value, frozen=True, kw_only=True):
     document: OpenBaoCluster | None = None
     problems: tuple[Problem, ...] = ()
     #: Fields of a valid document that have no effect, since the installer does not allow them.
-    not_allowed: tuple[str, ...] = ()
+    disallowed_fields: tuple[str, ...] = ()
     status: BackupStatus = BackupStatus()
     lock: OperationLock | None = None
     #: The cluster's restores whose status is not final, except those that were deleted before they had a run.
@@ -105,16 +105,16 @@ class Observed(Value, frozen=True, kw_only=True):
     trigger: str = ""
     gate: Gate = Gate.WAITS
     #: Whether the runtime cannot clear `trigger`. It then counts once; a new run needs a new value.
-    trigger_stays: bool = False
+    trigger_is_read_only: bool = False
     #: The request in the other API group's annotation. It counts even while `trigger` cannot be cleared.
     second_trigger: str = ""
     #: Whether the runtime can probe the server. `health` is None until it has.
     can_probe_health: bool = False
     health: Health | None = None
     #: Whether the concurrency limit allows a run of this cluster.
-    room: bool = True
+    has_capacity: bool = True
     #: Whether maintenance may start. A single machine runs one maintenance task at a time.
-    upkeep_room: bool = True
+    has_maintenance_capacity: bool = True
     #: Whether the manager is shutting down. It then records finished runs, but starts none.
     stopping: bool = False
     #: Whether the namespace is being deleted, so that nothing can be created in it.
@@ -187,7 +187,7 @@ class Decision(Value, Generic[S, A], frozen=True, kw_only=True):
     events: tuple[RecordEvent, ...] = ()
     actions: tuple[A, ...] = ()
     #: When to reconcile again if nothing changes. None means only after a change.
-    wake: datetime | None = None
+    requeue_at: datetime | None = None
 
 
 #: The return type of `decide`.

@@ -13,7 +13,7 @@ from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.api_groups import annotation_key
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, Condition, OperationLock
-from bao_backup.core.errors.base import error_type_of
+from bao_backup.core.errors.base import error_type_for_reason
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState
@@ -21,11 +21,11 @@ from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunStat
 #: The reason of a slot that is blocked by the manager's concurrency limit.
 TOO_MANY_RUNS = "TooManyRuns"
 #: Blocking reasons that resolve on their own. A slot that is missed for one of them still counts as failed.
-ROUTINE = frozenset(
+ROUTINE_REASONS = frozenset(
     {"BackupRunning", TOO_MANY_RUNS, "ManagerStopping", "UpgradeInProgress", "RestoreInProgress"}
 )
 #: Blocking reasons that are reported as findings about the document.
-_OF_THE_DOCUMENT = frozenset({"InvalidDocument", "NotConfigured", "AuthenticationRequired", "Paused"})
+_DOCUMENT_REASONS = frozenset({"InvalidDocument", "NotConfigured", "AuthenticationRequired", "Paused"})
 #: The server is probed only when everything else allows a run.
 HEALTH_UNKNOWN = Blocked(reason="HealthUnknown", message="the server has not been probed yet")
 
@@ -33,7 +33,7 @@ HEALTH_UNKNOWN = Blocked(reason="HealthUnknown", message="the server has not bee
 RESTORE_HOLD = "restore-hold"
 
 #: The lock holder of a restore is this prefix, followed by the name of its document.
-_RESTORE_HOLDER = "openbaorestore/"
+_RESTORE_HOLDER_PREFIX = "openbaorestore/"
 
 
 def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
@@ -42,17 +42,17 @@ def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
     `trigger` matters for `suspend` only: it stops the schedule, not manual runs.
     """
     return (
-        _configured(observed, trigger)
-        or restore_hold(observed.document)
-        or _healthy(observed)
-        or operation_in_status(observed.document)
-        or _stable(observed)
-        or _exclusive(observed)
-        or _server_ready(observed)
+        _check_configured(observed, trigger)
+        or check_restore_hold(observed.document)
+        or _check_phase(observed)
+        or check_operator_status(observed.document)
+        or _check_no_restore_or_lock(observed)
+        or _check_can_create_run(observed)
+        or _check_server_ready(observed)
     )
 
 
-def obstacle_of(status: BackupStatus) -> Condition | None:
+def find_blocking_condition(status: BackupStatus) -> Condition | None:
     """Return the `BackupReady` condition if it shows that a due backup was blocked from starting.
 
     It shows that until a backup finishes. Failures, routine waits and document problems do not count.
@@ -60,18 +60,18 @@ def obstacle_of(status: BackupStatus) -> Condition | None:
     ready = status.condition("BackupReady")
     if ready is None or ready.status != "False" or status.consecutive_failures:
         return None
-    return None if ready.reason in ROUTINE or ready.reason in _OF_THE_DOCUMENT else ready
+    return None if ready.reason in ROUTINE_REASONS or ready.reason in _DOCUMENT_REASONS else ready
 
 
-def is_of_server(reason: str) -> bool:
+def is_leader_problem(reason: str) -> bool:
     """Return whether the reason means that no leader was found.
 
     No watch notifies the manager when that changes.
     """
-    return issubclass(error_type_of(reason), LeaderError)
+    return issubclass(error_type_for_reason(reason), LeaderError)
 
 
-def _configured(observed: Observed, trigger: Trigger) -> Blocked | None:
+def _check_configured(observed: Observed, trigger: Trigger) -> Blocked | None:
     document = observed.document
     if document is None:
         return Blocked(reason="InvalidDocument", message=describe_problems(observed.problems))
@@ -89,7 +89,7 @@ def _configured(observed: Observed, trigger: Trigger) -> Blocked | None:
     return None
 
 
-def _healthy(observed: Observed) -> Blocked | None:
+def _check_phase(observed: Observed) -> Blocked | None:
     document = observed.document
     phase = document.status.phase if document else ""
     if phase == "Running" or document is None:
@@ -99,7 +99,7 @@ def _healthy(observed: Observed) -> Blocked | None:
     return Blocked(reason="ClusterNotRunning", message=f"status.phase is {phase or 'empty'}, not Running")
 
 
-def _stable(observed: Observed) -> Blocked | None:
+def _check_no_restore_or_lock(observed: Observed) -> Blocked | None:
     if observed.restore:
         return Blocked(
             reason="RestoreInProgress", message=f"the OpenBaoRestore {observed.restore} is still in progress"
@@ -117,10 +117,10 @@ def _stable(observed: Observed) -> Blocked | None:
     return None
 
 
-def _exclusive(observed: Observed) -> Blocked | None:
+def _check_can_create_run(observed: Observed) -> Blocked | None:
     for run in observed.runs:
         if run.state is RunState.UNFINISHED:
-            if not run.ours:
+            if not run.is_managed:
                 return Blocked(
                     reason="AnotherManager",
                     message=f"another manager's backup {run.name} is still in progress",
@@ -134,12 +134,12 @@ def _exclusive(observed: Observed) -> Blocked | None:
         return Blocked(
             reason="ManagerStopping", message="the manager is shutting down, and starts no new runs"
         )
-    if not observed.room:
+    if not observed.has_capacity:
         return Blocked(reason=TOO_MANY_RUNS, message="the manager's limit on concurrent runs is reached")
     return None
 
 
-def _server_ready(observed: Observed) -> Blocked | None:
+def _check_server_ready(observed: Observed) -> Blocked | None:
     if not observed.can_probe_health:
         return None
     if observed.health is None:
@@ -154,7 +154,7 @@ def describe_problems(problems: Iterable[Problem]) -> str:
     return "; ".join(f"{problem.path}: {problem.expected}" for problem in problems)
 
 
-def restore_hold(document: OpenBaoCluster | None) -> Blocked | None:
+def check_restore_hold(document: OpenBaoCluster | None) -> Blocked | None:
     """Return a `Blocked` if the document has the restore hold annotation.
 
     The hold stops all runs, because the server may have the wrong data.
@@ -166,7 +166,7 @@ def restore_hold(document: OpenBaoCluster | None) -> Blocked | None:
     return Blocked(reason="RestoreHold", message=message)
 
 
-def operation_in_status(document: OpenBaoCluster | None, *, of: str = "") -> Blocked | None:
+def check_operator_status(document: OpenBaoCluster | None, *, field_suffix: str = "") -> Blocked | None:
     """Return a `Blocked` if the OpenBao operator's status shows a break-glass halt, upgrade or restore.
 
     `field_suffix` is appended to the field's name in the message.
@@ -177,42 +177,42 @@ def operation_in_status(document: OpenBaoCluster | None, *, of: str = "") -> Blo
     break_glass = status.break_glass if isinstance(status.break_glass, Mapping) else {}
     acknowledged = bool(break_glass.get("nonce")) and break_glass["nonce"] == document.spec.break_glass_ack
     if break_glass.get("active") is True and not acknowledged:
-        message = f"status.breakGlass{of} is active: follow its steps, and set spec.breakGlassAck"
+        message = f"status.breakGlass{field_suffix} is active: follow its steps, and set spec.breakGlassAck"
         return Blocked(reason="BreakGlass", message=message)
     if status.upgrade is not None:
-        message = f"status.upgrade{of} is set: an upgrade is in progress"
+        message = f"status.upgrade{field_suffix} is set: an upgrade is in progress"
         return Blocked(reason="UpgradeInProgress", message=message)
     if (phase := status.blue_green_text("phase")) not in {"", "Idle"}:
-        message = f"status.blueGreen.phase{of} is {phase[:40]}: an upgrade is in progress"
+        message = f"status.blueGreen.phase{field_suffix} is {phase[:40]}: an upgrade is in progress"
         return Blocked(reason="UpgradeInProgress", message=message)
     if status.restore is not None:
-        message = f"status.restore{of} is set: a restore is in progress"
+        message = f"status.restore{field_suffix} is set: a restore is in progress"
         return Blocked(reason="RestoreInProgress", message=message)
     return None
 
 
-def restore_holder(restore: str) -> str:
+def restore_lock_holder(restore_name: str) -> str:
     """Return the lock holder name for the named restore."""
-    return _RESTORE_HOLDER + restore
+    return _RESTORE_HOLDER_PREFIX + restore_name
 
 
-def restore_holding(lock: OperationLock | None) -> str:
+def restore_name_from_lock(lock: OperationLock | None) -> str:
     """Return the name of the restore that holds the lock; empty if none does."""
-    if lock is None or not lock.holder.startswith(_RESTORE_HOLDER):
+    if lock is None or not lock.holder.startswith(_RESTORE_HOLDER_PREFIX):
         return ""
-    return lock.holder.removeprefix(_RESTORE_HOLDER)
+    return lock.holder.removeprefix(_RESTORE_HOLDER_PREFIX)
 
 
-def restore_run_unfinished(cluster: Observed, restore: str) -> bool:
+def has_unfinished_restore_run(cluster: Observed, restore_name: str) -> bool:
     """Return whether any manager has an unfinished run for the named restore."""
-    name = restore_run_name(restore)
+    name = restore_run_name(restore_name)
     return any(run.name == name and run.state is RunState.UNFINISHED for run in cluster.restore_runs)
 
 
-def lock_in_force(cluster: Observed) -> OperationLock | None:
+def effective_lock(cluster: Observed) -> OperationLock | None:
     """Return the cluster's lock, or None if it is stale: its restore has no unfinished document or run."""
-    restore_name = restore_holding(cluster.lock)
+    restore_name = restore_name_from_lock(cluster.lock)
     if not restore_name or cluster.restores is None:
         return cluster.lock
     has_document = any(unfinished.name == restore_name for unfinished in cluster.restores)
-    return cluster.lock if has_document or restore_run_unfinished(cluster, restore_name) else None
+    return cluster.lock if has_document or has_unfinished_restore_run(cluster, restore_name) else None

@@ -11,10 +11,10 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import Condition, WaitingSlot, with_condition
 from bao_backup.core.reconcile.backup.observed import Action, Blocked, Observed, RecordEvent
-from bao_backup.core.reconcile.backup.preflight import ROUTINE, obstacle_of
+from bao_backup.core.reconcile.backup.preflight import ROUTINE_REASONS, find_blocking_condition
 
 
-class Round:
+class ReconcileContext:
     """Accumulates the new status and the actions while the steps of `decide` run.
 
     Attributes:
@@ -38,7 +38,7 @@ class Round:
         return self.observed.document
 
     @property
-    def known_backup(self) -> str:
+    def expected_backup_key(self) -> str:
         """The key of the last good backup if the target is still the folder it was stored in; else empty.
 
         This applies only to folders: an emptied bucket needs new backups, but an empty folder may be an
@@ -50,17 +50,17 @@ class Round:
             return ""
         return last_backup.key if last_backup.folder == document.spec.backup.target.path else ""
 
-    def change(self, **fields: Any) -> None:
+    def update_status(self, **fields: Any) -> None:
         """Replace these fields of the status."""
         self.status = replace(self.status, **fields)
 
-    def act(self, *actions: Action) -> None:
+    def add_action(self, *actions: Action) -> None:
         """Append actions to the decision."""
         self.actions.extend(actions)
 
-    def report(self, reason: str, message: str, *, warning: bool = False) -> None:
+    def add_event(self, reason: str, message: str, *, warning: bool = False) -> None:
         """Append an action that records an event."""
-        self.act(RecordEvent(reason=reason, message=message, warning=warning))
+        self.add_action(RecordEvent(reason=reason, message=message, warning=warning))
 
     def set_condition(
         self, type_: str, status: str, reason: str, message: str, *, since: datetime | None = None
@@ -76,22 +76,22 @@ class Round:
         )
         self.status = with_condition(self.status, condition)
 
-    def wait(self, slot: datetime, trigger: Trigger, blocked: Blocked) -> None:
+    def set_waiting(self, slot: datetime, trigger: Trigger, blocked: Blocked) -> None:
         """Record that a slot or request is blocked, with one event for each new reason."""
         previous = self.status.waiting
-        self.change(
+        self.update_status(
             waiting=WaitingSlot(slot=slot, trigger=trigger, reason=blocked.reason, message=blocked.message)
         )
-        is_routine = blocked.reason in ROUTINE
+        is_routine = blocked.reason in ROUTINE_REASONS
         # A routine wait must not hide an earlier blocker, which may still exist.
-        if blocked.reason != "BackupRunning" and not (is_routine and obstacle_of(self.status)):
+        if blocked.reason != "BackupRunning" and not (is_routine and find_blocking_condition(self.status)):
             self.set_condition("BackupReady", "False", blocked.reason, blocked.message)
         if previous is None or (previous.slot, previous.reason) != (slot, blocked.reason):
-            self.report("BackupBlocked", f"{blocked.reason}: {blocked.message}", warning=not is_routine)
+            self.add_event("BackupBlocked", f"{blocked.reason}: {blocked.message}", warning=not is_routine)
 
     def remove_condition(self, type_: str) -> None:
         """Remove the condition of this type, if there is one."""
         if self.status.condition(type_) is not None:
-            self.change(
+            self.update_status(
                 conditions=tuple(condition for condition in self.status.conditions if condition.type != type_)
             )

@@ -10,12 +10,16 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.slot_history import PastSlot, SlotState
 from bao_backup.core.documents.status import LOCK_HOLDER, Attempt
 from bao_backup.core.errors.base import InternalError
-from bao_backup.core.reconcile.backup.due_run import deadline_of_slot, give_up_at, schedule_stopped
-from bao_backup.core.reconcile.backup.fallback import fall_back, record_target, with_primary_failure
-from bao_backup.core.reconcile.backup.maintenance_retries import repeat_after_backup
+from bao_backup.core.reconcile.backup.due_run import get_slot_deadline, is_schedule_stopped, retry_deadline
+from bao_backup.core.reconcile.backup.fallback import (
+    record_used_target,
+    try_next_fallback,
+    with_primary_failure,
+)
+from bao_backup.core.reconcile.backup.maintenance_retries import retry_maintenance_after_backup
 from bao_backup.core.reconcile.backup.observed import DeleteRun, Observed, Run, RunState
-from bao_backup.core.reconcile.backup.preflight import operation_in_status, restore_hold
-from bao_backup.core.reconcile.backup.round import Round
+from bao_backup.core.reconcile.backup.preflight import check_operator_status, check_restore_hold
+from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.reconcile.backup.run_status import record_failed_run, record_failure, record_success
 from bao_backup.core.run.outcome import Outcome, Result
 
@@ -24,39 +28,39 @@ from bao_backup.core.run.outcome import Outcome, Result
 LOST_AFTER = timedelta(minutes=5)
 
 
-def settle_runs(context: Round) -> None:
+def reconcile_runs(context: ReconcileContext) -> None:
     """Record the result of the current attempt's run, and delete the manager's finished runs."""
     attempt = context.status.attempt
     if attempt is not None and attempt.under_way:
-        _follow(context, attempt)
+        _track_attempt(context, attempt)
     attempt = context.status.attempt
     deferred = context.status.deferred
     if deferred is not None and attempt is not None and attempt.settled:
-        context.change(attempt=deferred, deferred=None)
+        context.update_status(attempt=deferred, deferred=None)
     for run in context.observed.runs:
-        if run.ours and run.state is RunState.FINISHED:
-            context.act(DeleteRun(name=run.name))
-    _give_up_retry(context)
+        if run.is_managed and run.state is RunState.FINISHED:
+            context.add_action(DeleteRun(name=run.name))
+    _cancel_expired_retry(context)
 
 
-def _follow(context: Round, attempt: Attempt) -> None:
+def _track_attempt(context: ReconcileContext, attempt: Attempt) -> None:
     """Restart the attempt's run if it is missing. If it has finished, record it or try a fallback."""
     run = next((run for run in context.observed.runs if run.name == attempt.name), None)
     if run is None:
-        _start_again(context, attempt)
-    elif not run.ours:
-        _fail(context, attempt, "AnotherManager", f"another manager has a run named {run.name}")
+        _restart_missing_run(context, attempt)
+    elif not run.is_managed:
+        _fail_without_retry(context, attempt, "AnotherManager", f"another manager has a run named {run.name}")
     elif run.state is RunState.FINISHED:
         if run.result is not None and run.result.succeeded:
-            record_target(context, attempt, run.result)
+            record_used_target(context, attempt, run.result)
             record_success(context, attempt, run.result)
-            repeat_after_backup(context, attempt, run.result)
-        elif not fall_back(context, attempt, run.result):
+            retry_maintenance_after_backup(context, attempt, run.result)
+        elif not try_next_fallback(context, attempt, run.result):
             run = replace(run, result=with_primary_failure(attempt, run.result))
-            record_failed_run(context, attempt, run, give_up_at(context.observed, attempt))
+            record_failed_run(context, attempt, run, retry_deadline(context.observed, attempt))
 
 
-def _start_again(context: Round, attempt: Attempt) -> None:
+def _restart_missing_run(context: ReconcileContext, attempt: Attempt) -> None:
     """Start a run that was never created or was deleted, unless it has expired or is now blocked."""
     document = context.document
     deadline = attempt.accepted + LOST_AFTER
@@ -65,36 +69,36 @@ def _start_again(context: Round, attempt: Attempt) -> None:
             _record_not_started(context, attempt, "InvalidDocument", "the document is not valid")
         return
     if document.spec.backup is None:
-        context.change(attempt=replace(attempt, settled=True))
+        context.update_status(attempt=replace(attempt, settled=True))
         return
     if attempt.target and attempt.target not in document.spec.backup.fallback_names:
         _record_not_started(context, attempt, "RunLost", f"{attempt.target} is no longer a fallback target")
         return
-    if blocked := _blocked_since(context.observed, attempt):
+    if blocked := _find_new_blocker(context.observed, attempt):
         _record_not_started(context, attempt, *blocked)
         return
     if attempt.trigger is Trigger.SCHEDULED:
-        deadline = max(deadline_of_slot(document, attempt.slot), deadline)
+        deadline = max(get_slot_deadline(document, attempt.slot), deadline)
     error = context.observed.start_error
     if context.now < deadline:
-        context.act(attempt)
+        context.add_action(attempt)
         if error is not None:
-            context.wait(attempt.slot, attempt.trigger, error)
+            context.set_waiting(attempt.slot, attempt.trigger, error)
             context.start_blocked = True
     elif error is not None:
         message = f"the run {attempt.name} could not be started: {error.message}"
-        _fail(context, attempt, error.reason, message)
+        _fail_without_retry(context, attempt, error.reason, message)
     else:
         message = f"the run {attempt.name} does not exist, and its slot has expired"
-        _fail(context, attempt, "RunLost", message)
+        _fail_without_retry(context, attempt, "RunLost", message)
 
 
-def _record_not_started(context: Round, attempt: Attempt, reason: str, why: str) -> None:
+def _record_not_started(context: ReconcileContext, attempt: Attempt, reason: str, detail: str) -> None:
     """Record the attempt as failed, which releases the lock. Its slot may be retried later."""
     result = Result(
         outcome=Outcome.FAILED,
         reason=reason,
-        message=f"the run {attempt.name} was not started: {why}",
+        message=f"the run {attempt.name} was not started: {detail}",
         exit_code=InternalError.exit_code,
         key=attempt.key,
         started=attempt.accepted,
@@ -103,38 +107,38 @@ def _record_not_started(context: Round, attempt: Attempt, reason: str, why: str)
         trigger=attempt.trigger,
     )
     run = Run(name=attempt.name, state=RunState.FINISHED, result=result)
-    record_failed_run(context, attempt, run, give_up_at(context.observed, attempt))
+    record_failed_run(context, attempt, run, retry_deadline(context.observed, attempt))
 
 
-def _blocked_since(observed: Observed, attempt: Attempt) -> tuple[str, str] | None:
+def _find_new_blocker(observed: Observed, attempt: Attempt) -> tuple[str, str] | None:
     """Return the reason and message if an already accepted attempt must no longer start."""
     document = observed.document
     lock = observed.lock
     if document is not None and document.spec.paused:
         return "Paused", "spec.paused is true"
-    if attempt.trigger is Trigger.SCHEDULED and schedule_stopped(observed):
+    if attempt.trigger is Trigger.SCHEDULED and is_schedule_stopped(observed):
         return "Suspended", "spec.backup.suspend is true"
     if lock is not None and lock.holder != LOCK_HOLDER:
         return "OperationLocked", f"{lock.holder} holds the operation lock for {lock.operation}"
     if observed.restore or observed.unfinished_restore_run:
         return "RestoreInProgress", "a restore is in progress"
-    if blocked := restore_hold(document) or operation_in_status(document):
+    if blocked := check_restore_hold(document) or check_operator_status(document):
         return blocked.reason, blocked.message
     return None
 
 
-def _fail(context: Round, attempt: Attempt, reason: str, message: str) -> None:
-    context.change(attempt=replace(attempt, settled=True))
+def _fail_without_retry(context: ReconcileContext, attempt: Attempt, reason: str, message: str) -> None:
+    context.update_status(attempt=replace(attempt, settled=True))
     failed_slot = PastSlot(attempt.slot, SlotState.FAILED)
-    record_failure(context, failed_slot, reason, message, slots=0 if attempt.counted else 1)
-    context.report("BackupFailed", f"{reason}: {message}", warning=True)
+    record_failure(context, failed_slot, reason, message, new_failures=0 if attempt.counted else 1)
+    context.add_event("BackupFailed", f"{reason}: {message}", warning=True)
 
 
-def _give_up_retry(context: Round) -> None:
+def _cancel_expired_retry(context: ReconcileContext) -> None:
     """Cancel a pending retry if its slot has expired or its schedule was stopped."""
     attempt = context.status.attempt
     if attempt is None or attempt.settled or attempt.retry_at is None or context.document is None:
         return
-    deadline = give_up_at(context.observed, attempt)
+    deadline = retry_deadline(context.observed, attempt)
     if deadline is None or context.now >= deadline:
-        context.change(attempt=replace(attempt, settled=True))
+        context.update_status(attempt=replace(attempt, settled=True))

@@ -13,32 +13,32 @@ from bao_backup.core.documents.slot_history import PastSlot, SlotState, with_slo
 from bao_backup.core.documents.status import Attempt, LatestSnapshot, RunWarnings, SuccessfulBackup
 from bao_backup.core.reconcile.backup.conditions import record_holds
 from bao_backup.core.reconcile.backup.observed import Run
-from bao_backup.core.reconcile.backup.round import Round
+from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.run.outcome import Result, RetentionOutcome
-from bao_backup.core.run.warnings import warnings_to_tell
-from bao_backup.core.schedule.credential_expiry import after_run
+from bao_backup.core.run.warnings import warnings_to_notify
+from bao_backup.core.schedule.credential_expiry import merge_expiries
 from bao_backup.core.schedule.duration import format_duration
-from bao_backup.core.targets.emptied import follow_holdings
-from bao_backup.core.text import count_in_words, duration_in_words, size_in_words
+from bao_backup.core.targets.emptied import update_known_holdings
+from bao_backup.core.text import format_count, format_size, humanize_duration
 
-FIRST_RETRY = timedelta(minutes=1)
-LONGEST_RETRY = timedelta(minutes=15)
+INITIAL_RETRY_DELAY = timedelta(minutes=1)
+MAX_RETRY_DELAY = timedelta(minutes=15)
 #: The time a slot gets to succeed on a retry before users are notified. The first retry is after a minute.
 RETRY_GRACE = timedelta(minutes=2)
 #: The OpenBao operator's limit for `latestSnapshot.size`.
-LARGEST_SNAPSHOT = 8 * 2**30
+MAX_LATEST_SNAPSHOT_BYTES = 8 * 2**30
 #: Limits on the number and length of the warnings that the status keeps for one run.
 MAX_WARNINGS = 5
 MAX_WARNING_LENGTH = 400
 
 
-def retry_delay(number: int) -> timedelta:
+def retry_delay(attempt_number: int) -> timedelta:
     """Return the capped exponential backoff after a failed attempt. Attempts are numbered from 1."""
-    factor: int = 2 ** min(number - 1, 10)
-    return min(FIRST_RETRY * factor, LONGEST_RETRY)
+    factor: int = 2 ** min(attempt_number - 1, 10)
+    return min(INITIAL_RETRY_DELAY * factor, MAX_RETRY_DELAY)
 
 
-def record_success(context: Round, attempt: Attempt, result: Result) -> None:
+def record_success(context: ReconcileContext, attempt: Attempt, result: Result) -> None:
     """Record a successful backup in the status, the conditions and the events."""
     duration = format_duration(result.finished - result.started)
     past_slot = PastSlot(
@@ -53,7 +53,7 @@ def record_success(context: Round, attempt: Attempt, result: Result) -> None:
         result,
         after_failure=target_changed or context.status.consecutive_failures > 0,
     )
-    context.change(
+    context.update_status(
         attempt=replace(attempt, settled=True),
         # A success resets the count of failures.
         deferred=replace(deferred, counted=False) if deferred else None,
@@ -64,9 +64,9 @@ def record_success(context: Round, attempt: Attempt, result: Result) -> None:
         last_attempt_time=result.started,
         consecutive_failures=0,
         history=with_slot(context.status.history, past_slot),
-        expiries=after_run(context.status.expiries, result.expiries, result.finished),
+        expiries=merge_expiries(context.status.expiries, result.expiries, result.finished),
         successful_backups=context.status.successful_backups + 1,
-        latest_snapshot=_latest_snapshot(result),
+        latest_snapshot=_build_latest_snapshot(result),
         last_successful_backup=SuccessfulBackup(
             time=result.finished,
             key=result.key,
@@ -83,10 +83,10 @@ def record_success(context: Round, attempt: Attempt, result: Result) -> None:
     if attempt.target:
         message += f" in the target {attempt.target}"
     context.set_condition("BackupReady", "True", "BackupSucceeded", message, since=result.finished)
-    size = size_in_words(result.size)
-    elapsed = duration_in_words(result.finished - result.started)
-    context.report("BackupCompleted", "; ".join((f"{result.key}, {size} in {elapsed}", *result.warnings)))
-    record_checks(context, result)
+    size = format_size(result.size)
+    elapsed = humanize_duration(result.finished - result.started)
+    context.add_event("BackupCompleted", "; ".join((f"{result.key}, {size} in {elapsed}", *result.warnings)))
+    record_check_times(context, result)
     record_warnings(context, "backup", result)
     if result.encryption_stopped:
         context.set_condition(
@@ -99,70 +99,72 @@ def record_success(context: Round, attempt: Attempt, result: Result) -> None:
         return
     if previous_backup is not None and previous_backup.target:
         previous_backup = context.observed.status.last_primary_backup
-    _record_move(context, result, previous_backup)
+    _record_location(context, result, previous_backup)
     _record_keys(context, result)
     _record_retention(context, result, previous_backup)
 
 
-def record_holdings(context: Round, target: str, result: Result, *, after_failure: bool) -> None:
+def record_holdings(context: ReconcileContext, target: str, result: Result, *, after_failure: bool) -> None:
     """Record which backups a backup or copy run found in its target, and warn if earlier ones are gone."""
     previous = context.status.holdings
     backup = context.document.spec.backup if context.document else None
     configured = [entry for entry in previous if backup is None or entry.target in {"", *backup.target_names}]
-    holdings = follow_holdings(
+    holdings = update_known_holdings(
         configured, target, result.holdings, result.finished, after_failure=after_failure
     )
-    context.change(holdings=holdings)
+    context.update_status(holdings=holdings)
     for entry in holdings:
         if entry.lost_at is not None and entry not in previous:
-            context.report("BackupsMissing", entry.describe_loss(), warning=True)
+            context.add_event("BackupsMissing", entry.describe_loss(), warning=True)
 
 
-def record_warnings(context: Round, work: str, result: Result | None) -> None:
+def record_warnings(context: ReconcileContext, work: str, result: Result | None) -> None:
     """Replace the stored warnings of this kind of `work` with those of `result`; None clears them.
 
     They are stored so that receivers can be notified of them.
     """
     entries = [entry for entry in context.status.run_warnings if entry.work != work]
-    if result is not None and (warnings := warnings_to_tell(result)):
+    if result is not None and (warnings := warnings_to_notify(result)):
         lines = tuple(warning[:MAX_WARNING_LENGTH] for warning in warnings[:MAX_WARNINGS])
         entries.append(RunWarnings(work=work, time=result.finished, warnings=lines))
-    context.change(run_warnings=tuple(entries))
+    context.update_status(run_warnings=tuple(entries))
 
 
-def record_checks(context: Round, result: Result) -> None:
+def record_check_times(context: ReconcileContext, result: Result) -> None:
     """Record the latest verification and drill times that a run reports, clamped to now."""
 
     def latest(*times: datetime | None) -> datetime | None:
         return max((min(time, context.now) for time in times if time), default=None)
 
-    context.change(
+    context.update_status(
         last_verified_time=latest(context.status.last_verified_time, result.last_verified),
         last_drill_time=latest(context.status.last_drill_time, result.last_drilled),
     )
 
 
-def _record_move(context: Round, result: Result, before: SuccessfulBackup | None) -> None:
+def _record_location(
+    context: ReconcileContext, result: Result, previous_backup: SuccessfulBackup | None
+) -> None:
     """Record the backup's location, and warn once if it differs from the previous backup's.
 
     Only the manager knows both locations.
     """
     old_location = context.status.last_backup_location
     old_count = context.status.stored_backups
-    context.change(last_backup_location=result.location, stored_backups=result.stored)
-    old_folder = before.key.rpartition("/")[0] if before else ""
+    context.update_status(last_backup_location=result.location, stored_backups=result.stored)
+    old_folder = previous_backup.key.rpartition("/")[0] if previous_backup else ""
     store_changed = bool(old_location and result.location) and old_location != result.location
     if old_folder and (store_changed or old_folder != result.key.rpartition("/")[0]):
-        backups = count_in_words(old_count, "backup") if old_count else "the backups"
+        backups = format_count(old_count, "backup") if old_count else "the backups"
         message = (
             f"the target was changed, so runs no longer prune or check {backups} in "
             f"{old_location or 'the former target'}/{old_folder}: you can still read them with --target; "
             "move them with bao-backup copy, or delete them with bao-backup prune --target"
         )
-        context.report("BackupsLeftBehind", message, warning=True)
+        context.add_event("BackupsLeftBehind", message, warning=True)
 
 
-def _latest_snapshot(result: Result) -> LatestSnapshot | None:
+def _build_latest_snapshot(result: Result) -> LatestSnapshot | None:
     """Build `latestSnapshot`, or return None if the result does not fit the OpenBao operator's schema.
 
     The API server would otherwise reject the whole status.
@@ -171,7 +173,7 @@ def _latest_snapshot(result: Result) -> LatestSnapshot | None:
         re.fullmatch("[0-9a-f]{64}", result.sha256)
         and 0 < len(result.cluster_id) <= 128
         and 0 < len(result.server_version) <= 64
-        and 0 < result.size <= LARGEST_SNAPSHOT
+        and 0 < result.size <= MAX_LATEST_SNAPSHOT_BYTES
     )
     if not fits_schema:
         return None
@@ -184,7 +186,7 @@ def _latest_snapshot(result: Result) -> LatestSnapshot | None:
 
 
 #: The status, reason and message template of `KeysProven` for each state of the keys.
-_KEYS = {
+_KEYS_CONDITIONS = {
     KeysState.COVERED: ("True", "KeysCovered", "the keys that opened {key} also open the newest backup"),
     KeysState.REKEYED: (
         "False",
@@ -199,49 +201,55 @@ _KEYS = {
 }
 
 
-def _record_keys(context: Round, result: Result) -> None:
+def _record_keys(context: ReconcileContext, result: Result) -> None:
     """Set the condition KeysProven, if a backup was opened with its keys."""
     if result.keys is None:
         return
-    status, reason, message = _KEYS[result.keys.state]
+    status, reason, message = _KEYS_CONDITIONS[result.keys.state]
     message = message.format(key=result.keys.key or "the last backup")
     context.set_condition("KeysProven", status, reason, message, since=result.finished)
 
 
-def _record_retention(context: Round, result: Result, before: SuccessfulBackup | None) -> None:
+def _record_retention(
+    context: ReconcileContext, result: Result, previous_backup: SuccessfulBackup | None
+) -> None:
     """Set `RetentionEnforced` from the run's retention outcome, if it has one."""
     retention = result.retention
     if retention is None:
         return
-    if before is not None and _is_alone(result, retention, before):
+    if previous_backup is not None and _are_earlier_backups_gone(result, retention, previous_backup):
         message = (
-            f"{before.key} and all other earlier backups are gone: unless the target was "
+            f"{previous_backup.key} and all other earlier backups are gone: unless the target was "
             "changed, something else is deleting them, such as a bucket lifecycle rule"
         )
         context.set_condition("RetentionEnforced", "False", "BackupsMissing", message, since=result.finished)
         if not any(entry.lost_at and not entry.target for entry in context.status.holdings):
-            context.report("BackupsMissing", message, warning=True)
+            context.add_event("BackupsMissing", message, warning=True)
         return
     if retention.failed_count == 0:
         message = f"{retention.kept} kept, {retention.dropped_count} dropped"
         context.set_condition("RetentionEnforced", "True", "RetentionApplied", message, since=result.finished)
         if retention.dropped_count:
-            context.report("RetentionApplied", message)
+            context.add_event("RetentionApplied", message)
         return
     # A truncated result may not name the backups that failed.
     message = ": ".join((f"{retention.failed_count} not dropped", *retention.failed[:1]))
     context.set_condition("RetentionEnforced", "False", "RetentionFailed", message, since=result.finished)
-    context.report("RetentionFailed", message, warning=True)
+    context.add_event("RetentionFailed", message, warning=True)
 
 
-def _is_alone(result: Result, retention: RetentionOutcome, before: SuccessfulBackup) -> bool:
+def _are_earlier_backups_gone(
+    result: Result, retention: RetentionOutcome, previous_backup: SuccessfulBackup
+) -> bool:
     """Return whether the run found only its own backup, although the previous one was in that folder."""
     counts = (retention.kept, retention.dropped_count, retention.failed_count)
-    same_folder = before.key.rpartition("/")[0] == result.key.rpartition("/")[0]
-    return counts == (1, 0, 0) and same_folder and before.key != result.key
+    same_folder = previous_backup.key.rpartition("/")[0] == result.key.rpartition("/")[0]
+    return counts == (1, 0, 0) and same_folder and previous_backup.key != result.key
 
 
-def record_failed_run(context: Round, attempt: Attempt, run: Run, give_up_at: datetime | None) -> None:
+def record_failed_run(
+    context: ReconcileContext, attempt: Attempt, run: Run, deadline: datetime | None
+) -> None:
     """Record a failed backup run, and schedule its retry.
 
     The slot is retried after a backoff, unless `deadline` is None or the retry would not be before it.
@@ -254,8 +262,8 @@ def record_failed_run(context: Round, attempt: Attempt, run: Run, give_up_at: da
     finished_at = result.finished if result else now
     # The executor's clock may have been ahead.
     retry_at = max(min(finished_at, now) + retry_delay(attempt.number), now)
-    will_retry = give_up_at is not None and retry_at < give_up_at
-    context.change(
+    will_retry = deadline is not None and retry_at < deadline
+    context.update_status(
         attempt=replace(
             attempt, counted=True, retry_at=retry_at if will_retry else None, settled=not will_retry
         ),
@@ -263,14 +271,20 @@ def record_failed_run(context: Round, attempt: Attempt, run: Run, give_up_at: da
     )
     failed_slot = PastSlot(attempt.slot, SlotState.FAILED)
     record_failure(
-        context, failed_slot, reason, message, slots=0 if attempt.counted else 1, since=finished_at
+        context, failed_slot, reason, message, new_failures=0 if attempt.counted else 1, since=finished_at
     )
     retry_note = f"; retrying at {retry_at:%H:%M:%S} UTC" if will_retry else ""
-    context.report("BackupFailed", f"{reason}: {message}{retry_note}", warning=True)
+    context.add_event("BackupFailed", f"{reason}: {message}{retry_note}", warning=True)
 
 
 def record_failure(
-    context: Round, past: PastSlot, reason: str, message: str, *, slots: int, since: datetime | None = None
+    context: ReconcileContext,
+    past_slot: PastSlot,
+    reason: str,
+    message: str,
+    *,
+    new_failures: int,
+    since: datetime | None = None,
 ) -> None:
     """Record a failure in the status.
 
@@ -283,9 +297,9 @@ def record_failure(
         since: the time of the failure; defaults to now.
     """
     failed_at = since or context.now
-    context.change(
-        consecutive_failures=context.status.consecutive_failures + slots,
-        history=with_slot(context.status.history, past),
+    context.update_status(
+        consecutive_failures=context.status.consecutive_failures + new_failures,
+        history=with_slot(context.status.history, past_slot),
         last_failure_reason=reason,
         last_failure_message=message,
         last_failure_time=failed_at,

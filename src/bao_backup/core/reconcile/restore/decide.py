@@ -15,13 +15,13 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import FINAL_PHASES, OpenBaoRestore, RestorePhase, RestoreStatus
-from bao_backup.core.documents.status import Condition, OperationLock, conditions_with
+from bao_backup.core.documents.status import Condition, OperationLock, merge_condition
 from bao_backup.core.reconcile.backup.conditions import cannot_start_event
 from bao_backup.core.reconcile.backup.observed import Blocked, DeleteRun, RecordEvent, Run, RunState
 from bao_backup.core.reconcile.backup.preflight import (
     describe_problems,
-    restore_holder,
-    restore_run_unfinished,
+    has_unfinished_restore_run,
+    restore_lock_holder,
 )
 from bao_backup.core.reconcile.restore.next_steps import action_events
 from bao_backup.core.reconcile.restore.observed import (
@@ -32,8 +32,13 @@ from bao_backup.core.reconcile.restore.observed import (
     RestoreDecision,
     StartRestore,
 )
-from bao_backup.core.reconcile.restore.preflight import LOCKED, restore_preflight
-from bao_backup.core.reconcile.restore.run_ended import end_of_run, fail, lost, restart_events
+from bao_backup.core.reconcile.restore.preflight import OPERATION_LOCKED, restore_preflight
+from bao_backup.core.reconcile.restore.run_ended import (
+    failed_status,
+    restart_events,
+    status_after_lost_run,
+    status_after_run,
+)
 from bao_backup.core.reconcile.restore.warnings import warning_events
 
 #: A waiting restore is reconciled again after this delay, unless something happens earlier.
@@ -41,27 +46,27 @@ REQUEUE_AFTER = timedelta(seconds=60)
 #: The shorter delay after an action, whose effect should be visible soon.
 REQUEUE_AFTER_ACTION = timedelta(seconds=1)
 #: A restore fails unless it starts within this time of its creation: its author may have forgotten it.
-LONGEST_WAIT = timedelta(days=1)
+MAX_START_DELAY = timedelta(days=1)
 
-OVERRIDE = "OperationLockOverride"
-COMPLETE = "RestoreComplete"
-CHANGED = "DocumentChanged"
+LOCK_OVERRIDE = "OperationLockOverride"
+RESTORE_COMPLETE = "RestoreComplete"
+DOCUMENT_CHANGED = "DocumentChanged"
 _CHANGED_MESSAGE = (
     "the document was changed after it was accepted, and nothing was done: a restore cannot be edited;"
     " create a new document"
 )
-EXPIRED = "WaitedTooLong"
+WAITED_TOO_LONG = "WaitedTooLong"
 _EXPIRED_MESSAGE = (
     "the restore could not start within a day of its creation, and nothing was done: it would overwrite"
     " what was written since then; create a new document if the restore is still wanted"
 )
-COPIED = "DocumentCopied"
+DOCUMENT_COPIED = "DocumentCopied"
 _COPIED_MESSAGE = (
     "the document comes from a backup of Kubernetes or from the other API group, without its status, so it"
     " may have been carried out long ago, and nothing was done; create a new document if the restore is"
     " wanted"
 )
-PRUNED = "FieldPruned"
+FIELD_PRUNED = "FieldPruned"
 _PRUNED_MESSAGE = (
     "the document was applied with spec.initialize, but the installed CRD lacks that field, and nothing was"
     " done: without it, the restore could overwrite a cluster that is in use; install this release's CRDs"
@@ -76,33 +81,33 @@ _SUSPENDED_MESSAGE = (
 def decide_restore(observed: ObservedRestore, now: datetime) -> RestoreDecision:
     """Decide what to write, what to do, and when to decide again."""
     if observed.status.phase in FINAL_PHASES:
-        return _finished(observed)
-    if _is_carried_out_by_another(observed):
+        return _clean_up(observed)
+    if _is_run_by_other_manager(observed):
         lock = observed.cluster.lock if observed.cluster else None
         return RestoreDecision(status=observed.status, lock=lock)
     run = observed.run
     released = observed.status.phase is RestorePhase.RUNNING
-    if released and (run is None or _is_another(observed.status, run)):
-        return _end(observed, *lost(observed, now))
+    if released and (run is None or _is_different_run(observed.status, run)):
+        return _finish(observed, *status_after_lost_run(observed, now))
     if run is not None and (released or not run.held):
-        return _follow(observed, run, now)
+        return _track_run(observed, run, now)
     if observed.document is None:
-        status, event = fail(observed, "InvalidDocument", describe_problems(observed.problems), now)
-        return _end(observed, status, event, *_discard_held(run))
-    return _validate(observed, observed.document, now)
+        status, event = failed_status(observed, "InvalidDocument", describe_problems(observed.problems), now)
+        return _finish(observed, status, event, *_discard_held(run))
+    return _validate_and_start(observed, observed.document, now)
 
 
-def _is_carried_out_by_another(observed: ObservedRestore) -> bool:
+def _is_run_by_other_manager(observed: ObservedRestore) -> bool:
     """Whether the restore's run or phase shows that another manager is executing it.
 
     Only the manager of a newer release writes the phase Unknown.
     """
-    has_foreign_run = observed.namesake is not None and not observed.namesake.ours
+    has_foreign_run = observed.conflicting_run is not None and not observed.conflicting_run.is_managed
     phase = observed.status.phase
     return phase is RestorePhase.UNKNOWN or (phase is RestorePhase.RUNNING and has_foreign_run)
 
 
-def _is_another(status: RestoreStatus, run: Run) -> bool:
+def _is_different_run(status: RestoreStatus, run: Run) -> bool:
     """Whether `run` has a different uid than the run that was released.
 
     A manager may have created it before it noticed that it lost the leadership.
@@ -113,12 +118,14 @@ def _is_another(status: RestoreStatus, run: Run) -> bool:
 # --- before the run ----------------------------------------------------------------------------
 
 
-def _validate(observed: ObservedRestore, document: OpenBaoRestore, now: datetime) -> RestoreDecision:
+def _validate_and_start(
+    observed: ObservedRestore, document: OpenBaoRestore, now: datetime
+) -> RestoreDecision:
     """Reject the restore, make it wait, or take the lock and create its suspended run."""
-    if rejection := _refusal(observed, now):
+    if rejection := _rejection_reason(observed, now):
         reason, message = rejection
-        status, event = fail(observed, reason, message, now)
-        return _end(observed, status, event, *_discard_held(observed.run))
+        status, event = failed_status(observed, reason, message, now)
+        return _finish(observed, status, event, *_discard_held(observed.run))
     status, events = _accept(observed, document, now)
     blocked = restore_preflight(observed, document)
     if blocked is not None:
@@ -126,34 +133,34 @@ def _validate(observed: ObservedRestore, document: OpenBaoRestore, now: datetime
     assert observed.cluster is not None  # noqa: S101 - preflight checks this
     lock = observed.cluster.lock
     actions: tuple[RestoreAction, ...] = ()
-    if lock is None or lock.holder != restore_holder(observed.name):
+    if lock is None or lock.holder != restore_lock_holder(observed.name):
         status, lock, actions = _take_lock(observed, status, lock, now)
     elif observed.run is not None:
         # The run is held, and the lock is ours.
-        decision = _follow(replace(observed, status=status), observed.run, now)
+        decision = _track_run(replace(observed, status=status), observed.run, now)
         return replace(decision, events=(*events, *decision.events))
     run_name = restore_run_name(observed.name)
     status = replace(status, reason="", message=f"the run {run_name} is being started")
-    status = _not_complete(observed, status, "RestoreStarting", now)
+    status = _mark_incomplete(observed, status, "RestoreStarting", now)
     return RestoreDecision(
         status=status,
         events=events,
         lock=lock,
         actions=(*actions, StartRestore(name=run_name)),
-        wake=now + REQUEUE_AFTER_ACTION,
+        requeue_at=now + REQUEUE_AFTER_ACTION,
     )
 
 
-def _refusal(observed: ObservedRestore, now: datetime) -> tuple[str, str] | None:
+def _rejection_reason(observed: ObservedRestore, now: datetime) -> tuple[str, str] | None:
     """Return (reason, message) if the restore may no longer do what its author intends, or else None."""
     if _was_changed(observed):
-        return CHANGED, _CHANGED_MESSAGE
+        return DOCUMENT_CHANGED, _CHANGED_MESSAGE
     if observed.copied and observed.status.phase is RestorePhase.PENDING:
-        return COPIED, _COPIED_MESSAGE
+        return DOCUMENT_COPIED, _COPIED_MESSAGE
     if observed.initialize_pruned:
-        return PRUNED, _PRUNED_MESSAGE
-    if now >= observed.created + LONGEST_WAIT:
-        return EXPIRED, f"{observed.status.message}; {_EXPIRED_MESSAGE}".removeprefix("; ")
+        return FIELD_PRUNED, _PRUNED_MESSAGE
+    if now >= observed.created + MAX_START_DELAY:
+        return WAITED_TOO_LONG, f"{observed.status.message}; {_EXPIRED_MESSAGE}".removeprefix("; ")
     return None
 
 
@@ -162,10 +169,10 @@ def _was_changed(observed: ObservedRestore) -> bool:
 
     A deletion gives the document a new generation, too, and is not a change.
     """
-    condition = observed.status.condition(COMPLETE)
+    condition = observed.status.condition(RESTORE_COMPLETE)
     accepted_generation = condition.observed_generation if condition is not None else 0
     validating = observed.status.phase is RestorePhase.VALIDATING
-    return validating and not observed.leaving and 0 < accepted_generation < observed.generation
+    return validating and not observed.is_deleting and 0 < accepted_generation < observed.generation
 
 
 def _accept(
@@ -184,7 +191,7 @@ def _accept(
         return status, events
     message = f"the document is valid; ignored fields: {', '.join(document.ignored)}"
     condition = _condition(observed, "DocumentValid", "True", "FieldIgnored", message, now)
-    status = replace(status, conditions=conditions_with(status.conditions, condition))
+    status = replace(status, conditions=merge_condition(status.conditions, condition))
     return status, (*events, RecordEvent(reason="FieldIgnored", message=message, warning=True))
 
 
@@ -198,49 +205,53 @@ def _wait(
     """Wait for the blocker. Releases the lock and discards a held run, so that the blocker can proceed."""
     already_reported = observed.status.reason == blocked.reason
     status = replace(status, reason=blocked.reason, message=f"waiting: {blocked.message}")
-    status = _not_complete(observed, status, blocked.reason, now)
-    if blocked.reason == LOCKED and not already_reported:
+    status = _mark_incomplete(observed, status, blocked.reason, now)
+    if blocked.reason == OPERATION_LOCKED and not already_reported:
         events += (RecordEvent(reason="OperationLockBlocked", message=blocked.message, warning=True),)
-    conflict = observed.namesake
+    conflict = observed.conflicting_run
     actions = _discard_held(observed.run)
-    if conflict is not None and conflict.ours and (conflict.held or conflict.state is RunState.FINISHED):
+    if (
+        conflict is not None
+        and conflict.is_managed
+        and (conflict.held or conflict.state is RunState.FINISHED)
+    ):
         actions += (DiscardRun(name=conflict.name),)
     wake = now + (REQUEUE_AFTER_ACTION if actions else REQUEUE_AFTER)
     return RestoreDecision(
-        status=status, events=events, lock=_released_lock(observed), actions=actions, wake=wake
+        status=status, events=events, lock=_lock_after_release(observed), actions=actions, requeue_at=wake
     )
 
 
 def _take_lock(
-    observed: ObservedRestore, status: RestoreStatus, before: OperationLock | None, now: datetime
+    observed: ObservedRestore, status: RestoreStatus, previous: OperationLock | None, now: datetime
 ) -> tuple[RestoreStatus, OperationLock, tuple[RestoreAction, ...]]:
     """Take the operation lock. If it has a holder (`overrideOperationLock`), report the override."""
-    lock = _our_lock(observed, now)
-    if before is None:
+    lock = _new_lock(observed, now)
+    if previous is None:
         # The other holder released the lock before it was overridden.
-        kept = tuple(condition for condition in status.conditions if condition.type != OVERRIDE)
+        kept = tuple(condition for condition in status.conditions if condition.type != LOCK_OVERRIDE)
         return replace(status, conditions=kept), lock, ()
-    message = f"the operation lock of {before.holder} for {before.operation} was taken by force"
-    condition = _condition(observed, OVERRIDE, "True", "OperationLockOverridden", message, now)
-    status = replace(status, conditions=conditions_with(status.conditions, condition))
-    return status, lock, (RecordEvent(reason=OVERRIDE, message=message, warning=True),)
+    message = f"the operation lock of {previous.holder} for {previous.operation} was taken by force"
+    condition = _condition(observed, LOCK_OVERRIDE, "True", "OperationLockOverridden", message, now)
+    status = replace(status, conditions=merge_condition(status.conditions, condition))
+    return status, lock, (RecordEvent(reason=LOCK_OVERRIDE, message=message, warning=True),)
 
 
 # --- the run -----------------------------------------------------------------------------------
 
 
-def _follow(observed: ObservedRestore, run: Run, now: datetime) -> RestoreDecision:
+def _track_run(observed: ObservedRestore, run: Run, now: datetime) -> RestoreDecision:
     """Update the status from an existing run: release it if held, or end the restore if it has finished."""
     if run.state is RunState.FINISHED:
-        return _end(observed, *end_of_run(observed, run, now), DeleteRun(name=run.name))
+        return _finish(observed, *status_after_run(observed, run, now), DeleteRun(name=run.name))
     lock = observed.cluster.lock if observed.cluster else None
     if observed.cluster is not None and lock is None:
-        lock = _our_lock(observed, now)  # somebody removed the lock
+        lock = _new_lock(observed, now)  # somebody removed the lock
     actions: tuple[RestoreAction, ...] = ()
     wake = None
     reason = ""
     message = f"the run {run.name} is under way"
-    if run.held and lock is not None and lock.holder == restore_holder(observed.name):
+    if run.held and lock is not None and lock.holder == restore_lock_holder(observed.name):
         actions = (ReleaseRun(name=run.name, uid=run.uid),)
         wake = now + REQUEUE_AFTER_ACTION
     elif run.held:
@@ -265,29 +276,29 @@ def _follow(observed: ObservedRestore, run: Run, now: datetime) -> RestoreDecisi
     if reason not in {"", observed.status.reason}:
         events += (cannot_start_event(Blocked(reason=reason, message=message)),)
     return RestoreDecision(
-        status=_not_complete(observed, status, "RestoreRunning", now),
+        status=_mark_incomplete(observed, status, "RestoreRunning", now),
         events=events,
         lock=lock,
         actions=actions,
-        wake=wake,
+        requeue_at=wake,
     )
 
 
-def _end(
+def _finish(
     observed: ObservedRestore, status: RestoreStatus, event: RecordEvent, *actions: RestoreAction
 ) -> RestoreDecision:
     """End the restore. Its status is written before the lock is released."""
     events = (event, *warning_events(status), *restart_events(status), *action_events(status))
-    return RestoreDecision(status=status, events=events, lock=_released_lock(observed), actions=actions)
+    return RestoreDecision(status=status, events=events, lock=_lock_after_release(observed), actions=actions)
 
 
-def _finished(observed: ObservedRestore) -> RestoreDecision:
+def _clean_up(observed: ObservedRestore) -> RestoreDecision:
     """Clean up after a restore that ended. It is never started again."""
     run = observed.run
     actions = _discard_held(run)
     if run is not None and run.state is RunState.FINISHED:
         actions = (DeleteRun(name=run.name),)
-    return RestoreDecision(status=observed.status, lock=_released_lock(observed), actions=actions)
+    return RestoreDecision(status=observed.status, lock=_lock_after_release(observed), actions=actions)
 
 
 def _discard_held(run: Run | None) -> tuple[RestoreAction, ...]:
@@ -298,17 +309,17 @@ def _discard_held(run: Run | None) -> tuple[RestoreAction, ...]:
 # --- the lock and the conditions ----------------------------------------------------------------
 
 
-def _our_lock(observed: ObservedRestore, now: datetime) -> OperationLock:
+def _new_lock(observed: ObservedRestore, now: datetime) -> OperationLock:
     return OperationLock(
         operation="Restore",
-        holder=restore_holder(observed.name),
+        holder=restore_lock_holder(observed.name),
         message=restore_run_name(observed.name),
         acquired_at=now,
         renewed_at=now,
     )
 
 
-def _released_lock(observed: ObservedRestore) -> OperationLock | None:
+def _lock_after_release(observed: ObservedRestore) -> OperationLock | None:
     """Return the cluster's lock after this restore lets go of it.
 
     Another holder's lock is kept. So is our own while a run of this name is unfinished: its end releases it.
@@ -316,24 +327,24 @@ def _released_lock(observed: ObservedRestore) -> OperationLock | None:
     cluster = observed.cluster
     if cluster is None:
         return None
-    if cluster.lock is None or cluster.lock.holder != restore_holder(observed.name):
+    if cluster.lock is None or cluster.lock.holder != restore_lock_holder(observed.name):
         return cluster.lock
-    return cluster.lock if restore_run_unfinished(cluster, observed.name) else None
+    return cluster.lock if has_unfinished_restore_run(cluster, observed.name) else None
 
 
-def _not_complete(
+def _mark_incomplete(
     observed: ObservedRestore, status: RestoreStatus, reason: str, now: datetime
 ) -> RestoreStatus:
-    condition = _condition(observed, COMPLETE, "False", reason, status.message, now)
-    return replace(status, conditions=conditions_with(status.conditions, condition))
+    condition = _condition(observed, RESTORE_COMPLETE, "False", reason, status.message, now)
+    return replace(status, conditions=merge_condition(status.conditions, condition))
 
 
 def _condition(
-    observed: ObservedRestore, type_: str, holds: str, reason: str, message: str, now: datetime
+    observed: ObservedRestore, type_: str, status: str, reason: str, message: str, now: datetime
 ) -> Condition:
     return Condition(
         type=type_,
-        status=holds,
+        status=status,
         reason=reason,
         message=message,
         last_transition_time=now,

@@ -24,52 +24,54 @@ from bao_backup.core.reconcile.restore.observed import ObservedRestore
 from bao_backup.core.restore.node_commands import (
     Pod,
     find_pod,
-    namespace_in,
-    restart_unsealed_pods,
-    unseal_pod,
-    with_commands,
+    find_service_namespace,
+    format_step_with_commands,
+    restart_unsealed_pods_command,
+    unseal_pod_commands,
 )
-from bao_backup.core.restore.outcome import FIND_OUT
+from bao_backup.core.restore.outcome import FIND_OUT_COMMAND
 from bao_backup.core.run.outcome import Result
 
 #: The condition with the next step. It is never cleared, since no manager queries the servers.
 ACTION_REQUIRED = "ActionRequired"
 #: The reasons of that condition, and of its event.
-UNSEAL = "UnsealRequired"
-RESTART = "RestartRequired"
+UNSEAL_REASON = "UnsealRequired"
+RESTART_REASON = "RestartRequired"
 #: Precedes the next step in the message. `restore --kubernetes` prints the whole condition in its place.
-NEXT = "; next: "
+NEXT_STEP_PREFIX = "; next: "
 
-_START_OVER = "delete the servers' PersistentVolumeClaims and pods, and create another OpenBaoRestore"
+_START_OVER_HINT = "delete the servers' PersistentVolumeClaims and pods, and create another OpenBaoRestore"
 #: Does not suggest `restore --find-out`, for which new servers have no login yet.
-INITIALIZE_UNKNOWN = (
+INIT_UNKNOWN_MESSAGE = (
     "it is unknown whether a server was initialised, and whether it has the backup: if bao status says"
     " Initialized false in every pod, create another OpenBaoRestore; an initialised server has the backup if"
     " the unseal keys or a login from the time of the backup work on it;"
-    f" otherwise {_START_OVER}"
+    f" otherwise {_START_OVER_HINT}"
 )
 
 #: What `restore --find-out` needs: it runs at a terminal, and cannot use the Job's Secrets.
 FIND_OUT_NEEDS = "a shell with BAO_ADDR, a token and access to the target"
 #: Precedes the command, which ends the message. `restore --kubernetes` prints it on a line of its own.
-TO_FIND_OUT = f"; to find out, run in {FIND_OUT_NEEDS}: "
+FIND_OUT_PREFIX = f"; to find out, run in {FIND_OUT_NEEDS}: "
 
 #: The start of the instructions for a document. `restore --kubernetes` prints a command in their place.
-TO_GO_BACK = ": to go back, "
-BY_FILE = "download it, and restore the file at a terminal: no trusted key signed it, so a Job refuses it"
+UNDO_INSTRUCTIONS_PREFIX = ": to go back, "
+UNDO_FROM_FILE_HINT = (
+    "download it, and restore the file at a terminal: no trusted key signed it, so a Job refuses it"
+)
 
 
-def initializes(observed: ObservedRestore) -> bool:
+def is_init_restore(observed: ObservedRestore) -> bool:
     """Whether the restore has `spec.initialize`."""
     return observed.document is not None and observed.document.spec.initialize
 
 
-def advice_after_failure(observed: ObservedRestore, result: Result) -> str:
+def init_failure_hint(observed: ObservedRestore, result: Result) -> str:
     """Return a Kubernetes-specific hint for a failed restore with `spec.initialize`, or ""."""
-    if not initializes(observed):
+    if not is_init_restore(observed):
         return ""
     if result.reason == InitIncompleteError.reason:
-        return f"on Kubernetes, {_START_OVER}"
+        return f"on Kubernetes, {_START_OVER_HINT}"
     if result.reason == AlreadyInitializedError.reason:
         return (
             "if an earlier restore, or an earlier start of this Job's pod, has initialised it, try the unseal"
@@ -99,7 +101,7 @@ def action_condition(observed: ObservedRestore, result: Result) -> Condition | N
     return Condition(
         type=ACTION_REQUIRED,
         status="True",
-        reason=UNSEAL if result.awaiting_keys else RESTART,
+        reason=UNSEAL_REASON if result.awaiting_keys else RESTART_REASON,
         message=steps,
         last_transition_time=result.finished,
         observed_generation=observed.generation,
@@ -124,7 +126,7 @@ def _restored_pod(observed: ObservedRestore, result: Result) -> Pod | None:
     node = result.restored_node
     if node is None:
         return None
-    namespace = namespace_in(node.address) or observed.namespace
+    namespace = find_service_namespace(node.address) or observed.namespace
     return find_pod(node.raft_address or node.address, node_id=node.name, namespace=namespace)
 
 
@@ -134,7 +136,7 @@ def _unseal_steps(pod: Pod, product: str) -> str:
         "then unseal each other pod with the same keys, once it has joined by retry_join and its status says"
         " Initialized true"
     )
-    return f"{with_commands(first, unseal_pod(pod, product))}\n{others}"
+    return f"{format_step_with_commands(first, unseal_pod_commands(pod, product))}\n{others}"
 
 
 def _restart_steps(pod: Pod, product: str) -> str:
@@ -146,7 +148,7 @@ def _restart_steps(pod: Pod, product: str) -> str:
         "leave the sealed pods running: they unseal themselves within a minute of that restart; one that was"
         " restarted while it was sealed needs an empty volume"
     )
-    return f"{with_commands(step, [restart_unsealed_pods(pod, product)])}\n{others}"
+    return f"{format_step_with_commands(step, [restart_unsealed_pods_command(pod, product)])}\n{others}"
 
 
 def find_out_command(observed: ObservedRestore) -> str:
@@ -172,7 +174,7 @@ def find_out_command(observed: ObservedRestore) -> str:
         keys.append(status.safety_backup_key)
     if document.spec.identity_secret or any(map(is_encrypted, keys)):
         options += ["--identity", "FILE"]
-    return f"{FIND_OUT} {shlex.join([*_place(observed, target), *options])}"
+    return f"{FIND_OUT_COMMAND} {shlex.join([*_target_options(observed, target), *options])}"
 
 
 def list_safety_backups_command(observed: ObservedRestore) -> str:
@@ -180,11 +182,11 @@ def list_safety_backups_command(observed: ObservedRestore) -> str:
     document = observed.document
     cluster = observed.cluster_document
     target = safety_target(document, cluster) if document and cluster else None
-    options = _place(observed, target) if target else []
+    options = _target_options(observed, target) if target else []
     return shlex.join(["bao-backup", "list", "--class", "pre-restore", *options])
 
 
-def _place(observed: ObservedRestore, target: Target) -> list[str]:
+def _target_options(observed: ObservedRestore, target: Target) -> list[str]:
     cluster = observed.document.spec.cluster if observed.document else ""
     return ["--target", format_target_url(target), "--cluster", f"{observed.namespace}/{cluster}"]
 
@@ -201,7 +203,7 @@ def safety_target_name(observed: ObservedRestore, reported: str = "") -> str:
     return "" if _uses_source_target(observed) else PRIMARY
 
 
-def describe_way_back(observed: ObservedRestore) -> str:
+def describe_undo(observed: ObservedRestore) -> str:
     """Say where the safety backup is, and how to restore it.
 
     The suggested document changes only the source, and keeps the login, force and identity.
@@ -209,9 +211,9 @@ def describe_way_back(observed: ObservedRestore) -> str:
     spec = observed.document.spec if observed.document else None
     key = observed.status.safety_backup_key
     target = observed.status.safety_backup_target
-    prefix = f"the old data is at {key}{_in_target(target)}{TO_GO_BACK}"
-    if observed.cluster_document is not None and refuses_safety_backup(observed.cluster_document):
-        return prefix + BY_FILE
+    prefix = f"the old data is at {key}{_target_suffix(target)}{UNDO_INSTRUCTIONS_PREFIX}"
+    if observed.cluster_document is not None and distrusts_safety_backup(observed.cluster_document):
+        return prefix + UNDO_FROM_FILE_HINT
     source = f"key: {key}"
     if target not in {"", PRIMARY} or (spec and spec.source.target_name):
         source += f", targetName: {target}"
@@ -223,19 +225,19 @@ def describe_way_back(observed: ObservedRestore) -> str:
     return f"{prefix}create this OpenBaoRestore under another name, with {changes}"
 
 
-def refuses_safety_backup(cluster: OpenBaoCluster) -> bool:
+def distrusts_safety_backup(cluster: OpenBaoCluster) -> bool:
     """Whether the cluster restores only signed backups, but has no key to sign its safety backups."""
     backup = cluster.spec.backup
     return backup is not None and bool(backup.trusted_keys) and backup.signing is None
 
 
-def describe_search(observed: ObservedRestore) -> str:
+def describe_safety_backup_search(observed: ObservedRestore) -> str:
     """Say how to find the safety backup of a run that did not report its key."""
-    in_target = _in_target(safety_target_name(observed))
+    in_target = _target_suffix(safety_target_name(observed))
     return f"{list_safety_backups_command(observed)} shows the safety backup{in_target}, if there is one"
 
 
-def _in_target(name: str) -> str:
+def _target_suffix(name: str) -> str:
     return "" if name in {"", PRIMARY} else f" in the target {name}"
 
 

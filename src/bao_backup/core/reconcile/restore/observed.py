@@ -26,7 +26,7 @@ class ObservedRestore(Value, frozen=True, kw_only=True):
     #: When the document was created. Older restores come first.
     created: datetime
     #: Whether it is being deleted, but still exists because of a finalizer.
-    leaving: bool = False
+    is_deleting: bool = False
     #: Whether it comes from a backup of Kubernetes, which has no status: it may have ended long ago.
     copied: bool = False
     #: Whether it was applied with `spec.initialize`, and the API server dropped that field.
@@ -40,7 +40,7 @@ class ObservedRestore(Value, frozen=True, kw_only=True):
     #: The run that was started for this document (by uid), until it is deleted.
     run: Run | None = None
     #: Another run with the same name, which belongs to an earlier document or another manager.
-    namesake: Run | None = None
+    conflicting_run: Run | None = None
 
 
 class RestoreVersions(NamedTuple):

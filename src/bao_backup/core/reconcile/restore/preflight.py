@@ -6,39 +6,39 @@ from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState
 from bao_backup.core.reconcile.backup.preflight import (
+    check_operator_status,
+    check_restore_hold,
     describe_problems,
-    operation_in_status,
-    restore_hold,
-    restore_holder,
-    restore_holding,
+    restore_lock_holder,
+    restore_name_from_lock,
 )
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
 
 #: The reason of a restore that waits for another holder of the operation lock.
-LOCKED = "OperationLocked"
+OPERATION_LOCKED = "OperationLocked"
 
 
 def restore_preflight(observed: ObservedRestore, document: OpenBaoRestore) -> Blocked | None:
     """Return the first reason why the restore must wait, or None if it may start."""
     cluster = observed.cluster
-    if observed.leaving:
+    if observed.is_deleting:
         return Blocked(reason="BeingDeleted", message="the document is being deleted")
     if cluster is None:
         return Blocked(
             reason="ClusterMissing", message=f"there is no OpenBaoCluster {document.spec.cluster} here"
         )
     return (
-        _cluster_usable(observed, cluster)
-        or restore_hold(observed.cluster_document)
-        or _name_free(observed)
-        or _first_in_line(observed, cluster)
-        or _no_backup(cluster)
-        or (None if document.spec.override_operation_lock else _stable(observed))
-        or _lock_free(observed, document, cluster)
+        _check_cluster_usable(observed, cluster)
+        or check_restore_hold(observed.cluster_document)
+        or _check_run_name_free(observed)
+        or _check_first_in_queue(observed, cluster)
+        or _check_no_backup_running(cluster)
+        or (None if document.spec.override_operation_lock else _check_no_operation(observed))
+        or _check_lock_free(observed, document, cluster)
     )
 
 
-def _cluster_usable(observed: ObservedRestore, cluster: Observed) -> Blocked | None:
+def _check_cluster_usable(observed: ObservedRestore, cluster: Observed) -> Blocked | None:
     if observed.cluster_document is None:
         problems = describe_problems(observed.cluster_problems)
         message = (
@@ -52,11 +52,11 @@ def _cluster_usable(observed: ObservedRestore, cluster: Observed) -> Blocked | N
     return None
 
 
-def _name_free(observed: ObservedRestore) -> Blocked | None:
-    run = observed.namesake
+def _check_run_name_free(observed: ObservedRestore) -> Blocked | None:
+    run = observed.conflicting_run
     if run is None:
         return None
-    if not run.ours:
+    if not run.is_managed:
         message = f"another manager's run has the name {run.name}: remove it, or rename the restore"
         return Blocked(reason="AnotherManager", message=message)
     earlier_run = f"the run {run.name} of an earlier restore of this name"
@@ -65,7 +65,7 @@ def _name_free(observed: ObservedRestore) -> Blocked | None:
     return Blocked(reason="NameTaken", message=f"{earlier_run} must be removed first")
 
 
-def _first_in_line(observed: ObservedRestore, cluster: Observed) -> Blocked | None:
+def _check_first_in_queue(observed: ObservedRestore, cluster: Observed) -> Blocked | None:
     """Block while an older restore, or another restore's run, is unfinished.
 
     Restores run one at a time, ordered by creation time and name. A run counts even if its document is gone.
@@ -83,7 +83,7 @@ def _first_in_line(observed: ObservedRestore, cluster: Observed) -> Blocked | No
     return None
 
 
-def _no_backup(cluster: Observed) -> Blocked | None:
+def _check_no_backup_running(cluster: Observed) -> Blocked | None:
     """Block while a backup runs, even with `overrideOperationLock`, which is only for stale locks."""
     attempt = cluster.status.attempt
     running = next((run.name for run in cluster.runs if run.state is RunState.UNFINISHED), "")
@@ -94,17 +94,22 @@ def _no_backup(cluster: Observed) -> Blocked | None:
     return Blocked(reason="BackupRunning", message=f"the backup {running} is not finished")
 
 
-def _stable(observed: ObservedRestore) -> Blocked | None:
-    return operation_in_status(observed.cluster_document, of=" of the cluster")
+def _check_no_operation(observed: ObservedRestore) -> Blocked | None:
+    return check_operator_status(observed.cluster_document, field_suffix=" of the cluster")
 
 
-def _lock_free(observed: ObservedRestore, document: OpenBaoRestore, cluster: Observed) -> Blocked | None:
+def _check_lock_free(
+    observed: ObservedRestore, document: OpenBaoRestore, cluster: Observed
+) -> Blocked | None:
     lock = cluster.lock
-    if lock is None or lock.holder == restore_holder(observed.name):
+    if lock is None or lock.holder == restore_lock_holder(observed.name):
         return None
-    held_by_live_restore = any(restore.name == restore_holding(lock) for restore in cluster.restores or ())
+    held_by_live_restore = any(
+        restore.name == restore_name_from_lock(lock) for restore in cluster.restores or ()
+    )
     if document.spec.override_operation_lock and not held_by_live_restore:
         return None
     return Blocked(
-        reason=LOCKED, message=f"{lock.holder} holds the cluster's operation lock for {lock.operation}"
+        reason=OPERATION_LOCKED,
+        message=f"{lock.holder} holds the cluster's operation lock for {lock.operation}",
     )

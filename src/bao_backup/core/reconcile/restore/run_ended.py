@@ -8,29 +8,29 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
-from bao_backup.core.documents.status import Condition, conditions_with
+from bao_backup.core.documents.status import Condition, merge_condition
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
 from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
 from bao_backup.core.reconcile.restore.next_steps import (
-    INITIALIZE_UNKNOWN,
-    NEXT,
-    TO_FIND_OUT,
+    FIND_OUT_PREFIX,
+    INIT_UNKNOWN_MESSAGE,
+    NEXT_STEP_PREFIX,
     action_condition,
-    advice_after_failure,
-    describe_search,
-    describe_way_back,
+    describe_safety_backup_search,
+    describe_undo,
     find_out_command,
-    initializes,
+    init_failure_hint,
+    is_init_restore,
     safety_target_name,
     summarize_action,
 )
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
-from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, warning_condition, warnings_of
-from bao_backup.core.restore.outcome import FIND_OUT
-from bao_backup.core.restore.rewording import as_fields
-from bao_backup.core.restore.standbys import restart_advice
+from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, status_warnings, warning_condition
+from bao_backup.core.restore.outcome import FIND_OUT_COMMAND
+from bao_backup.core.restore.rewording import options_to_fields
+from bao_backup.core.restore.standbys import format_restart_instructions
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.text import size_in_words
+from bao_backup.core.text import format_size
 
 #: The reason of a run that ended without a result.
 NO_RESULT = "NoResult"
@@ -40,20 +40,22 @@ RESTART_REQUIRED = "RestartRequired"
 STALE_STANDBYS = "StaleStandbys"
 #: Follows the message of a run that warned.
 SEE_WARNINGS = f"; read the warnings in the condition {RUN_WARNING}"
-_LONGEST_EVENT = 1000
-_NOT_KNOWN = f"it is unknown whether the server applied the snapshot: {RestoreUnknownError.default_hint}"
+_MAX_EVENT_LENGTH = 1000
+_UNKNOWN_OUTCOME_MESSAGE = (
+    f"it is unknown whether the server applied the snapshot: {RestoreUnknownError.default_hint}"
+)
 
 
-def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
+def status_after_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
     """Return the restore's final status and event, from its finished run. See also `restart_events`."""
     result = run.result
     if result is None:
-        message = f"the run {run.name} ended without a result; {_not_known(observed)}"
-        return fail(observed, NO_RESULT, _with_way_back(message, observed), now)
-    message = as_fields(result.message)  # the Job's image may be older
-    if _is_unknown(result.reason, result) and result.reason != RestoreUnknownError.reason:
-        message = f"{message}; {_not_known(observed)}"
-    if hint := advice_after_failure(observed, result):
+        message = f"the run {run.name} ended without a result; {_unknown_outcome_message(observed)}"
+        return failed_status(observed, NO_RESULT, _append_undo_hint(message, observed), now)
+    message = options_to_fields(result.message)  # the Job's image may be older
+    if _is_outcome_unknown(result.reason, result) and result.reason != RestoreUnknownError.reason:
+        message = f"{message}; {_unknown_outcome_message(observed)}"
+    if hint := init_failure_hint(observed, result):
         message = f"{message}; {hint}"
     status = replace(
         observed.status,
@@ -65,17 +67,17 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
         safety_backup_target=safety_target_name(observed, result.target) if result.safety_key else "",
     )
     if warning := warning_condition(observed, result):
-        status = replace(status, conditions=conditions_with(status.conditions, warning))
+        status = replace(status, conditions=merge_condition(status.conditions, warning))
         message += SEE_WARNINGS
     if action := action_condition(observed, result):
-        status = replace(status, conditions=conditions_with(status.conditions, action))
-        message += NEXT + summarize_action(action)
+        status = replace(status, conditions=merge_condition(status.conditions, action))
+        message += NEXT_STEP_PREFIX + summarize_action(action)
     observed = replace(observed, status=status)
-    if result.safety_key or _is_unknown(result.reason, result):
-        message = _with_way_back(message, observed)
+    if result.safety_key or _is_outcome_unknown(result.reason, result):
+        message = _append_undo_hint(message, observed)
     if not result.succeeded:
-        return fail(observed, result.reason, message, result.finished, result)
-    status = _ended(
+        return failed_status(observed, result.reason, message, result.finished, result)
+    status = _final_status(
         observed,
         RestorePhase.COMPLETED,
         result.reason,
@@ -88,12 +90,12 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
             type=RESTART_REQUIRED,
             status="True",
             reason=STALE_STANDBYS,
-            message=restart_advice(stale),
+            message=format_restart_instructions(stale),
             last_transition_time=result.finished,
             observed_generation=observed.generation,
         )
-        status = replace(status, conditions=conditions_with(status.conditions, restart))
-    text = f"{status.snapshot_key}, {size_in_words(status.snapshot_size)}: {message}"
+        status = replace(status, conditions=merge_condition(status.conditions, restart))
+    text = f"{status.snapshot_key}, {format_size(status.snapshot_size)}: {message}"
     return status, RecordEvent(reason="RestoreCompleted", message=text)
 
 
@@ -102,86 +104,86 @@ def restart_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
     restart = status.condition(RESTART_REQUIRED)
     if restart is None:
         return ()
-    return (RecordEvent(reason=STALE_STANDBYS, message=in_brief(restart), warning=True),)
+    return (RecordEvent(reason=STALE_STANDBYS, message=summarize_restart(restart), warning=True),)
 
 
-def in_brief(restart: Condition) -> str:
+def summarize_restart(restart: Condition) -> str:
     """Shorten the RestartRequired condition to one line for an event, leaving out its commands."""
     suffix = f"; the condition {RESTART_REQUIRED} of the OpenBaoRestore has the commands"
     first_line = restart.message.partition("\n")[0]
-    return first_line[: _LONGEST_EVENT - len(suffix)] + suffix
+    return first_line[: _MAX_EVENT_LENGTH - len(suffix)] + suffix
 
 
-def lost(observed: ObservedRestore, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
+def status_after_lost_run(observed: ObservedRestore, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
     """Return the final status and event of a restore whose run disappeared. It is never started again."""
     message = (
         f"the run {restore_run_name(observed.name)} disappeared before it reported a result;"
-        f" {_not_known(observed)}"
+        f" {_unknown_outcome_message(observed)}"
     )
-    return fail(observed, RestoreUnknownError.reason, _with_way_back(message, observed), now)
+    return failed_status(observed, RestoreUnknownError.reason, _append_undo_hint(message, observed), now)
 
 
-def _not_known(observed: ObservedRestore) -> str:
-    return INITIALIZE_UNKNOWN if initializes(observed) else _NOT_KNOWN
+def _unknown_outcome_message(observed: ObservedRestore) -> str:
+    return INIT_UNKNOWN_MESSAGE if is_init_restore(observed) else _UNKNOWN_OUTCOME_MESSAGE
 
 
-def _with_way_back(message: str, observed: ObservedRestore) -> str:
+def _append_undo_hint(message: str, observed: ObservedRestore) -> str:
     """Append how to undo the restore or, if its safety backup's key is unknown, how to find that."""
     if observed.status.safety_backup_key:
-        return f"{message}; {describe_way_back(observed)}"
+        return f"{message}; {describe_undo(observed)}"
     document = observed.document
     may_have_safety_backup = document is None or document.spec.takes_safety_backup
-    return f"{message}; {describe_search(observed)}" if may_have_safety_backup else message
+    return f"{message}; {describe_safety_backup_search(observed)}" if may_have_safety_backup else message
 
 
-def fail(
-    observed: ObservedRestore, reason: str, message: str, ended: datetime, result: Result | None = None
+def failed_status(
+    observed: ObservedRestore, reason: str, message: str, finished: datetime, result: Result | None = None
 ) -> tuple[RestoreStatus, RecordEvent]:
     """Return the final status and event of a restore that failed for `reason`."""
-    if _is_unknown(reason, result):
+    if _is_outcome_unknown(reason, result):
         complete = ("Unknown", RestoreUnknownError.reason)
     elif reason == RestoreSealedError.reason:
         complete = ("False", RestoreSealedError.reason)
     else:
         complete = ("False", "RestoreFailed")
-    status = _ended(observed, RestorePhase.FAILED, reason, message, ended, complete)
+    status = _final_status(observed, RestorePhase.FAILED, reason, message, finished, complete)
     return status, RecordEvent(reason="RestoreFailed", message=f"{reason}: {message}", warning=True)
 
 
-def _is_unknown(reason: str, result: Result | None) -> bool:
+def _is_outcome_unknown(reason: str, result: Result | None) -> bool:
     if reason in {NO_RESULT, RestoreUnknownError.reason}:
         return True
     return result is not None and result.exit_code == RestoreUnknownError.exit_code
 
 
-def _ended(
+def _final_status(
     observed: ObservedRestore,
     phase: RestorePhase,
     reason: str,
     message: str,
-    ended: datetime,
+    finished: datetime,
     complete: tuple[str, str],
 ) -> RestoreStatus:
     """Build the status of an ended restore, appending the full --find-out command if it is suggested.
 
     `complete` is the (status, reason) of the condition `RestoreComplete`.
     """
-    suggests_find_out = any(FIND_OUT in text for text in (message, *warnings_of(observed.status)))
+    suggests_find_out = any(FIND_OUT_COMMAND in text for text in (message, *status_warnings(observed.status)))
     if suggests_find_out and (command := find_out_command(observed)):
-        message += TO_FIND_OUT + command
+        message += FIND_OUT_PREFIX + command
     condition = Condition(
         type="RestoreComplete",
         status=complete[0],
         reason=complete[1],
         message=message,
-        last_transition_time=ended,
+        last_transition_time=finished,
         observed_generation=observed.generation,
     )
     return replace(
         observed.status,
         phase=phase,
-        completion_time=ended,
+        completion_time=finished,
         reason=reason,
         message=message,
-        conditions=conditions_with(observed.status.conditions, condition),
+        conditions=merge_condition(observed.status.conditions, condition),
     )

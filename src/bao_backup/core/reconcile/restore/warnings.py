@@ -12,22 +12,22 @@ from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.status import Condition, RunWarnings
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
-from bao_backup.core.restore.rewording import as_fields
-from bao_backup.core.run.outcome import NOT_CHECKED, Result
+from bao_backup.core.restore.rewording import options_to_fields
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, Result
 
 #: The type and the reason of the condition, and the reason of the events.
 RUN_WARNING = "RunWarning"
-_WORK = "restore of "
+_RESTORE_WORK_PREFIX = "restore of "
 #: Matches warnings that were truncated to fit the result into a termination message.
-_SHORTENED = re.compile(r"^and \d+ more$|…$")
+_TRUNCATED_PATTERN = re.compile(r"^and \d+ more$|…$")
 
 
 def warning_condition(observed: ObservedRestore, result: Result) -> Condition | None:
     """Build the RunWarning condition from the result's warnings, or return None if it has none."""
     if not result.warnings:
         return None
-    lines = [as_fields(warning) for warning in result.warnings]
-    if any(map(_SHORTENED.search, lines)):
+    lines = [options_to_fields(warning) for warning in result.warnings]
+    if any(map(_TRUNCATED_PATTERN.search, lines)):
         logs = f"kubectl -n {observed.namespace} logs job/{restore_run_name(observed.name)}"
         lines.append(f"the Job's log has all warnings in full: {logs}")
     return Condition(
@@ -40,7 +40,7 @@ def warning_condition(observed: ObservedRestore, result: Result) -> Condition | 
     )
 
 
-def warnings_of(status: RestoreStatus) -> list[str]:
+def status_warnings(status: RestoreStatus) -> list[str]:
     """Return the warnings in the status of a restore that has ended."""
     condition = status.condition(RUN_WARNING)
     return condition.message.splitlines() if condition else []
@@ -49,8 +49,8 @@ def warnings_of(status: RestoreStatus) -> list[str]:
 def warning_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
     """Return one event for each warning. They are recorded when the restore ends."""
     return tuple(
-        RecordEvent(reason=RUN_WARNING, message=warning, warning=not warning.startswith(NOT_CHECKED))
-        for warning in warnings_of(status)
+        RecordEvent(reason=RUN_WARNING, message=warning, warning=not warning.startswith(NOT_CHECKED_PREFIX))
+        for warning in status_warnings(status)
     )
 
 
@@ -59,11 +59,11 @@ def command_warnings(result: Result) -> RunWarnings:
 
     The entry's name contains the time, so that each restore's warnings count as new.
     """
-    warnings = (text for text in result.warnings if not text.startswith(NOT_CHECKED))
-    work = f"{_WORK}{result.finished:%Y-%m-%dT%H:%M:%SZ}"
+    warnings = (text for text in result.warnings if not text.startswith(NOT_CHECKED_PREFIX))
+    work = f"{_RESTORE_WORK_PREFIX}{result.finished:%Y-%m-%dT%H:%M:%SZ}"
     return RunWarnings(work=work, time=result.finished, warnings=tuple(warnings))
 
 
-def is_of_restore(work: str) -> bool:
+def is_restore_work(work: str) -> bool:
     """Whether this entry of `runWarnings` comes from `command_warnings`."""
-    return work.startswith(_WORK)
+    return work.startswith(_RESTORE_WORK_PREFIX)

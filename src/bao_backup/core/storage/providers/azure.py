@@ -13,8 +13,8 @@ AZURE = ProviderFacts(
         "insecureSkipVerify": "insecureSkipVerify",
         "allowInsecure": "allowInsecure",
     },
-    own_fields=("azure",),
-    place=("endpoint", "azure.storageAccount", "bucket"),
+    exclusive_fields=("azure",),
+    location_fields=("endpoint", "azure.storageAccount", "bucket"),
     archive_classes=frozenset({"Archive", "archive"}),
     credentials={
         "accountKey": ("accountKey", "AZURE_STORAGE_KEY"),
@@ -24,7 +24,7 @@ AZURE = ProviderFacts(
         "tenantId": ("tenantId", "AZURE_TENANT_ID"),
         "clientSecret": ("clientSecret", "AZURE_CLIENT_SECRET"),
     },
-    personal_keys=("accountKey",),
+    prompted_credentials=("accountKey",),
     variables=("AZURE_*", "IDENTITY_*"),
     metadata_services=(("169.254.169.254", 80),),
     login_method="azure",
@@ -32,5 +32,5 @@ AZURE = ProviderFacts(
     # Azure drops the blocks of an unfinished upload after a week. It turns a backslash into a slash, and
     # drops dots at the end of a folder's name or a blob's (Azure Storage documentation, "Naming and
     # referencing containers, blobs, and metadata").
-    traits=StoreTraits(parts=True, sweeps=False, aborts=False, refuses=r"\\|\.(?:/|$)"),
+    traits=StoreTraits(parts=True, sweeps=False, aborts=False, altered_key_pattern=r"\\|\.(?:/|$)"),
 )

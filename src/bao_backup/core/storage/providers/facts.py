@@ -19,7 +19,7 @@ class StoreTraits(NamedTuple):
     #: removes it.
     aborts: bool = True
     #: Keys that match this regular expression are rejected, because the store would alter them.
-    refuses: str = ""
+    altered_key_pattern: str = ""
 
 
 class ProviderFacts(NamedTuple):
@@ -31,17 +31,17 @@ class ProviderFacts(NamedTuple):
     #: Option of a target's URL -> the field of `spec.backup.target` that it sets.
     url_options: Mapping[str, str]
     #: Fields of a target that no other provider has.
-    own_fields: tuple[str, ...]
+    exclusive_fields: tuple[str, ...]
     #: Fields of a target that determine where its backups are.
-    place: tuple[str, ...] = ("endpoint", "bucket")
+    location_fields: tuple[str, ...] = ("endpoint", "bucket")
     #: Fields of a target that the provider does not support, with the reason.
-    lacks: Mapping[str, str] = {}
+    unsupported_fields: Mapping[str, str] = {}
     #: Storage classes whose objects must be thawed before they can be read.
     archive_classes: frozenset[str] = frozenset()
     #: Name of a credential -> its spellings, in a Secret and in the environment.
     credentials: Mapping[str, tuple[str, ...]] = {}
     #: The static credentials that `init` prompts for.
-    personal_keys: tuple[str, ...] = ()
+    prompted_credentials: tuple[str, ...] = ()
     #: Patterns of the variables that configure the cloud's identities. Documents may set them for runs.
     variables: tuple[str, ...] = ()
     #: The addresses and ports of the cloud's metadata services, from its documentation.

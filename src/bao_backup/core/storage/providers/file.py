@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from bao_backup.core.storage.providers.facts import ProviderFacts
 
-_NONE = "folders do not support this option"
+_UNSUPPORTED_REASON = "folders do not support this option"
 
 FOLDER = ProviderFacts(
     scheme="file",
     url="file:///FOLDER",
     url_options={"pathPrefix": "pathPrefix", "requireMount": "requireMount"},
-    own_fields=("path", "requireMount"),
-    place=("path",),
-    lacks={
-        "storageClass": _NONE,
-        "tags": _NONE,
-        "metadata": _NONE,
+    exclusive_fields=("path", "requireMount"),
+    location_fields=("path",),
+    unsupported_fields={
+        "storageClass": _UNSUPPORTED_REASON,
+        "tags": _UNSUPPORTED_REASON,
+        "metadata": _UNSUPPORTED_REASON,
         "objectLock": "files cannot be locked; use snapshots of the volume",
         "proxy": "folders are not accessed over the network",
     },

@@ -12,8 +12,8 @@ GCS = ProviderFacts(
         "insecureSkipVerify": "insecureSkipVerify",
         "allowInsecure": "allowInsecure",
     },
-    own_fields=("gcs",),
-    lacks={"tags": "Google Cloud Storage has no object tags; use metadata"},
+    exclusive_fields=("gcs",),
+    unsupported_fields={"tags": "Google Cloud Storage has no object tags; use metadata"},
     credentials={"credentials.json": ("credentials.json",)},
     variables=("GOOGLE_*", "GCE_METADATA_HOST"),
     # The metadata server of Compute Engine, and that of GKE's nodes.

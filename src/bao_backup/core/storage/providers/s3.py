@@ -19,7 +19,7 @@ S3 = ProviderFacts(
         "insecureSkipVerify": "insecureSkipVerify",
         "allowInsecure": "allowInsecure",
     },
-    own_fields=("roleArn", "s3"),
+    exclusive_fields=("roleArn", "s3"),
     archive_classes=frozenset({"GLACIER", "DEEP_ARCHIVE"}),
     credentials={
         "accessKeyId": ("accessKeyId", "AWS_ACCESS_KEY_ID", "ACCESS_KEY_ID", "rootUser"),
@@ -28,7 +28,7 @@ S3 = ProviderFacts(
         "roleTokenFile": ("AWS_WEB_IDENTITY_TOKEN_FILE",),
         "region": ("region", "AWS_REGION", "AWS_DEFAULT_REGION"),
     },
-    personal_keys=("accessKeyId", "secretAccessKey"),
+    prompted_credentials=("accessKeyId", "secretAccessKey"),
     variables=("AWS_*",),
     # The instance metadata service and the EKS Pod Identity agent, over IPv4 and IPv6.
     metadata_services=(

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bao_backup.adapters.openbao.secrets.kind import Kind
+from bao_backup.adapters.openbao.secrets.kind import EngineKind
 from bao_backup.adapters.openbao.secrets.kinds.database import DATABASE
 from bao_backup.adapters.openbao.secrets.kinds.pki import PKI
 from bao_backup.adapters.openbao.secrets.kinds.ssh import SSH
 from bao_backup.adapters.openbao.secrets.kinds.transit import TRANSIT
 
 #: By the type of the engine.
-KINDS: Mapping[str, Kind] = {
+KINDS: Mapping[str, EngineKind] = {
     "database": DATABASE,
     "pki": PKI,
     "ssh": SSH,

@@ -14,49 +14,65 @@ from urllib.parse import unquote
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import Fields, Kind, Part, StoredEngine, unknown_form
+from bao_backup.adapters.openbao.secrets.kind import (
+    EngineKind,
+    EnginePart,
+    ObjectPart,
+    StoredEngine,
+)
 from bao_backup.adapters.openbao.secrets.policies import PASSWORD_POLICIES
 from bao_backup.adapters.openbao.secrets.session import Session
-from bao_backup.adapters.openbao.secrets.write_errors import Reason
-from bao_backup.core.secrets.fields import UnknownFieldsError, decode_record, is_set
+from bao_backup.adapters.openbao.secrets.write_errors import KnownError
+from bao_backup.core.secrets.fields import UnknownFieldsError, decode_record, is_set, unknown_format_item
 from bao_backup.core.secrets.item import Item, Stage
-from bao_backup.core.secrets.kv import read_data
-from bao_backup.core.secrets.plan import Found, Presence
+from bao_backup.core.secrets.kv import parse_json_object
+from bao_backup.core.secrets.plan import Comparison, Presence
 
 _CONNECTIONS = "config/"
-_SECOND = 10**9
+_NANOSECONDS_PER_SECOND = 10**9
 _CREDENTIAL_TYPES = {0: "password", 1: "rsa_private_key", 2: "client_certificate"}
 _URL = "connection_url"
 _DETAILS = "connection_details"
 _POLICY = "password_policy"
 #: The connection detail that a plugin adds on its own.
-_DERIVED = "supported_credential_types"
+_DERIVED_DETAIL = "supported_credential_types"
 _ENTERPRISE_FLAGS = ("skip_static_role_import_rotation", "disable_automated_rotation")
-_STALE = "the database is down, or the password was rotated after the backup"
-_ROTATION = "error setting credentials"
-_REASONS = (
-    Reason(
+_LOGIN_FAILURE_CAUSES = "the database is down, or the password was rotated after the backup"
+_ROTATION_ERROR = "error setting credentials"
+_KNOWN_ERRORS = (
+    KnownError(
         "error verifying connection",
-        f"the server cannot log in to the database with these credentials: {_STALE}; try a newer backup",
+        "the server cannot log in to the database with these credentials: "
+        f"{_LOGIN_FAILURE_CAUSES}; try a newer backup",
     ),
-    Reason("is not an allowed role", "the role is not in the allowed_roles of its connection; add it there"),
-    Reason(
+    KnownError(
+        "is not an allowed role", "the role is not in the allowed_roles of its connection; add it there"
+    ),
+    KnownError(
         "failed to find entry for connection",
         "its connection is missing on the server; restore the connection first",
     ),
-    Reason("no password policy found", "its password policy is missing on the server"),
-    Reason("failed to generate password", "the server cannot generate a password with its password policy"),
-    Reason("unsupported credential_type", "the connection's plugin does not support its credential_type"),
-    Reason("names must be unique", "a role and a static role cannot share a name; use --into"),
-    Reason(
+    KnownError("no password policy found", "its password policy is missing on the server"),
+    KnownError(
+        "failed to generate password", "the server cannot generate a password with its password policy"
+    ),
+    KnownError("unsupported credential_type", "the connection's plugin does not support its credential_type"),
+    KnownError("names must be unique", "a role and a static role cannot share a name; use --into"),
+    KnownError(
         "cannot update static account username", "the role on the server has a different user; use --into"
     ),
-    Reason((_ROTATION, "failed to connect"), f"its connection cannot log in: {_STALE}"),
+    KnownError(
+        (_ROTATION_ERROR, "failed to connect"), f"its connection cannot log in: {_LOGIN_FAILURE_CAUSES}"
+    ),
     # PostgreSQL's codes for an undefined object, and for a missing privilege.
-    Reason((_ROTATION, "SQLSTATE 42704"), "its user does not exist in the database; recreate the user"),
-    Reason((_ROTATION, "SQLSTATE 42501"), "the connection's user is not allowed to change that password"),
-    Reason(
-        _ROTATION,
+    KnownError(
+        (_ROTATION_ERROR, "SQLSTATE 42704"), "its user does not exist in the database; recreate the user"
+    ),
+    KnownError(
+        (_ROTATION_ERROR, "SQLSTATE 42501"), "the connection's user is not allowed to change that password"
+    ),
+    KnownError(
+        _ROTATION_ERROR,
         "the database rejected the new password; check that the user exists, and check rotation_statements",
     ),
 )
@@ -114,17 +130,17 @@ class _Role(msgspec.Struct):
     skip_import_rotation: bool = False
 
 
-class _Records(Fields):
+class _DatabasePart(ObjectPart):
     """An API folder whose items are read from the records in `storage_folder`."""
 
-    stored: str
-    creates = "create"
+    storage_folder: str
+    create_capability = "create"
     blocks = False
     quotes_server = False
-    reasons = _REASONS
+    known_errors = _KNOWN_ERRORS
 
     @abstractmethod
-    def decode(self, name: str, text: bytes) -> Item:
+    def decode(self, name: str, plaintext: bytes) -> Item:
         """Decode a record into an item. Raises DecodeError or UnknownFieldsError for an unknown format."""
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
@@ -133,37 +149,37 @@ class _Records(Fields):
         A role without a password policy inherits that of its connection.
         """
         connection_policies = {
-            connection: (read_data(text) or {}).get(_POLICY)
+            connection: (parse_json_object(text) or {}).get(_POLICY)
             for connection, text in backup.records(_CONNECTIONS)
         }
-        for record_name, text in backup.records(self.stored):
+        for record_name, text in backup.records(self.storage_folder):
             if name in (None, record_name):
                 try:
                     item = self.decode(record_name, text)
                 except (msgspec.DecodeError, UnknownFieldsError) as error:
-                    item = unknown_form(record_name, error)
+                    item = unknown_format_item(record_name, error)
                 own_policy = (item.data.get("credential_config") or item.data).get(_POLICY)
                 policy = own_policy or connection_policies.get(item.data.get("db_name", ""))
                 yield replace(item, needs=(*item.needs, PASSWORD_POLICIES + policy)) if policy else item
 
-    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
+    def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """Load the roles that use the selected connections."""
         items = self.load(backup, None) if prefix == _CONNECTIONS else ()
-        return (item for item in items if item.absent or name in (None, item.data["db_name"]))
+        return (item for item in items if item.absent_reason or name in (None, item.data["db_name"]))
 
 
-class Connections(_Records):
+class Connections(_DatabasePart):
     """Connections. The server logs in before storing one, so a stale password never replaces a valid one."""
 
-    stored = _CONNECTIONS
-    stage: int = Stage.BASIS
+    storage_folder = _CONNECTIONS
+    stage: int = Stage.DEPENDENCY
     hidden = frozenset({"password", "private_key", "service_account_json"})
     ignored = frozenset({"verify_connection"})
     has_schema = False  # the plugin gets all other fields
 
-    def decode(self, name: str, text: bytes) -> Item:
+    def decode(self, name: str, plaintext: bytes) -> Item:
         """Decode a connection, with the plugin's details flattened into the other fields."""
-        record = decode_record(text, _Connection)
+        record = decode_record(plaintext, _Connection)
         data = record.connection_details | {
             "plugin_name": record.plugin_name,
             "plugin_version": record.plugin_version,
@@ -187,33 +203,33 @@ class Connections(_Records):
         statements = {"root_rotation_statements": fields.get("root_credentials_rotate_statements")}
         return (fields.get(_DETAILS) or {}) | fields | statements
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare a connection, and warn if the write will not verify its password."""
-        comparison = super().look(item)
+        comparison = super().compare(item)
         if comparison.presence is Presence.MISSING and not item.data["verify_connection"]:
             return replace(comparison, warning="its password is not tested, because verify_connection is off")
         return comparison
 
-    def body(self, item: Item, found: Found) -> dict[str, Any]:
+    def request_body(self, item: Item, comparison: Comparison) -> dict[str, Any]:
         """Return the body of the write request. An overwrite always verifies the connection.
 
         The server keeps the details that a write omits, so those that only it has are cleared.
         """
-        if not found.state:
-            return super().body(item, found)
-        cleared = dict.fromkeys(_added_details(item, self.read(item.name) or {}), "")
-        return super().body(item, found) | cleared | {"verify_connection": True}
+        if not comparison.state:
+            return super().request_body(item, comparison)
+        cleared = dict.fromkeys(_server_only_details(item, self.read(item.name) or {}), "")
+        return super().request_body(item, comparison) | cleared | {"verify_connection": True}
 
-    def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
+    def changed_fields(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
         """Return the changed fields, including the details that only the server has."""
-        return sorted([*super().differing(item, fields), *_added_details(item, fields)])
+        return sorted([*super().changed_fields(item, fields), *_server_only_details(item, fields)])
 
-    def split(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
+    def split_comparable(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
         """Split the fields, allowing for how the server rewrites the connection URL.
 
         It masks a password in the URL, and escapes any value that it can parse as a URL.
         """
-        visible, hidden = super().split(item, fields)
+        visible, hidden = super().split_comparable(item, fields)
         backup_url = unquote(str(visible.get(_URL)))
         server_url = unquote(str(fields.get(_URL)))
         before, masked, after = server_url.partition(":xxxxx@")
@@ -225,54 +241,56 @@ class Connections(_Records):
         return visible, hidden
 
 
-class Roles(_Records):
+class Roles(_DatabasePart):
     """Roles that create users. A write does not reach the database."""
 
-    stored = "role/"
+    storage_folder = "role/"
 
-    def decode(self, name: str, text: bytes) -> Item:
+    def decode(self, name: str, plaintext: bytes) -> Item:
         """Decode a dynamic role. Durations are stored in nanoseconds."""
-        record = decode_record(text, _Role)
+        record = decode_record(plaintext, _Role)
         statements = decode_record(record.statements, _Statements)
         data = {
-            "default_ttl": record.default_ttl // _SECOND,
-            "max_ttl": record.max_ttl // _SECOND,
+            "default_ttl": record.default_ttl // _NANOSECONDS_PER_SECOND,
+            "max_ttl": record.max_ttl // _NANOSECONDS_PER_SECOND,
             "creation_statements": statements.creation,
             "revocation_statements": statements.revocation,
             "rollback_statements": statements.rollback,
             "renew_statements": statements.renewal,
         }
         note = "leases are not restored: users whose leases were force-revoked remain in the database"
-        return Item(name, _common(record) | data, note=note)
+        return Item(name, _common_role_fields(record) | data, note=note)
 
 
-class StaticRoles(_Records):
+class StaticRoles(_DatabasePart):
     """Roles that rotate one user's password. The server rotates it for each new role, so they come last."""
 
-    stored = "static-role/"
+    storage_folder = "static-role/"
     stage: int = Stage.ITEM + 1
 
-    def decode(self, name: str, text: bytes) -> Item:
+    def decode(self, name: str, plaintext: bytes) -> Item:
         """Decode a static role, which has either a rotation period or a schedule."""
-        record = decode_record(text, _Role)
+        record = decode_record(plaintext, _Role)
         if record.static_account is None:
-            return unknown_form(name)
+            return unknown_format_item(name)
         account = decode_record(record.static_account, _Account)
         if account.self_managed_password:
-            return Item(name, absent="the role manages its own password: recreate it", left_out=True)
+            return Item(name, absent_reason="the role manages its own password: recreate it", left_out=True)
         rotation = {
-            "rotation_period": account.rotation_period // _SECOND,
+            "rotation_period": account.rotation_period // _NANOSECONDS_PER_SECOND,
             "rotation_schedule": account.rotation_schedule,
-            "rotation_window": account.rotation_window // _SECOND,
+            "rotation_window": account.rotation_window // _NANOSECONDS_PER_SECOND,
         }
         statements = decode_record(record.statements, _Statements)
         data: dict[str, Any] = {"username": account.username, "rotation_statements": statements.rotation}
         data |= {field: value for field, value in rotation.items() if value}
-        return Item(name, _common(record) | data, needs=(self._engine + _CONNECTIONS + record.db_name,))
+        return Item(
+            name, _common_role_fields(record) | data, needs=(self._engine + _CONNECTIONS + record.db_name,)
+        )
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare a static role, and note that writing it may rotate the user's password."""
-        comparison = super().look(item)
+        comparison = super().compare(item)
         user = item.data["username"]
         if comparison.presence is Presence.MISSING:
             loss = f"the server rotates the password of {user} immediately: clients must read the new one"
@@ -280,12 +298,12 @@ class StaticRoles(_Records):
         return replace(comparison, warning=f"the server rotates the password of {user} if a rotation is due")
 
 
-def _added_details(item: Item, fields: Mapping[str, Any]) -> list[str]:
+def _server_only_details(item: Item, fields: Mapping[str, Any]) -> list[str]:
     details = fields.get(_DETAILS) or {}
-    return [name for name in details.keys() - {*item.data, _DERIVED} if is_set(details[name])]
+    return [name for name in details.keys() - {*item.data, _DERIVED_DETAIL} if is_set(details[name])]
 
 
-def _common(record: _Role) -> dict[str, Any]:
+def _common_role_fields(record: _Role) -> dict[str, Any]:
     if record.credential_type not in _CREDENTIAL_TYPES:
         raise UnknownFieldsError(["credential_type"])
     return {
@@ -295,7 +313,7 @@ def _common(record: _Role) -> dict[str, Any]:
     }
 
 
-def _parts(session: Session, engine: str) -> Sequence[Part]:
+def _create_parts(session: Session, engine: str) -> Sequence[EnginePart]:
     return (
         Connections(session, engine, _CONNECTIONS),
         Roles(session, engine, "roles/"),
@@ -303,9 +321,9 @@ def _parts(session: Session, engine: str) -> Sequence[Part]:
     )
 
 
-DATABASE = Kind(
-    _parts,
-    dict.fromkeys((Connections.stored, Roles.stored, StaticRoles.stored), "")
+DATABASE = EngineKind(
+    _create_parts,
+    dict.fromkeys((Connections.storage_folder, Roles.storage_folder, StaticRoles.storage_folder), "")
     | {"wal/": "a rotation was in progress, so the password in the database may differ from the backup's"},
     uses_password_policies=True,
 )

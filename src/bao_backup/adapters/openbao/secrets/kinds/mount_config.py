@@ -7,56 +7,56 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import Setting
+from bao_backup.adapters.openbao.secrets.kind import ConfigPart
 from bao_backup.adapters.openbao.secrets.session import Session
-from bao_backup.adapters.openbao.secrets.write_errors import Reason
+from bao_backup.adapters.openbao.secrets.write_errors import KnownError
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.plan import Found, Presence
-from bao_backup.core.secrets.roles import CERT, is_auth, kind_of
-from bao_backup.core.secrets.stored_items import check_engine_config, engine_config
+from bao_backup.core.secrets.plan import Comparison, Presence
+from bao_backup.core.secrets.roles import CERT, canonical_auth_type, is_auth
+from bao_backup.core.secrets.stored_items import check_engine_config, parse_engine_config
 
-_REVIEWER = "token_reviewer_jwt"
+_REVIEWER_JWT_FIELD = "token_reviewer_jwt"
 
 
-class KvSetting(Setting):
+class KvConfig(ConfigPart):
     """The limits of a versioned engine."""
 
-    whole = False
+    all_or_nothing = False
 
-    def decode(self, text: bytes) -> dict[str, Any] | None:
+    def decode(self, plaintext: bytes) -> dict[str, Any] | None:
         """Decode the record, which is a protobuf message."""
-        fields = engine_config(text) if text else {}
+        fields = parse_engine_config(plaintext) if plaintext else {}
         if fields:
-            check_engine_config(text)
+            check_engine_config(plaintext)
         return fields
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the limits. They apply to all secrets, so they count as missing only in an empty engine."""
-        comparison = super().look(item)
+        comparison = super().compare(item)
         if comparison.presence is Presence.MISSING and self._session.list(f"{self._engine}metadata/"):
             note = "the server has no such settings, and they would also apply to its other secrets"
             return replace(comparison, presence=Presence.DIFFERENT, note=note)
         return comparison
 
 
-class KubernetesSetting(Setting):
+class KubernetesAuthConfig(ConfigPart):
     """The configuration of Kubernetes auth: the cluster that reviews login tokens."""
 
-    def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
+    def changed_fields(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
         """Return the changed fields. Newer servers also report whether a reviewer JWT is set."""
-        backup_has_jwt = bool(item.data.get(_REVIEWER))
-        changed = super().differing(item, fields)
-        if fields.get(f"{_REVIEWER}_set", backup_has_jwt) != backup_has_jwt:
-            changed.append(_REVIEWER)
+        backup_has_jwt = bool(item.data.get(_REVIEWER_JWT_FIELD))
+        changed = super().changed_fields(item, fields)
+        if fields.get(f"{_REVIEWER_JWT_FIELD}_set", backup_has_jwt) != backup_has_jwt:
+            changed.append(_REVIEWER_JWT_FIELD)
         return changed
 
 
-class JwtSetting(Setting):
+class JwtAuthConfig(ConfigPart):
     """The configuration of JWT and OIDC auth. The server contacts the provider before storing it."""
 
-    reasons = tuple(
-        Reason(
+    known_errors = tuple(
+        KnownError(
             f"error checking {label}",
             f"the server cannot fetch its {field}; try again when that URL responds",
         )
@@ -64,22 +64,22 @@ class JwtSetting(Setting):
     )
 
 
-class CertSetting(Setting):
+class CertAuthConfig(ConfigPart):
     """The configuration of cert auth. The options that only Vault has are not restrictions."""
 
-    whole = False
+    all_or_nothing = False
     defaults: Mapping[str, Any] = {"role_cache_size": 200}
 
 
-def setting_of(session: Session, mount: Mount, engine: str = "") -> Setting | None:
+def mount_config_part(session: Session, mount: Mount, engine: str = "") -> ConfigPart | None:
     """Return the part that restores a mount's configuration, if any. `engine` overrides the mount's path."""
     engine = engine or mount.full_path
-    auth_type = kind_of(mount.type) if is_auth(mount) else ""
+    auth_type = canonical_auth_type(mount.type) if is_auth(mount) else ""
     if mount.is_kv and mount.version == 2:
-        return KvSetting(session, engine, "config")
+        return KvConfig(session, engine, "config")
     if auth_type == "kubernetes":
         renamed = {"host": "kubernetes_host", "ca_cert": "kubernetes_ca_cert"}
-        return KubernetesSetting(session, engine, "config", renamed=renamed, hidden=[_REVIEWER])
+        return KubernetesAuthConfig(session, engine, "config", renamed=renamed, hidden=[_REVIEWER_JWT_FIELD])
     if auth_type == "jwt":
-        return JwtSetting(session, engine, "config", hidden=["oidc_client_secret", "provider_config"])
-    return CertSetting(session, engine, "config") if auth_type == CERT else None
+        return JwtAuthConfig(session, engine, "config", hidden=["oidc_client_secret", "provider_config"])
+    return CertAuthConfig(session, engine, "config") if auth_type == CERT else None

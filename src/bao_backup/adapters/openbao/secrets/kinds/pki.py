@@ -11,7 +11,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import Fields, Kind, Part, StoredEngine
+from bao_backup.adapters.openbao.secrets.kind import EngineKind, EnginePart, ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     DEFAULT_ISSUER,
     ISSUER,
@@ -27,20 +27,26 @@ from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.adapters.openbao.secrets.temporary_settings import TemporaryFlag
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.secrets.fields import UnknownFieldsError, unknown_form
+from bao_backup.core.secrets.fields import UnknownFieldsError, unknown_format_item
 from bao_backup.core.secrets.item import Item, Stage, same_value
-from bao_backup.core.secrets.pki import CEL_ROLE, CONFIGS, DEFAULT, ROLE_DEFAULTS, role_fields
-from bao_backup.core.secrets.plan import CONFLICT, Found, Presence
+from bao_backup.core.secrets.pki import (
+    CEL_ROLE_SCHEMA,
+    CONFIG_SCHEMAS,
+    DEFAULT_REFERENCE_SCHEMA,
+    ROLE_DEFAULTS,
+    decode_role,
+)
+from bao_backup.core.secrets.plan import CONFLICT_REASON, Comparison, Presence
 
 _Decoder = Callable[[bytes], dict[str, Any] | None]
-_CEL = "cel/roles/"
-_GRACE = "auto_rebuild_grace_period"
-_PAUSE = "pause_duration"
+_CEL_ROLES = "cel/roles/"
+_GRACE_PERIOD_FIELD = "auto_rebuild_grace_period"
+_PAUSE_FIELD = "pause_duration"
 _ACME = "config/acme"
 _CLUSTER = "config/cluster"
 
 
-class Referring(Fields):
+class IssuerReferencingPart(ObjectPart):
     """Objects that may refer to an issuer by ID, such as roles. `record` is their storage path."""
 
     #: Vault takes it, and only its Enterprise edition returns it.
@@ -56,116 +62,124 @@ class Referring(Fields):
 
     def names(self) -> Iterator[str]:
         """Return the names on the server. The path of CEL roles is optional, since only OpenBao has it."""
-        if self.prefix == _CEL:
+        if self.prefix == _CEL_ROLES:
             return iter(self._session.list(self.path(""), optional=True))
         return super().names()
 
     def read(self, name: str) -> dict[str, Any] | None:
         """Read an object. The path of CEL roles is optional, since only OpenBao has it."""
-        return self._session.read(self.path(name), optional=self.prefix == _CEL)
+        return self._session.read(self.path(name), optional=self.prefix == _CEL_ROLES)
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """Load the objects, each with the issuers that it refers to as dependencies."""
         return (
-            self._item(backup, record_name, text)
+            self._decode_item(backup, record_name, text)
             for record_name, text in backup.records(self._record)
             if name in (None, record_name)
         )
 
-    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
+    def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """Load the objects that refer to one of the selected issuers by ID."""
         issuers = self._authority.select(backup, ISSUER, name) if prefix == ISSUER else {}
         items = self.load(backup, None) if issuers else ()
         return (item for item in items if issuers.keys() & {*item.settings.get("references", ())})
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare an object. If it is unchanged but refers to a deleted issuer, it counts as missing."""
         live = self._authority.live
-        comparison = super().look(self._authority.translate(item))
-        has_lost_issuer = any(issuer_id not in live.all(ISSUER) for issuer_id in item.settings["references"])
-        if has_lost_issuer and super().look(item).presence is Presence.SAME:
-            comparison = Found(Presence.MISSING, comparison.state, "updated to the new id of its issuer")
+        comparison = super().compare(self._authority.with_server_ids(item))
+        has_lost_issuer = any(
+            issuer_id not in live.by_id(ISSUER) for issuer_id in item.settings["references"]
+        )
+        if has_lost_issuer and super().compare(item).presence is Presence.SAME:
+            comparison = Comparison(Presence.MISSING, comparison.state, "updated to the new id of its issuer")
         return replace(comparison, guarded=True)
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Check for a concurrent change, then write with the new issuer IDs, which are only known now."""
-        if super().look(item).state != found.state:
-            return CONFLICT
-        return super().write(self._authority.translate(item), found)
+        if super().compare(item).state != comparison.state:
+            return CONFLICT_REASON
+        return super().write(self._authority.with_server_ids(item), comparison)
 
-    def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
+    def changed_fields(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
         """Return the changed fields, treating `signature_bits` 0 and 256 as equal.
 
         Vault stores a role's default as either, depending on the issuer that it finds at that time.
         """
         bits_match = {item.data.get("signature_bits"), fields.get("signature_bits")} == {0, 256}
         return [
-            name for name in super().differing(item, fields) if not (bits_match and name == "signature_bits")
+            name
+            for name in super().changed_fields(item, fields)
+            if not (bits_match and name == "signature_bits")
         ]
 
-    def _item(self, backup: StoredEngine, name: str, text: bytes) -> Item:
+    def _decode_item(self, backup: StoredEngine, name: str, plaintext: bytes) -> Item:
         try:
-            fields = self._decode(text)
+            fields = self._decode(plaintext)
         except UnknownFieldsError as error:
-            return unknown_form(name, error)
+            return unknown_format_item(name, error)
         if fields is None:
-            return unknown_form(name)
-        references = self._authority.references(backup, ISSUER, fields.values())
+            return unknown_format_item(name)
+        references = self._authority.find_references(backup, ISSUER, fields.values())
         needs = [self._authority.path(backup, ISSUER, issuer) for issuer in references]
-        needs += (self._engine + path for path in self._needs(fields))
+        needs += (self._engine + path for path in self._dependencies(fields))
         return Item(name, fields, {"references": references}, needs=tuple(needs))
 
-    def _needs(self, fields: Mapping[str, Any]) -> list[str]:  # noqa: ARG002 - for subclasses
+    def _dependencies(self, fields: Mapping[str, Any]) -> list[str]:  # noqa: ARG002 - for subclasses
         """Return the paths in the engine that an object depends on, other than issuers."""
         return []
 
 
-class Config(Referring):
+class PkiConfig(IssuerReferencingPart):
     """One path of the configuration. While it has the values of a new engine, it counts as missing."""
 
     def __init__(self, authority: Authority, path: str, stage: int, record: str = "") -> None:
-        super().__init__(authority, path, record or path, CONFIGS[path].decode)
+        super().__init__(authority, path, record or path, CONFIG_SCHEMAS[path].decode)
         self.stage = stage
-        self.with_enable = stage < Stage.BASIS
-        self.defaults = CONFIGS[path].defaults
+        self.included_with_enable = stage < Stage.DEPENDENCY
+        self.defaults = CONFIG_SCHEMAS[path].defaults
         # Only ACME lets clients get certificates.
-        self.whole = path == _ACME
+        self.all_or_nothing = path == _ACME
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - a single path
         """Load the configuration from its record. Yield no item if it was never written."""
         if (text := backup.record(self._record)) is not None:
-            yield self._item(backup, "", text)
+            yield self._decode_item(backup, "", text)
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the configuration. It counts as missing if the server has only default values."""
-        comparison = super().look(item)
+        comparison = super().compare(item)
         defaults = self.defaults
         if comparison.presence is Presence.DIFFERENT:
             fields = self.read("") or {}
             if all(same_value(fields.get(name), defaults.get(name)) for name in comparison.state["set"]):
                 return replace(
-                    comparison, presence=Presence.MISSING, note=self.why_unsupported(item), loss=""
+                    comparison, presence=Presence.MISSING, note=self.unsupported_reason(item), loss=""
                 )
         return comparison
 
-    def body(self, item: Item, found: Found) -> dict[str, Any]:
+    def request_body(self, item: Item, comparison: Comparison) -> dict[str, Any]:
         """Return the body of the write request, with empty strings only where they reset a field.
 
         Servers reject an empty URL in `config/cluster`.
         """
-        fields = super().body(item, found)
-        set_on_server = found.state.get("set", ())
-        if _PAUSE in fields:
-            fields[_PAUSE] = f"{fields[_PAUSE]}ns"
+        fields = super().request_body(item, comparison)
+        set_on_server = comparison.state.get("set", ())
+        if _PAUSE_FIELD in fields:
+            fields[_PAUSE_FIELD] = f"{fields[_PAUSE_FIELD]}ns"
         return {name: value for name, value in fields.items() if value != "" or name in set_on_server}
 
-    def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
+    def changed_fields(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
         """Return the changed fields. `pause_duration` is stored in nanoseconds, but returned as text."""
-        pause = timedelta(microseconds=item.data.get(_PAUSE, 0) // 1000)
-        pause_matches = parse_duration(fields.get(_PAUSE) or "0s") == pause
-        return [name for name in super().differing(item, fields) if not (pause_matches and name == _PAUSE)]
+        pause = timedelta(microseconds=item.data.get(_PAUSE_FIELD, 0) // 1000)
+        pause_matches = parse_duration(fields.get(_PAUSE_FIELD) or "0s") == pause
+        return [
+            name
+            for name in super().changed_fields(item, fields)
+            if not (pause_matches and name == _PAUSE_FIELD)
+        ]
 
-    def _needs(self, fields: Mapping[str, Any]) -> list[str]:
+    def _dependencies(self, fields: Mapping[str, Any]) -> list[str]:
         """Return `config/cluster` for ACME and for templated URLs, and the roles that ACME refers to."""
         if self.prefix != _ACME:
             return [_CLUSTER] if fields.get("enable_templating") else []
@@ -176,27 +190,29 @@ class Config(Referring):
         return [_CLUSTER, *(f"roles/{role}" for role in roles)]
 
 
-class CrlConfig(TemporaryFlag, Config):
+class CrlConfig(TemporaryFlag, PkiConfig):
     """`config/crl`. Without `auto_rebuild`, a server reads all revocations again after each one."""
 
     flag = "auto_rebuild"
-    covered = "cert/"
+    covered_folder = "cert/"
     first_stage = REVOCATION_STAGE
-    without = "the server rebuilds its CRL after each revocation, which is slow for many"
+    risk_without_flag = "the server rebuilds its CRL after each revocation, which is slow for many"
 
-    def companions(self, fields: Mapping[str, Any]) -> dict[str, Any]:
+    def companion_fields(self, fields: Mapping[str, Any]) -> dict[str, Any]:
         """Return a zero grace period unless the current one is shorter than the CRL's lifetime.
 
         Otherwise, servers would reject the flag.
         """
         try:
-            fits = parse_duration(str(fields.get(_GRACE))) < parse_duration(str(fields.get("expiry")))
+            fits = parse_duration(str(fields.get(_GRACE_PERIOD_FIELD))) < parse_duration(
+                str(fields.get("expiry"))
+            )
         except ConfigurationError:  # servers accept more duration formats
             fits = False
-        return {} if fits else {_GRACE: "0s"}
+        return {} if fits else {_GRACE_PERIOD_FIELD: "0s"}
 
 
-class Default(Fields):
+class DefaultReference(ObjectPart):
     """The setting that selects the default issuer or key. It counts as missing if the server has none."""
 
     blocks = False
@@ -204,7 +220,7 @@ class Default(Fields):
     def __init__(self, authority: Authority, folder: str, path: str, stage: int) -> None:
         super().__init__(authority.session, authority.engine, path)
         self._authority = authority
-        self._of = folder
+        self._target_folder = folder
         self.stage = stage
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - a single path
@@ -214,65 +230,76 @@ class Default(Fields):
         """
         text = backup.record(self.prefix)
         try:
-            fields = {} if text is None else DEFAULT.decode(text)
+            fields = {} if text is None else DEFAULT_REFERENCE_SCHEMA.decode(text)
         except UnknownFieldsError as error:
-            yield unknown_form("", error)
+            yield unknown_format_item("", error)
             return
-        unreadable = [item.name for item in self._authority.unknown(backup, self._of, None)]
+        unreadable = [
+            item.name for item in self._authority.unreadable_items(backup, self._target_folder, None)
+        ]
         if fields is None:
-            yield unknown_form("")
+            yield unknown_format_item("")
         elif fields.get("default") in unreadable:
-            yield Item("", absent=f"the default {self._of[:-1]} is unreadable", left_out=True)
-        elif references := self._authority.references(backup, self._of, [fields.get("default")]):
-            # An issuer whose settings were refused can still be the default, and then other keys can follow.
-            needs = (self._authority.path(backup, KEY, fields["default"]),) if self._of == KEY else ()
-            yield Item("", fields, {"references": references}, needs=needs)
-        elif self._authority.select(backup, self._of):
             yield Item(
-                "", absent="the backup has no default; a server without a default uses the first import"
+                "", absent_reason=f"the default {self._target_folder[:-1]} is unreadable", left_out=True
+            )
+        elif references := self._authority.find_references(
+            backup, self._target_folder, [fields.get("default")]
+        ):
+            # An issuer whose settings were refused can still be the default, and then other keys can follow.
+            needs = (
+                (self._authority.path(backup, KEY, fields["default"]),) if self._target_folder == KEY else ()
+            )
+            yield Item("", fields, {"references": references}, needs=needs)
+        elif self._authority.select(backup, self._target_folder):
+            yield Item(
+                "",
+                absent_reason="the backup has no default; a server without a default uses the first import",
             )
 
-    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
+    def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """Load the setting only if the backup's default is among the selected issuers or keys."""
-        selected = self._authority.select(backup, prefix, name) if prefix == self._of else {}
+        selected = self._authority.select(backup, prefix, name) if prefix == self._target_folder else {}
         items = self.load(backup, None) if selected else ()
         return (item for item in items if item.data.get("default") in selected)
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the default by the server's IDs. An ID that the server does not have never matches."""
-        comparison = replace(super().look(self._authority.translate(item, self._of)), guarded=True)
+        comparison = replace(
+            super().compare(self._authority.with_server_ids(item, self._target_folder)), guarded=True
+        )
         if comparison.presence is Presence.DIFFERENT and "default" not in comparison.state["set"]:
-            return Found(Presence.MISSING, guarded=True)
+            return Comparison(Presence.MISSING, guarded=True)
         return comparison
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Set the default, replacing the one that an import of this restore has set."""
-        return super().write(self._authority.translate(item, self._of), found)
+        return super().write(self._authority.with_server_ids(item, self._target_folder), comparison)
 
 
-def _parts(session: Session, engine: str) -> Sequence[Part]:
+def _create_parts(session: Session, engine: str) -> Sequence[EnginePart]:
     authority = Authority(session, engine)
     revocations = Revocations(authority)
     return (
         Issuers(authority, revocations),
         Keys(authority, revocations),
         Chains(authority),
-        Referring(authority, "roles/", "role/", role_fields),
-        Referring(authority, _CEL, "cel/role/", CEL_ROLE.decode),
+        IssuerReferencingPart(authority, "roles/", "role/", decode_role),
+        IssuerReferencingPart(authority, _CEL_ROLES, "cel/role/", CEL_ROLE_SCHEMA.decode),
         revocations,
         Crls(authority, revocations),
-        Config(authority, _CLUSTER, Stage.RESTRICTION),
-        Config(authority, "config/urls", Stage.RESTRICTION + 1, record="urls"),
+        PkiConfig(authority, _CLUSTER, Stage.RESTRICTION),
+        PkiConfig(authority, "config/urls", Stage.RESTRICTION + 1, record="urls"),
         CrlConfig(authority, "config/crl", Stage.RESTRICTION + 1),
-        Default(authority, ISSUER, DEFAULT_ISSUER, REVOCATION_STAGE + 2),
-        Default(authority, KEY, "config/keys", KEY_STAGE + 2),
-        Config(authority, "config/auto-tidy", Stage.ITEM),
+        DefaultReference(authority, ISSUER, DEFAULT_ISSUER, REVOCATION_STAGE + 2),
+        DefaultReference(authority, KEY, "config/keys", KEY_STAGE + 2),
+        PkiConfig(authority, "config/auto-tidy", Stage.ITEM),
         # It names roles, and lets clients order certificates without a token.
-        Config(authority, _ACME, Stage.ITEM + 1),
+        PkiConfig(authority, _ACME, Stage.ITEM + 1),
     )
 
 
-_RESTORED = (
+_RESTORED_RECORDS = (
     "config/issuer",
     "config/key",
     "config/cluster",
@@ -287,9 +314,9 @@ _RESTORED = (
 #: Records that the server derives, and legacy records from before engines had several issuers.
 _DERIVED_RECORDS = ("crl", "unified-crls/", "delta-wal/", "config/legacyMigration", "config/ca_bundle", "ca")
 
-PKI = Kind(
-    _parts,
-    dict.fromkeys((*_RESTORED, *_DERIVED_RECORDS), "")
+PKI = EngineKind(
+    _create_parts,
+    dict.fromkeys((*_RESTORED_RECORDS, *_DERIVED_RECORDS), "")
     | {
         "certs/": (
             "unrevoked certificates stay valid, but a new engine cannot list them or revoke them by serial "

@@ -20,93 +20,93 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.secrets.kind import StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
-from bao_backup.core.secrets.fields import UnknownFieldsError, unknown_form
+from bao_backup.core.secrets.fields import UnknownFieldsError, unknown_format_item
 from bao_backup.core.secrets.item import Item, Stage
-from bao_backup.core.secrets.kv import read_data
-from bao_backup.core.secrets.pki import issuer_fields
+from bao_backup.core.secrets.kv import parse_json_object
+from bao_backup.core.secrets.pki import decode_issuer
 
 ISSUER = "issuer/"
 KEY = "key/"
 DEFAULT_ISSUER = "config/issuers"
 #: Keys are written after usages and revocations. Until then, a recreated engine signs no certificate, CRL or
 #: OCSP response.
-KEY_STAGE = Stage.BASIS + 10
-REVOCATION_STAGE = Stage.BASIS + 5
+KEY_STAGE = Stage.DEPENDENCY + 10
+REVOCATION_STAGE = Stage.DEPENDENCY + 5
 #: The field that identifies an issuer or a key regardless of its ID.
-_MARKS = {ISSUER: "certificate", KEY: "subject_key_id"}
+_FINGERPRINT_FIELDS = {ISSUER: "certificate", KEY: "subject_key_id"}
 
 
-class Index:
+class ServerIndex:
     """A thread-safe cache of the issuers and keys on the server, as the API returns them."""
 
     def __init__(self, session: Session, engine: str) -> None:
         self._session = session
         self._engine = engine
-        self._read: dict[str, dict[str, dict[str, Any]]] = {}
+        self._cache: dict[str, dict[str, dict[str, Any]]] = {}
         self._signers: Signers | None = None
         self._lock = threading.RLock()
 
-    def all(self, folder: str) -> dict[str, dict[str, Any]]:
+    def by_id(self, folder: str) -> dict[str, dict[str, Any]]:
         """Return all issuers or all keys, depending on `folder`, by ID."""
         with self._lock:
-            if folder not in self._read:
+            if folder not in self._cache:
                 path = self._engine + folder
                 responses = {
                     server_id: self._session.read(path + server_id)
                     for server_id in self._session.list(f"{path[:-1]}s")
                 }
-                self._read[folder] = {server_id: fields for server_id, fields in responses.items() if fields}
-            return self._read[folder]
+                self._cache[folder] = {server_id: fields for server_id, fields in responses.items() if fields}
+            return self._cache[folder]
 
-    def forget(self) -> None:
+    def invalidate(self) -> None:
         """Clear the cache, so that the next use reads from the server."""
         with self._lock:
-            self._read = {}
+            self._cache = {}
             self._signers = None
 
     @contextmanager
-    def changing(self) -> Iterator[None]:
+    def modifying(self) -> Iterator[None]:
         """Lock the cache for a write of an issuer or key. Clear it before and after, even on failure."""
         with self._lock:
-            self.forget()
+            self.invalidate()
             try:
                 yield
             finally:
-                self.forget()
+                self.invalidate()
 
     def signers(self) -> Signers:
         """Return the server's issuers as `Signers`."""
         with self._lock:
-            self._signers = self._signers or Signers(self.all(ISSUER))
+            self._signers = self._signers or Signers(self.by_id(ISSUER))
             return self._signers
 
     def names(self, folder: str) -> dict[str, str]:
         """Map the ID of each issuer or key to its name, or to the ID itself if it has none."""
         return {
             server_id: fields.get(f"{folder[:-1]}_name") or server_id
-            for server_id, fields in self.all(folder).items()
+            for server_id, fields in self.by_id(folder).items()
         }
 
-    def find(self, folder: str, mark: str) -> str:
+    def find_id(self, folder: str, fingerprint: str) -> str:
         """Return the ID of the issuer or key with this fingerprint, or "" if there is none."""
-        for server_id, fields in self.all(folder).items():
-            if str(fields.get(_MARKS[folder])).strip() == mark:
+        for server_id, fields in self.by_id(folder).items():
+            if str(fields.get(_FINGERPRINT_FIELDS[folder])).strip() == fingerprint:
                 return server_id
         return ""
 
 
-def _issuer_fields(text: bytes) -> dict[str, Any] | None:
+def _decode_valid_issuer(plaintext: bytes) -> dict[str, Any] | None:
     """Decode an issuer's record. Return None if it or its certificate cannot be parsed."""
-    fields = issuer_fields(text)
+    fields = decode_issuer(plaintext)
     try:
         return fields if fields and x509.load_pem_x509_certificate(fields["certificate"].encode()) else None
     except ValueError:
         return None
 
 
-def _key_fields(text: bytes) -> dict[str, Any] | None:
+def _decode_key(plaintext: bytes) -> dict[str, Any] | None:
     """Decode a key's record, or return None. A key in a KMS or HSM has no `pem_bundle`."""
-    record = read_data(text) or {}
+    record = parse_json_object(plaintext) or {}
     fields = {"key_name": record.get("name", "")}
     if record.get("external_key_ref") or record.get("private_key_type") == "ManagedPrivateKey":
         return fields | {"subject_key_id": "external"}
@@ -131,22 +131,22 @@ class Authority:
     def __init__(self, session: Session, engine: str) -> None:
         self.session = session
         self.engine = engine
-        self.live = Index(session, engine)
-        self.matched: set[str] = set()
+        self.live = ServerIndex(session, engine)
+        self.matched_ids: set[str] = set()
         #: The warning for a plan that restores an issuer, a key, a revocation or a CRL.
-        self.valid_again = (
+        self.lost_revocations_warning = (
             f"certificates and issuers of {engine} that were revoked after the backup are valid again, "
             "unless the engine still has those revocations. Find them in the audit log or the last CRL, and "
             f"revoke each one again: bao write {shlex.quote(engine + 'revoke')} certificate=@FILE"
         )
         self._records: dict[str, dict[str, dict[str, Any]]] = {}
-        self._unknown: dict[str, list[Item]] = {}
+        self._unreadable: dict[str, list[Item]] = {}
         self._signers: Signers | None = None
 
-    def _decoded(self, backup: StoredEngine, folder: str) -> dict[str, dict[str, Any]]:
+    def _load_records(self, backup: StoredEngine, folder: str) -> dict[str, dict[str, Any]]:
         """Decode and cache the backup's issuers or keys by ID. Unreadable ones are kept separately."""
         if folder not in self._records:
-            decode = _issuer_fields if folder == ISSUER else _key_fields
+            decode = _decode_valid_issuer if folder == ISSUER else _decode_key
             decoded = {}
             unreadable = []
             for stored_id, text in backup.records(f"config/{folder}"):
@@ -159,10 +159,12 @@ class Authority:
                 if fields:
                     decoded[stored_id] = fields
                 else:
-                    key_id = (read_data(text) or {}).get("key_id")
-                    unreadable.append(replace(unknown_form(stored_id, error), settings={"key_id": key_id}))
+                    key_id = (parse_json_object(text) or {}).get("key_id")
+                    unreadable.append(
+                        replace(unknown_format_item(stored_id, error), settings={"key_id": key_id})
+                    )
             self._records[folder] = decoded
-            self._unknown[folder] = unreadable
+            self._unreadable[folder] = unreadable
         return self._records[folder]
 
     def signers(self, backup: StoredEngine) -> Signers:
@@ -172,12 +174,12 @@ class Authority:
 
     def path(self, backup: StoredEngine, folder: str, stored_id: str) -> str:
         """Return the path in the plan of one of the backup's issuers or keys."""
-        fields = self._decoded(backup, folder).get(stored_id, {})
+        fields = self._load_records(backup, folder).get(stored_id, {})
         return self.engine + folder + (fields.get(f"{folder[:-1]}_name") or stored_id)
 
     def select(self, backup: StoredEngine, folder: str, name: str | None = None) -> dict[str, dict[str, Any]]:
         """Return the backup's issuers or keys with this name or ID, or all for None, by ID."""
-        records = self._decoded(backup, folder).items()
+        records = self._load_records(backup, folder).items()
         name_field = f"{folder[:-1]}_name"
         return {
             stored_id: fields
@@ -185,23 +187,27 @@ class Authority:
             if name in (None, stored_id, fields[name_field])
         }
 
-    def unknown(self, backup: StoredEngine, folder: str, name: str | None) -> list[Item]:
+    def unreadable_items(self, backup: StoredEngine, folder: str, name: str | None) -> list[Item]:
         """Return the unreadable issuers or keys that might be `name`: none if a readable one matches."""
         matches = self.select(backup, folder, name)
-        return [] if name is not None and matches else self._unknown[folder]
+        return [] if name is not None and matches else self._unreadable[folder]
 
-    def references(self, backup: StoredEngine, folder: str, values: Iterable[Any]) -> dict[str, str]:
+    def find_references(self, backup: StoredEngine, folder: str, values: Iterable[Any]) -> dict[str, str]:
         """Return ID -> fingerprint for the backup's IDs that occur in `values`, or in lists among them."""
         flattened: list[Any] = []
         for value in values:
             flattened += value if isinstance(value, list) else [value]
         records = self.select(backup, folder).items()
-        return {stored_id: fields[_MARKS[folder]] for stored_id, fields in records if stored_id in flattened}
+        return {
+            stored_id: fields[_FINGERPRINT_FIELDS[folder]]
+            for stored_id, fields in records
+            if stored_id in flattened
+        }
 
-    def translate(self, item: Item, folder: str = ISSUER) -> Item:
+    def with_server_ids(self, item: Item, folder: str = ISSUER) -> Item:
         """Return the item with its referenced IDs replaced by the server's, where the server has them."""
         server_ids = {
-            stored_id: self.live.find(folder, fingerprint)
+            stored_id: self.live.find_id(folder, fingerprint)
             for stored_id, fingerprint in item.settings["references"].items()
         }
 
@@ -230,11 +236,11 @@ class Signers:
         }
         self._equivalents: dict[str, list[str]] = {}
 
-    def find(self, certificate: x509.Certificate) -> str:
+    def find_id(self, certificate: x509.Certificate) -> str:
         """Return the ID of the issuer with exactly this certificate, or "" if there is none."""
         return next((issuer for issuer, ca_cert in self.certificates.items() if ca_cert == certificate), "")
 
-    def of(self, certificate: x509.Certificate) -> list[str]:
+    def issuers_of(self, certificate: x509.Certificate) -> list[str]:
         """Return the IDs of the issuers that verify a certificate, excluding the certificate itself.
 
         Those that may sign CRLs and OCSP responses come first.
@@ -281,13 +287,13 @@ def _has_signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool
     return True
 
 
-def _same_key(one: x509.Certificate, other: x509.Certificate) -> bool:
+def _same_key(first: x509.Certificate, second: x509.Certificate) -> bool:
     """Return whether two certificates have the same public key, falling back to their key IDs."""
     try:
-        return one.public_key() == other.public_key()
+        return first.public_key() == second.public_key()
     except (UnsupportedAlgorithm, ValueError):
-        key_id = _key_id(one, x509.SubjectKeyIdentifier)
-        return key_id is not None and key_id == _key_id(other, x509.SubjectKeyIdentifier)
+        key_id = _key_id(first, x509.SubjectKeyIdentifier)
+        return key_id is not None and key_id == _key_id(second, x509.SubjectKeyIdentifier)
 
 
 def _key_id(

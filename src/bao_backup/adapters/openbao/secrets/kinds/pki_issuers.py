@@ -8,7 +8,7 @@ from typing import Any
 from cryptography import x509
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import Fields, Part, StoredEngine
+from bao_backup.adapters.openbao.secrets.kind import EnginePart, ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     DEFAULT_ISSUER,
     ISSUER,
@@ -16,30 +16,30 @@ from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     REVOCATION_STAGE,
     Authority,
 )
-from bao_backup.adapters.openbao.secrets.kinds.pki_revocations import Revocations, serial_of
-from bao_backup.adapters.openbao.secrets.write_errors import Reason
+from bao_backup.adapters.openbao.secrets.kinds.pki_revocations import Revocations, format_serial
+from bao_backup.adapters.openbao.secrets.write_errors import KnownError
 from bao_backup.core.secrets.item import Item, Stage
-from bao_backup.core.secrets.plan import CONFLICT, Found, Presence, Right
+from bao_backup.core.secrets.plan import CONFLICT_REASON, Comparison, PathCapability, Presence
 
 _CHAIN = "manual_chain"
 #: The issuer fields that the API returns, but does not accept.
-_DERIVED = ("issuer_id", "key_id", "ca_chain", "revocation_time", "revocation_time_rfc3339")
+_READ_ONLY_FIELDS = ("issuer_id", "key_id", "ca_chain", "revocation_time", "revocation_time_rfc3339")
 
 
-class Issuers(Fields):
+class Issuers(ObjectPart):
     """CA certificates with their settings. A restore never replaces one, and never undoes its revocation."""
 
-    stage: int = Stage.BASIS
+    stage: int = Stage.DEPENDENCY
     blocks = False
-    reasons = (
-        Reason(
+    known_errors = (
+        KnownError(
             "Unknown value for field `leaf_not_after_behavior`",
             "the server does not support its leaf_not_after_behavior value",
         ),
-        Reason(
+        KnownError(
             "Unknown signature algorithm", "the server does not support its revocation_signature_algorithm"
         ),
-        Reason("empty PublicKey", "the server does not support its key type"),
+        KnownError("empty PublicKey", "the server does not support its key type"),
     )
 
     def __init__(self, authority: Authority, revocations: Revocations) -> None:
@@ -53,30 +53,32 @@ class Issuers(Fields):
         return (
             name
             for server_id, name in self._live.names(ISSUER).items()
-            if server_id not in self._authority.matched
+            if server_id not in self._authority.matched_ids
         )
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """Load the issuers. Each item has the issuer's name, or its ID if it has none."""
-        yield from self._authority.unknown(backup, ISSUER, name)
+        yield from self._authority.unreadable_items(backup, ISSUER, name)
         for stored_id, fields in self._authority.select(backup, ISSUER, name).items():
-            data = {field: value for field, value in fields.items() if field not in (*_DERIVED, _CHAIN)}
+            data = {
+                field: value for field, value in fields.items() if field not in (*_READ_ONLY_FIELDS, _CHAIN)
+            }
             settings = {
                 "id": stored_id,
                 "certificate": data.pop("certificate"),
                 "revoked": data.pop("revoked"),
-                "listed": self._is_listed(backup, stored_id),
+                "listed": self._is_revoked_by_parent(backup, stored_id),
             }
             yield Item(
-                data["issuer_name"] or stored_id, data, settings, stage=self._stage_of(backup, stored_id)
+                data["issuer_name"] or stored_id, data, settings, stage=self._write_stage(backup, stored_id)
             )
 
-    def _is_listed(self, backup: StoredEngine, issuer: str) -> bool:
+    def _is_revoked_by_parent(self, backup: StoredEngine, issuer: str) -> bool:
         """Return whether the issuer's parent lists it as a revoked certificate."""
         certificate = self._authority.signers(backup).certificates[issuer]
-        return serial_of(certificate) in self._revocations.summary(backup)
+        return format_serial(certificate) in self._revocations.summary(backup)
 
-    def _stage_of(self, backup: StoredEngine, issuer: str) -> int:
+    def _write_stage(self, backup: StoredEngine, issuer: str) -> int:
         """Return an issuer's stage: after its parents if revoked, after the revocations if superseded.
 
         A server records a revocation under any one of the equivalent issuers that it has at that moment. If
@@ -88,18 +90,20 @@ class Issuers(Fields):
         stage = self.stage
         generation = {issuer}
         while stage < REVOCATION_STAGE - 1:
-            revoked = {child for child in generation if self._is_listed(backup, child)}
-            generation = {parent for child in revoked for parent in signers.of(signers.certificates[child])}
+            revoked = {child for child in generation if self._is_revoked_by_parent(backup, child)}
+            generation = {
+                parent for child in revoked for parent in signers.issuers_of(signers.certificates[child])
+            }
             if not generation:
                 break
             stage += 1
         return stage
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare an issuer. One that was imported but not yet configured still counts as missing."""
-        item = self._wanted(item)
-        server_id = self._live.find(ISSUER, item.settings["certificate"])
-        self._authority.matched.add(server_id)
+        item = self._with_target_name(item)
+        server_id = self._live.find_id(ISSUER, item.settings["certificate"])
+        self._authority.matched_ids.add(server_id)
         if any(
             name == item.name and other_id != server_id for other_id, name in self._live.names(ISSUER).items()
         ):
@@ -107,62 +111,66 @@ class Issuers(Fields):
                 "the server has a different CA with this name, and a restore never replaces a CA: rename it, "
                 "or use --into"
             )
-            return Found(Presence.KEPT, note=why, displaced=not server_id)
+            return Comparison(Presence.KEPT, note=why, displaced=not server_id)
         if not server_id:
             config = self._session.read(self._engine + DEFAULT_ISSUER) or {}
             follows_latest = bool(config.get("default_follows_latest_issuer"))
             warning = "it gets a new id, so URLs and policies that use the old id stop working"
-            if self._live.all(ISSUER) and not config.get("default"):
+            if self._live.by_id(ISSUER) and not config.get("default"):
                 warning += "; the server has no default issuer, so this one may become the default"
-            missing = Found(Presence.MISSING, {"follows": follows_latest}, warning=warning, guarded=True)
-            return replace(missing, plan_warning=self._authority.valid_again)
-        fields = self._live.all(ISSUER)[server_id]
+            missing = Comparison(Presence.MISSING, {"follows": follows_latest}, warning=warning, guarded=True)
+            return replace(missing, plan_warning=self._authority.lost_revocations_warning)
+        fields = self._live.by_id(ISSUER)[server_id]
         if fields["revoked"] and not item.settings["revoked"]:
-            return Found(Presence.KEPT, note="revoked on the server, which a restore cannot undo")
-        changed = self.differing(item, fields)
+            return Comparison(Presence.KEPT, note="revoked on the server, which a restore cannot undo")
+        changed = self.changed_fields(item, fields)
         if item.settings["revoked"] != fields["revoked"]:
             changed.append("revoked")
         if not changed:
-            return Found(Presence.SAME)
+            return Comparison(Presence.SAME)
         note = f"different {', '.join(changed)} on the server"
-        state = {"fields": _settings(fields)}
-        if changed == ["revoked"] or _is_bare(fields, item):
-            return Found(Presence.MISSING, state, note, guarded=True)
-        return Found(Presence.DIFFERENT, state, note, guarded=True, loss="the server's settings are replaced")
+        state = {"fields": _writable_fields(fields)}
+        if changed == ["revoked"] or _is_unconfigured(fields, item):
+            return Comparison(Presence.MISSING, state, note, guarded=True)
+        return Comparison(
+            Presence.DIFFERENT, state, note, guarded=True, loss="the server's settings are replaced"
+        )
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Return the capabilities to import, configure and, if necessary, revoke an issuer.
 
         A new issuer's ID is not known yet, so the backup's ID is used in its place.
         """
-        issuer_path = self.path(self._live.find(ISSUER, item.settings["certificate"]) or item.settings["id"])
+        issuer_path = self.path(
+            self._live.find_id(ISSUER, item.settings["certificate"]) or item.settings["id"]
+        )
         paths = [issuer_path]
         if item.settings["revoked"]:
             paths.append(f"{issuer_path}/revoke")
-        if "follows" in found.state:
+        if "follows" in comparison.state:
             paths.append(f"{self._engine}issuers/import/cert")
             if item.settings["listed"]:
                 paths.append(f"{self._engine}revoke")
-        if found.state.get("follows"):
+        if comparison.state.get("follows"):
             paths.append(self._engine + DEFAULT_ISSUER)
-        return [Right(issuer_path, "read"), *(Right(path, "update") for path in paths)]
+        return [PathCapability(issuer_path, "read"), *(PathCapability(path, "update") for path in paths)]
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Import the issuer, configure it, and read it back."""
         live = self._live
         certificate = item.settings["certificate"]
-        with live.changing():
-            if server_id := live.find(ISSUER, certificate):
-                if _settings(live.all(ISSUER)[server_id]) != found.state.get("fields"):
-                    return CONFLICT
+        with live.modifying():
+            if server_id := live.find_id(ISSUER, certificate):
+                if _writable_fields(live.by_id(ISSUER)[server_id]) != comparison.state.get("fields"):
+                    return CONFLICT_REASON
             elif rejection := self._revoke_certificate(item) or self._import(certificate):
                 return rejection
-            server_id = live.find(ISSUER, certificate)
+            server_id = live.find_id(ISSUER, certificate)
             if not server_id:
                 return "the server did not store its certificate"
-            item = self._wanted(item)
-            chain = {_CHAIN: live.all(ISSUER)[server_id][_CHAIN]}  # a write without it would remove it
-            rejection = super().write(replace(item, name=server_id, data=item.data | chain), found)
+            item = self._with_target_name(item)
+            chain = {_CHAIN: live.by_id(ISSUER)[server_id][_CHAIN]}  # a write without it would remove it
+            rejection = super().write(replace(item, name=server_id, data=item.data | chain), comparison)
             if rejection or not item.settings["revoked"]:
                 return rejection
             rejection = self._session.post(f"{self.path(server_id)}/revoke", {}, secrets=())
@@ -175,13 +183,13 @@ class Issuers(Fields):
         OCSP only knows revoked certificates, and a server refuses to revoke those of its own issuers.
         """
         certificate = x509.load_pem_x509_certificate(item.settings["certificate"].encode())
-        if item.settings["listed"] and self._live.signers().of(certificate):
+        if item.settings["listed"] and self._live.signers().issuers_of(certificate):
             return self._revocations.revoke(item.settings["certificate"])
         return ""
 
-    def body(self, item: Item, found: Found) -> dict[str, Any]:
+    def request_body(self, item: Item, comparison: Comparison) -> dict[str, Any]:
         """Return the body of the write request without empty strings: servers reject an empty name."""
-        return {name: value for name, value in super().body(item, found).items() if value != ""}
+        return {name: value for name, value in super().request_body(item, comparison).items() if value != ""}
 
     def _import(self, certificate: str) -> str:
         """Import a certificate, keeping the default issuer even if it is set to follow the latest one."""
@@ -191,33 +199,33 @@ class Issuers(Fields):
             f"{self._engine}issuers/import/cert",
             {"pem_bundle": certificate},
             secrets=(),
-            reasons=self.reasons,
+            known_errors=self.known_errors,
         )
-        self._live.forget()
+        self._live.invalidate()
         if not rejection and previous_config.get("default") and self._session.read(path) != previous_config:
             return self._session.post(path, previous_config, secrets=())
         return rejection
 
-    def _wanted(self, item: Item) -> Item:
+    def _with_target_name(self, item: Item) -> Item:
         """Return the item with `issuer_name` set to the item's name, which --into may have changed."""
         name = item.data["issuer_name"] if item.name == item.settings["id"] else item.name
         return replace(item, data=item.data | {"issuer_name": name})
 
 
-def _settings(fields: Mapping[str, Any]) -> dict[str, Any]:
+def _writable_fields(fields: Mapping[str, Any]) -> dict[str, Any]:
     """Return an issuer's fields without the read-only ones, which other imports may change."""
-    return {name: value for name, value in fields.items() if name not in _DERIVED}
+    return {name: value for name, value in fields.items() if name not in _READ_ONLY_FIELDS}
 
 
-def _is_bare(fields: Mapping[str, Any], item: Item) -> bool:
+def _is_unconfigured(fields: Mapping[str, Any], item: Item) -> bool:
     """Return whether an issuer is still as imported, so that writing the item's settings loses nothing."""
-    has_lists = any(isinstance(value, list) and value for value in _settings(fields).values())
+    has_lists = any(isinstance(value, list) and value for value in _writable_fields(fields).values())
     is_customized = fields["issuer_name"] or has_lists
     allows_all_usages = {*item.data["usage"].split(",")} <= {*fields["usage"].split(",")}
     return not is_customized and allows_all_usages and fields["leaf_not_after_behavior"] == "err"
 
 
-class Chains(Part):
+class Chains(EnginePart):
     """The `manual_chain` of each issuer that has one. Vault tests it with the key, so it is written late."""
 
     blocks = False
@@ -235,42 +243,44 @@ class Chains(Part):
         """Load the chains, each under the name of its issuer."""
         for stored_id, fields in self._authority.select(backup, ISSUER, name).items():
             if fields[_CHAIN]:
-                references = self._authority.references(backup, ISSUER, [stored_id, fields[_CHAIN]])
+                references = self._authority.find_references(backup, ISSUER, [stored_id, fields[_CHAIN]])
                 settings = {"references": references}
                 needs = [self._authority.path(backup, ISSUER, issuer) for issuer in references]
                 needs.append(self._authority.path(backup, KEY, fields["key_id"] or stored_id))
                 data = {"of": stored_id, _CHAIN: fields[_CHAIN]}
                 yield Item(fields["issuer_name"] or stored_id, data, settings, needs=tuple(needs))
 
-    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:
+    def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:
         """Load the chains of the selected issuers."""
         return self.load(backup, name) if prefix == ISSUER else ()
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare a chain. One that still has the IDs of deleted issuers counts as missing."""
-        wanted = self._authority.translate(item).data
-        chain = self._live.all(ISSUER).get(wanted["of"], {}).get(_CHAIN)
-        all_issuers_exist = {*wanted[_CHAIN]} <= self._live.all(ISSUER).keys()
+        wanted = self._authority.with_server_ids(item).data
+        chain = self._live.by_id(ISSUER).get(wanted["of"], {}).get(_CHAIN)
+        all_issuers_exist = {*wanted[_CHAIN]} <= self._live.by_id(ISSUER).keys()
         if chain == wanted[_CHAIN] and all_issuers_exist:
-            return Found(Presence.SAME)
+            return Comparison(Presence.SAME)
         if not chain or chain == item.data[_CHAIN]:
-            return Found(Presence.MISSING, guarded=True)
-        return Found(Presence.DIFFERENT, guarded=True, loss="the server's chain is replaced")
+            return Comparison(Presence.MISSING, guarded=True)
+        return Comparison(Presence.DIFFERENT, guarded=True, loss="the server's chain is replaced")
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return `update` on the chain's issuer."""
-        return [Right(self._engine + ISSUER + self._authority.translate(item).data["of"], "update")]
+        return [
+            PathCapability(self._engine + ISSUER + self._authority.with_server_ids(item).data["of"], "update")
+        ]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+    def write(self, item: Item, comparison: Comparison) -> str:  # noqa: ARG002 - required by the port
         """Write the chain together with the issuer's current settings, since omitted fields are reset."""
-        with self._live.changing():
-            wanted = self._authority.translate(item).data
-            issuers = self._live.all(ISSUER)
+        with self._live.modifying():
+            wanted = self._authority.with_server_ids(item).data
+            issuers = self._live.by_id(ISSUER)
             if not {wanted["of"], *wanted[_CHAIN]} <= issuers.keys():
                 return (
                     f"an issuer of this chain is missing on the server; restore {self._engine}{ISSUER} first"
                 )
-            body = {name: value for name, value in _settings(issuers[wanted["of"]]).items() if value}
+            body = {name: value for name, value in _writable_fields(issuers[wanted["of"]]).items() if value}
             path = self._engine + ISSUER + wanted["of"]
             rejection = self._session.post(path, body | {_CHAIN: wanted[_CHAIN]}, secrets=())
             stored = (self._session.read(path) or {}).get(_CHAIN) == wanted[_CHAIN]

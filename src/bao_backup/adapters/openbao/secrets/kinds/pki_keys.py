@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import Part, StoredEngine
+from bao_backup.adapters.openbao.secrets.kind import EnginePart, StoredEngine
 from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     DEFAULT_ISSUER,
     ISSUER,
@@ -15,19 +15,19 @@ from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     Authority,
 )
 from bao_backup.adapters.openbao.secrets.kinds.pki_revocations import Revocations
-from bao_backup.adapters.openbao.secrets.write_errors import Reason
+from bao_backup.adapters.openbao.secrets.write_errors import KnownError
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.kv import read_data
-from bao_backup.core.secrets.plan import Found, Presence, Right
+from bao_backup.core.secrets.kv import parse_json_object
+from bao_backup.core.secrets.plan import Comparison, PathCapability, Presence
 
 
-class Keys(Part):
+class Keys(EnginePart):
     """Private keys, read from their records. The server links each key to its issuers."""
 
     blocks = False
-    reasons = (
-        Reason("key name already in use", "another key already has this name"),
-        Reason("different type", "the server has the same key in a KMS or HSM"),
+    known_errors = (
+        KnownError("key name already in use", "another key already has this name"),
+        KnownError("different type", "the server has the same key in a KMS or HSM"),
     )
 
     def __init__(self, authority: Authority, revocations: Revocations) -> None:
@@ -41,7 +41,7 @@ class Keys(Part):
         return (
             name
             for server_id, name in self._live.names(KEY).items()
-            if server_id not in self._authority.matched
+            if server_id not in self._authority.matched_ids
         )
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
@@ -49,8 +49,10 @@ class Keys(Part):
 
         The default key is written first, since an engine makes its first key the default.
         """
-        yield from (replace(item, stage=KEY_STAGE) for item in self._authority.unknown(backup, KEY, name))
-        default = (read_data(backup.record("config/keys") or b"") or {}).get("default")
+        yield from (
+            replace(item, stage=KEY_STAGE) for item in self._authority.unreadable_items(backup, KEY, name)
+        )
+        default = (parse_json_object(backup.record("config/keys") or b"") or {}).get("default")
         for stored_id, fields in self._authority.select(backup, KEY, name).items():
             item_name = fields["key_name"] or stored_id
             settings = {"id": stored_id, "mark": fields["subject_key_id"]}
@@ -59,12 +61,16 @@ class Keys(Part):
                 stage = KEY_STAGE if stored_id == default else KEY_STAGE + 1
                 item = Item(item_name, data, settings, stage=stage)
                 yield replace(
-                    item, needs=self._needs(backup, stored_id), plan_warning=self._authority.valid_again
+                    item,
+                    needs=self._dependencies(backup, stored_id),
+                    plan_warning=self._authority.lost_revocations_warning,
                 )
             else:
-                yield Item(item_name, absent="this key is in a KMS or HSM: reconnect it", left_out=True)
+                yield Item(
+                    item_name, absent_reason="this key is in a KMS or HSM: reconnect it", left_out=True
+                )
 
-    def _needs(self, backup: StoredEngine, key: str) -> tuple[str, ...]:
+    def _dependencies(self, backup: StoredEngine, key: str) -> tuple[str, ...]:
         """Return the paths to restore before a key can sign: its issuers, their revocations and the URLs.
 
         The default issuer is included, or else the import would make one of this key's issuers the default.
@@ -74,7 +80,9 @@ class Keys(Part):
             issuer for issuer, fields in authority.select(backup, ISSUER).items() if fields["key_id"] == key
         }
         unreadable = (
-            item.name for item in authority.unknown(backup, ISSUER, None) if item.settings["key_id"] == key
+            item.name
+            for item in authority.unreadable_items(backup, ISSUER, None)
+            if item.settings["key_id"] == key
         )
         return (
             *(authority.path(backup, ISSUER, issuer) for issuer in (*sorted(issuers), *unreadable)),
@@ -87,7 +95,7 @@ class Keys(Part):
             ),
         )
 
-    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
+    def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """Load the keys of the selected issuers."""
         issuers = self._authority.select(backup, ISSUER, name) if prefix == ISSUER else {}
         for key in sorted({fields["key_id"] for fields in issuers.values()} - {""}):
@@ -95,28 +103,33 @@ class Keys(Part):
             for item in self.load(backup, key):
                 yield replace(item, needs=(*item.needs, self._engine + ISSUER)) if name else item
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Look the key up on the server by its public key."""
         names = self._live.names(KEY)
-        if server_id := self._live.find(KEY, item.settings["mark"]):
-            self._authority.matched.add(server_id)
+        if server_id := self._live.find_id(KEY, item.settings["mark"]):
+            self._authority.matched_ids.add(server_id)
             renamed = names[server_id] not in (item.name, server_id)
-            return Found(Presence.SAME, note=f"named {names[server_id]} on the server" if renamed else "")
+            return Comparison(
+                Presence.SAME, note=f"named {names[server_id]} on the server" if renamed else ""
+            )
         name_in_use = item.name in names.values()
         warning = "another key already has this name, so it is restored without a name" if name_in_use else ""
         keeps_name = not name_in_use and item.name != item.settings["id"]
-        return Found(Presence.MISSING, {"named": keeps_name}, warning=warning, guarded=True)
+        return Comparison(Presence.MISSING, {"named": keeps_name}, warning=warning, guarded=True)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return the capabilities to import and read a key. The backup's ID stands in for the new one."""
-        return [Right(f"{self._engine}keys/import", "update"), Right(self.path(item.settings["id"]), "read")]
+        return [
+            PathCapability(f"{self._engine}keys/import", "update"),
+            PathCapability(self.path(item.settings["id"]), "read"),
+        ]
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Import the key, which never replaces another. The server's response is never quoted."""
-        with self._live.changing():
-            name = {"key_name": item.name} if found.state["named"] else {}
+        with self._live.modifying():
+            name = {"key_name": item.name} if comparison.state["named"] else {}
             rejection = self._session.post(
-                f"{self._engine}keys/import", item.data | name, reasons=self.reasons
+                f"{self._engine}keys/import", item.data | name, known_errors=self.known_errors
             )
-            stored = self._live.find(KEY, item.settings["mark"])
+            stored = self._live.find_id(KEY, item.settings["mark"])
             return rejection or ("" if stored else "the server did not store it")

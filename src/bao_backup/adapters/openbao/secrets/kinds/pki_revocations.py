@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import Part, StoredEngine
+from bao_backup.adapters.openbao.secrets.kind import EnginePart, StoredEngine
 from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     ISSUER,
     KEY,
@@ -19,36 +19,36 @@ from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     REVOCATION_STAGE,
     Authority,
 )
-from bao_backup.adapters.openbao.secrets.write_errors import Reason
-from bao_backup.core.secrets.fields import unknown_form
+from bao_backup.adapters.openbao.secrets.write_errors import KnownError
+from bao_backup.core.secrets.fields import unknown_format_item
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.plan import Found, Presence, Right
-from bao_backup.core.text import count_in_words
+from bao_backup.core.secrets.plan import Comparison, PathCapability, Presence
+from bao_backup.core.text import format_count
 
 _CERT = "cert/"
 #: Servers do not revoke a certificate that expires within this time.
 _EXPIRY_MARGIN = timedelta(seconds=2)
-_INCOMPLETE = (
+_CRL_NOTE = (
     "the CRL is incomplete until the restore finishes, and a rerun completes it; CRL numbers start over, and "
     "restored revocations get today's date"
 )
-_CRL_REASONS = (
-    Reason(
+_CRL_ERRORS = (
+    KnownError(
         ("revocation list size", "exceeds configured maximum"),
         "the revocations are stored, but missing from the CRL: their number exceeds max_crl_entries in "
         "config/crl; raise that limit or set it to -1, then rerun the command",
     ),
-    Reason(
+    KnownError(
         "value being too large",
         "the revocations are stored, but missing from the CRL: it would exceed max_entry_size of the "
         "server's storage; raise that limit, then rerun the command",
     ),
-    Reason(
+    KnownError(
         "different internal CRL IDs",
         "the server has two CRLs for issuers with the same key and subject; delete one issuer, then restore "
         "it",
     ),
-    Reason("error building CRLs", "the server cannot sign a CRL; its log names the issuer"),
+    KnownError("error building CRLs", "the server cannot sign a CRL; its log names the issuer"),
 )
 
 
@@ -57,7 +57,7 @@ class _Record(msgspec.Struct):
     issuer_id: str = ""
 
 
-class Listing(NamedTuple):
+class RevocationInfo(NamedTuple):
     """Which issuers in the backup a revocation belongs to, and until when it matters."""
 
     #: The ids of the equivalent issuers that verify the certificate.
@@ -67,26 +67,26 @@ class Listing(NamedTuple):
     expires: datetime
 
 
-def serial_of(certificate: x509.Certificate) -> str:
+def format_serial(certificate: x509.Certificate) -> str:
     """Format a certificate's serial number as the API does."""
     serial = abs(certificate.serial_number)
     return serial.to_bytes((serial.bit_length() + 7) // 8).hex(":")
 
 
-class Revocations(Part):
+class Revocations(EnginePart):
     """Revoked certificates. A write only ever adds a revocation."""
 
     stage: int = REVOCATION_STAGE
     verifies_writes = True
-    reasons = (
-        Reason(
+    known_errors = (
+        KnownError(
             "unable to verify signature",
             "the issuer that signed it is missing on the server; restore the issuer first",
         ),
-        Reason(
+        KnownError(
             "same serial but unequal value", "the server has a different certificate with this serial number"
         ),
-        Reason(
+        KnownError(
             "to its own CRL", f"this certificate is one of the server's issuers; write to {ISSUER}NAME/revoke"
         ),
     )
@@ -94,23 +94,23 @@ class Revocations(Part):
     def __init__(self, authority: Authority) -> None:
         super().__init__(authority.session, authority.engine, _CERT)
         self._authority = authority
-        self._summary: dict[str, Listing] | None = None
+        self._summary: dict[str, RevocationInfo] | None = None
 
     def names(self) -> Iterator[str]:
         """Return no names: the server's own revocations stay, and need no row in the plan."""
         return iter(())
 
-    def summary(self, backup: StoredEngine) -> Mapping[str, Listing]:
+    def summary(self, backup: StoredEngine) -> Mapping[str, RevocationInfo]:
         """Return the revocations of unexpired certificates whose issuer is in the backup, by serial."""
         if self._summary is None:
             now = datetime.now(UTC)
             summary = {}
-            for _, certificate, recorded_issuer in self._stored(backup):
+            for _, certificate, recorded_issuer in self._read_revocations(backup):
                 if certificate is None:
                     continue
-                revocation = self._listing(backup, certificate, recorded_issuer)
+                revocation = self._revocation_info(backup, certificate, recorded_issuer)
                 if revocation.signers and revocation.expires > now:
-                    summary[serial_of(certificate)] = revocation
+                    summary[format_serial(certificate)] = revocation
             self._summary = summary
         return self._summary
 
@@ -120,56 +120,60 @@ class Revocations(Part):
         An unreadable record may belong to any issuer, so it holds back all keys.
         """
         wanted = None if name is None else name.lower().replace("-", ":")
-        for record, certificate, _ in self._stored(backup):
+        for record, certificate, _ in self._read_revocations(backup):
             if certificate is None:
                 if wanted in (None, record.replace("-", ":")):
-                    yield replace(unknown_form(record), guards=KEY)
-            elif wanted in (None, serial_of(certificate)) and (item := self._item(backup, certificate)):
+                    yield replace(unknown_format_item(record), guards=KEY)
+            elif wanted in (None, format_serial(certificate)) and (
+                item := self._build_item(backup, certificate)
+            ):
                 yield item
 
-    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
+    def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """Load the revocations that may be on the CRL of a selected issuer, or of a selected key's issuer."""
-        issuers = _sharing_keys(self._authority, backup, prefix, name)
+        issuers = _affected_issuers(self._authority, backup, prefix, name)
         items = self.load(backup, None) if issuers else ()
         return (item for item in items if item.unreadable or issuers.intersection(item.settings["signers"]))
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Check whether the certificate is revoked on the server, or has expired since the plan."""
-        issuer = self._authority.live.all(ISSUER).get(self._as_issuer(item))
-        if (issuer or {}).get("revoked") or self._is_settled(item.data["certificate"]):
-            return Found(Presence.SAME)
-        return Found(Presence.MISSING, note="restores the revocation", guarded=True)
+        issuer = self._authority.live.by_id(ISSUER).get(self._server_issuer_id(item))
+        if (issuer or {}).get("revoked") or self._is_revoked_or_expired(item.data["certificate"]):
+            return Comparison(Presence.SAME)
+        return Comparison(Presence.MISSING, note="restores the revocation", guarded=True)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return `update` on the revoke path: the issuer's own if it is an issuer, else the engine's."""
-        return [Right(self._issuer_path(item) or f"{self._engine}revoke", "update")]
+        return [PathCapability(self._issuer_revoke_path(item) or f"{self._engine}revoke", "update")]
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Revoke the certificate. Revoking it twice is harmless."""
-        if self._as_issuer(item) and self.look(item).presence is Presence.SAME:
+        if self._server_issuer_id(item) and self.compare(item).presence is Presence.SAME:
             return ""  # restoring that issuer has already revoked it
-        if path := self._issuer_path(item):
-            with self._authority.live.changing():
+        if path := self._issuer_revoke_path(item):
+            with self._authority.live.modifying():
                 rejection = self._session.post(path, {}, secrets=())
-            return rejection or ("the server did not store it" if self.look(item) == found else "")
+            return rejection or ("the server did not store it" if self.compare(item) == comparison else "")
         return self.revoke(item.data["certificate"])
 
     def revoke(self, certificate: str) -> str:
         """Revoke a PEM certificate, and verify the revocation. Return why it failed, or ""."""
         body = {"certificate": certificate}
-        rejection = self._session.post(f"{self._engine}revoke", body, secrets=(), reasons=self.reasons)
+        rejection = self._session.post(
+            f"{self._engine}revoke", body, secrets=(), known_errors=self.known_errors
+        )
         return rejection or (
-            "" if self._is_settled(certificate) else "the server did not store the revocation"
+            "" if self._is_revoked_or_expired(certificate) else "the server did not store the revocation"
         )
 
-    def _is_settled(self, pem: str) -> bool:
+    def _is_revoked_or_expired(self, pem: str) -> bool:
         certificate = x509.load_pem_x509_certificate(pem.encode())
         if certificate.not_valid_after_utc <= datetime.now(UTC) + _EXPIRY_MARGIN:
             return True
-        fields = self._session.read(self.path(serial_of(certificate))) or {}
+        fields = self._session.read(self.path(format_serial(certificate))) or {}
         return bool(fields.get("revocation_time")) and str(fields.get("certificate")).split() == pem.split()
 
-    def _stored(self, backup: StoredEngine) -> Iterator[tuple[str, x509.Certificate | None, str]]:
+    def _read_revocations(self, backup: StoredEngine) -> Iterator[tuple[str, x509.Certificate | None, str]]:
         """Yield (record name, certificate or None if unreadable, issuer ID) for each revocation."""
         issuers = self._authority.select(backup, ISSUER)
         signers = self._authority.signers(backup)
@@ -184,53 +188,65 @@ class Revocations(Part):
             except (msgspec.DecodeError, ValueError):
                 yield name, None, ""
                 continue
-            if signers.find(certificate) not in revoked:
+            if signers.find_id(certificate) not in revoked:
                 yield name, certificate, record.issuer_id
 
-    def _listing(self, backup: StoredEngine, certificate: x509.Certificate, recorded: str) -> Listing:
+    def _revocation_info(
+        self, backup: StoredEngine, certificate: x509.Certificate, recorded_issuer: str
+    ) -> RevocationInfo:
         """Work out which issuers a revoked certificate belongs to, and whether their CRL must list it.
 
         The server has already verified `recorded_issuer`, but that ID is stale if the issuer was deleted.
         """
         issuers = self._authority.select(backup, ISSUER)
         signers = self._authority.signers(backup)
-        signer_ids = signers.equivalents(recorded) if recorded in issuers else signers.of(certificate)
-        filed_under = [recorded] if recorded in issuers else signer_ids
+        signer_ids = (
+            signers.equivalents(recorded_issuer)
+            if recorded_issuer in issuers
+            else signers.issuers_of(certificate)
+        )
+        filed_under = [recorded_issuer] if recorded_issuer in issuers else signer_ids
         on_crl = bool(filed_under) and all(
             "crl-signing" in issuers[issuer]["usage"] for issuer in filed_under
         )
-        if issuer_fields := issuers.get(signers.find(certificate)):
+        if issuer_fields := issuers.get(signers.find_id(certificate)):
             # Servers list an issuer by its own flag, and only if they have its key.
             on_crl = on_crl and issuer_fields["revoked"] and bool(issuer_fields["key_id"])
-        return Listing(signer_ids, on_crl, certificate.not_valid_after_utc)
+        return RevocationInfo(signer_ids, on_crl, certificate.not_valid_after_utc)
 
-    def _item(self, backup: StoredEngine, certificate: x509.Certificate) -> Item | None:
+    def _build_item(self, backup: StoredEngine, certificate: x509.Certificate) -> Item | None:
         """Return the item for a revocation, or None for a revoked issuer that is on no CRL of this engine."""
         authority = self._authority
-        serial = serial_of(certificate)
+        serial = format_serial(certificate)
         revocation = self.summary(backup).get(serial)
-        issuer_fields = authority.select(backup, ISSUER).get(authority.signers(backup).find(certificate), {})
+        issuer_fields = authority.select(backup, ISSUER).get(
+            authority.signers(backup).find_id(certificate), {}
+        )
         data = {"certificate": certificate.public_bytes(Encoding.PEM).decode()}
         settings = {
             "signers": revocation.signers if revocation else [],
             "issuer": issuer_fields.get("revoked", False),
         }
-        item = Item(serial, data, settings, blocks=False, plan_warning=authority.valid_again)
+        item = Item(serial, data, settings, blocks=False, plan_warning=authority.lost_revocations_warning)
         if issuer_fields.get("revoked") and not revocation:
             return None
         if certificate.not_valid_after_utc <= datetime.now(UTC):
-            return replace(item, absent="the revoked certificate has expired")
+            return replace(item, absent_reason="the revoked certificate has expired")
         if (
             not issuer_fields.get("revoked")
-            and self._as_issuer(item)
-            and self.look(item).presence is Presence.MISSING
+            and self._server_issuer_id(item)
+            and self.compare(item).presence is Presence.MISSING
         ):
             why = f"this issuer is revoked only as a certificate: write to {ISSUER}NAME/revoke"
-            return replace(item, absent=why, left_out=True)
+            return replace(item, absent_reason=why, left_out=True)
         return self._require_issuer(backup, item, certificate, revocation)
 
     def _require_issuer(
-        self, backup: StoredEngine, item: Item, certificate: x509.Certificate, revocation: Listing | None
+        self,
+        backup: StoredEngine,
+        item: Item,
+        certificate: x509.Certificate,
+        revocation: RevocationInfo | None,
     ) -> Item:
         """Make a revocation depend on its issuer, unless the server has that.
 
@@ -240,31 +256,31 @@ class Revocations(Part):
         live_signers = authority.live.signers()
         if revocation:
             has_live_signer = any(
-                live_signers.find(authority.signers(backup).certificates[signer])
+                live_signers.find_id(authority.signers(backup).certificates[signer])
                 for signer in revocation.signers
             )
             if has_live_signer:
                 return item
             return replace(item, needs=(authority.path(backup, ISSUER, revocation.signers[0]),))
-        if live_signers.of(certificate):
+        if live_signers.issuers_of(certificate):
             return item
         why = (
             "the certificate is revoked, but its issuer was deleted, and a server needs the issuer to accept "
             "the revocation; restore the issuer from an older backup, then rerun the command"
         )
-        return replace(item, absent=why)
+        return replace(item, absent_reason=why)
 
-    def _as_issuer(self, item: Item) -> str:
+    def _server_issuer_id(self, item: Item) -> str:
         """Return the ID of the server's issuer that has the item's certificate, or ""."""
-        return self._authority.live.find(ISSUER, item.data["certificate"].strip())
+        return self._authority.live.find_id(ISSUER, item.data["certificate"].strip())
 
-    def _issuer_path(self, item: Item) -> str:
+    def _issuer_revoke_path(self, item: Item) -> str:
         """Return the path that revokes the item as an issuer, or "" unless it is one on both sides."""
-        issuer = self._as_issuer(item) if item.settings["issuer"] else ""
+        issuer = self._server_issuer_id(item) if item.settings["issuer"] else ""
         return f"{self._engine}{ISSUER}{issuer}/revoke" if issuer else ""
 
 
-def _sharing_keys(authority: Authority, backup: StoredEngine, prefix: str, name: str | None) -> set[str]:
+def _affected_issuers(authority: Authority, backup: StoredEngine, prefix: str, name: str | None) -> set[str]:
     """Return the IDs of the selected issuers, and of all that use one of their keys or a selected key."""
     selected = authority.select(backup, prefix, name) if prefix in (ISSUER, KEY) else {}
     if not selected:
@@ -278,13 +294,13 @@ def _sharing_keys(authority: Authority, backup: StoredEngine, prefix: str, name:
     }
 
 
-class Crls(Part):
+class Crls(EnginePart):
     """Rebuilds the CRLs. Servers do not do so after a key import, nor while `auto_rebuild` is on."""
 
     stage: int = KEY_STAGE + 5
     blocks = False
     verifies_writes = True
-    reasons = _CRL_REASONS
+    known_errors = _CRL_ERRORS
 
     def __init__(self, authority: Authority, revocations: Revocations) -> None:
         super().__init__(authority.session, authority.engine, "crl")
@@ -294,15 +310,15 @@ class Crls(Part):
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - a single path
         """Load the item for the CRLs of all issuers."""
-        return self.load_beside(backup, ISSUER, None)
+        return self.load_related(backup, ISSUER, None)
 
-    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
+    def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
         """Yield one item that maps the certificate of each CRL-signing issuer to its revoked serials."""
         if prefix not in (ISSUER, KEY, _CERT):
             return
         issuers = self._authority.select(backup, ISSUER)
         revocations = self._revocations.summary(backup)
-        selected = _sharing_keys(self._authority, backup, prefix, name)
+        selected = _affected_issuers(self._authority, backup, prefix, name)
         if prefix == _CERT:
             wanted = None if name is None else name.lower().replace("-", ":")
             revocations = {serial: info for serial, info in revocations.items() if wanted in (None, serial)}
@@ -317,38 +333,38 @@ class Crls(Part):
                     if info.on_crl and issuer in info.signers
                 }
         if crls:
-            yield Item("", crls, note=_INCOMPLETE, plan_warning=self._authority.valid_again)
+            yield Item("", crls, note=_CRL_NOTE, plan_warning=self._authority.lost_revocations_warning)
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Check the CRLs. They count as missing until each one lists all of its serial numbers."""
         if (self._session.read(f"{self._engine}config/crl") or {}).get("disable"):
-            return Found(Presence.SAME, note="disabled by the server's config/crl")
+            return Comparison(Presence.SAME, note="disabled by the server's config/crl")
         for certificate, serials in item.data.items():
-            if problem := self._find_gap(certificate, serials):
-                return Found(Presence.MISSING, note=problem if self._rebuilt else "", guarded=True)
-        return Found(Presence.SAME)
+            if problem := self._check_crl(certificate, serials):
+                return Comparison(Presence.MISSING, note=problem if self._rebuilt else "", guarded=True)
+        return Comparison(Presence.SAME)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return `read` on `crl/rotate`, since a GET request rebuilds the CRLs."""
-        return [Right(self.path("/rotate"), "read")]
+        return [PathCapability(self.path("/rotate"), "read")]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+    def write(self, item: Item, comparison: Comparison) -> str:  # noqa: ARG002 - required by the port
         """Rebuild all CRLs, and read them back."""
         path = self.path("/rotate")
         doing = f"read {path} at {self._session.address}"
-        if rejection := self._session.judge(
-            doing, path, self._session.call(doing, "GET", path), self.reasons
+        if rejection := self._session.check_write_response(
+            doing, path, self._session.call(doing, "GET", path), self.known_errors
         ):
             return rejection
         self._rebuilt = True
-        rebuilt = self.look(item)
+        rebuilt = self.compare(item)
         return rebuilt.note if rebuilt.presence is Presence.MISSING else ""
 
-    def _find_gap(self, certificate: str, serials: Mapping[str, int]) -> str:
+    def _check_crl(self, certificate: str, serials: Mapping[str, int]) -> str:
         """Describe what is missing from an issuer's CRL, or return "". `serials` maps to expiry times."""
         live = self._authority.live
-        issuer = live.find(ISSUER, certificate)
-        fields = live.all(ISSUER).get(issuer, {})
+        issuer = live.find_id(ISSUER, certificate)
+        fields = live.by_id(ISSUER).get(issuer, {})
         if not fields.get("key_id"):
             # After the rebuild, the item of that issuer or key has already reported why it is missing.
             return "" if self._rebuilt else "its issuer or key is missing"
@@ -372,7 +388,7 @@ class Crls(Part):
         if not missing:
             return ""
         return (
-            f"{path} is missing {count_in_words(len(missing), 'revocation')}, such as {missing[0]}; unless "
+            f"{path} is missing {format_count(len(missing), 'revocation')}, such as {missing[0]}; unless "
             "they were refused, allow crl-signing for every issuer with this key and subject, then rerun the "
             "command"
         )

@@ -10,68 +10,76 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import Fields, Kind, Part, Setting, StoredEngine, unknown_form
+from bao_backup.adapters.openbao.secrets.kind import (
+    ConfigPart,
+    EngineKind,
+    EnginePart,
+    ObjectPart,
+    StoredEngine,
+)
 from bao_backup.adapters.openbao.secrets.session import Session
-from bao_backup.adapters.openbao.secrets.write_errors import Reason
+from bao_backup.adapters.openbao.secrets.write_errors import KnownError
 from bao_backup.core.products import VAULT
-from bao_backup.core.secrets.fields import UnknownFieldsError, check_known
+from bao_backup.core.secrets.fields import UnknownFieldsError, reject_unknown_fields, unknown_format_item
 from bao_backup.core.secrets.item import Item, Stage
-from bao_backup.core.secrets.kv import read_data
-from bao_backup.core.secrets.plan import CONFLICT, Found, Presence, Right
+from bao_backup.core.secrets.kv import parse_json_object
+from bao_backup.core.secrets.plan import CONFLICT_REASON, Comparison, PathCapability, Presence
 
-_ISSUERS = "config/issuer/"
-_PUBLIC = "public_key"
-_PRIVATE = "private_key"
-_REF = "issuer_ref"
+_ISSUER_RECORDS = "config/issuer/"
+_PUBLIC_KEY = "public_key"
+_PRIVATE_KEY = "private_key"
+_ISSUER_REF = "issuer_ref"
 _CA = "config/ca"
 _ISSUER = "issuer/"
 _ROLES = "roles/"
 _DEFAULT_ISSUER = "config/issuers"
 _DEFAULT = "default"
-_KEY_REASONS = (
-    Reason("could not parse", "the server does not support its key type"),
-    Reason("keys are already configured", CONFLICT),
+_KEY_ERRORS = (
+    KnownError("could not parse", "the server does not support its key type"),
+    KnownError("keys are already configured", CONFLICT_REASON),
 )
 
 
-def _key(text: Any) -> list[str]:
+def _normalize_key(text: Any) -> list[str]:
     """Return the type and the data of a public key, without its comment."""
     return str(text).split()[:2]
 
 
 def _stored_issuers(backup: StoredEngine) -> dict[str, Item]:
     """Load OpenBao's issuers from the backup, by ID. Each item has the issuer's name, or else its ID."""
-    default_id = (read_data(backup.record(_DEFAULT_ISSUER) or b"") or {}).get(_DEFAULT)
+    default_id = (parse_json_object(backup.record(_DEFAULT_ISSUER) or b"") or {}).get(_DEFAULT)
     issuers = {}
-    for identifier, text in backup.records(_ISSUERS):
-        fields = read_data(text) or {}
+    for identifier, text in backup.records(_ISSUER_RECORDS):
+        fields = parse_json_object(text) or {}
         name = fields.get("name") or ""
-        keys = {field: fields.get(field) for field in (_PUBLIC, _PRIVATE)}
-        item = Item(name or identifier, keys) if all(keys.values()) else unknown_form(name or identifier)
+        keys = {field: fields.get(field) for field in (_PUBLIC_KEY, _PRIVATE_KEY)}
+        item = (
+            Item(name or identifier, keys) if all(keys.values()) else unknown_format_item(name or identifier)
+        )
         try:
-            check_known(fields, ("id", "name", *keys), {"version": 1})
+            reject_unknown_fields(fields, ("id", "name", *keys), {"version": 1})
         except UnknownFieldsError as error:
-            item = unknown_form(item.name, error)
+            item = unknown_format_item(item.name, error)
         # A server makes its first issuer the default.
         is_default = identifier == default_id
-        stage = Stage.BASIS - 1 if is_default else Stage.BASIS
+        stage = Stage.DEPENDENCY - 1 if is_default else Stage.DEPENDENCY
         issuers[identifier] = replace(item, settings={"name": name, _DEFAULT: is_default}, stage=stage)
     return issuers
 
 
-def _default_of(issuers: Mapping[str, Item]) -> Item | None:
+def _default_issuer(issuers: Mapping[str, Item]) -> Item | None:
     return next((item for item in issuers.values() if item.settings[_DEFAULT]), None)
 
 
-def _has_issuers(session: Session) -> bool:
-    product, _ = session.server
+def _supports_issuers(session: Session) -> bool:
+    product, _ = session.product_and_version
     return product != VAULT
 
 
 def _find_issuer(issuers: Mapping[str, Mapping[str, Any]], public_key: Any) -> str:
     """Return the ID of the server's issuer with this public key, or ""."""
     for identifier, fields in issuers.items():
-        if _key(fields.get(_PUBLIC)) == _key(public_key):
+        if _normalize_key(fields.get(_PUBLIC_KEY)) == _normalize_key(public_key):
             return identifier
     return ""
 
@@ -85,54 +93,54 @@ def _server_issuers(session: Session, engine: str) -> dict[str, dict[str, Any]]:
     return {identifier: fields for identifier, fields in issuers.items() if fields}
 
 
-class Authority(Part):
+class SingleCa(EnginePart):
     """`config/ca`, the only CA of Vault and of older OpenBao.
 
     If the backup has issuers, its default issuer is used when this path is requested by name, or when the
     server is Vault.
     """
 
-    stage = Stage.BASIS
+    stage = Stage.DEPENDENCY
     blocks = False
-    reasons = _KEY_REASONS
+    known_errors = _KEY_ERRORS
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
         """Load the CA. Issuers take precedence, since an OpenBao upgrade may leave the old records behind."""
         if issuers := _stored_issuers(backup):
-            default = _default_of(issuers)
-            wanted = name is not None or not _has_issuers(self._session)
+            default = _default_issuer(issuers)
+            wanted = name is not None or not _supports_issuers(self._session)
             return [replace(default, name="")] if default and wanted else []
-        records = {field: backup.record(f"config/ca_{field}") for field in (_PUBLIC, _PRIVATE)}
+        records = {field: backup.record(f"config/ca_{field}") for field in (_PUBLIC_KEY, _PRIVATE_KEY)}
         if all(text is None for text in records.values()):
             return []
-        keys = {field: (read_data(text or b"") or {}).get("key") for field, text in records.items()}
-        return [Item("", keys) if all(keys.values()) else unknown_form("")]
+        keys = {field: (parse_json_object(text or b"") or {}).get("key") for field, text in records.items()}
+        return [Item("", keys) if all(keys.values()) else unknown_format_item("")]
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the public keys."""
-        server_ca = self._session.read(self.path(""), unset=True)
+        server_ca = self._session.read(self.path(""), missing_is_400=True)
         if server_ca is None:
-            return Found(Presence.MISSING)
-        if _key(server_ca.get(_PUBLIC)) == _key(item.data[_PUBLIC]):
-            return Found(Presence.SAME)
+            return Comparison(Presence.MISSING)
+        if _normalize_key(server_ca.get(_PUBLIC_KEY)) == _normalize_key(item.data[_PUBLIC_KEY]):
+            return Comparison(Presence.SAME)
         why = "the server has a different CA, which its roles sign with; a key is never replaced: use --into"
-        return Found(Presence.KEPT, note=why, displaced=True)
+        return Comparison(Presence.KEPT, note=why, displaced=True)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return `update` on `config/ca`."""
-        return [Right(self.path(""), "update")]
+        return [PathCapability(self.path(""), "update")]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+    def write(self, item: Item, comparison: Comparison) -> str:  # noqa: ARG002 - required by the port
         """Send the public and the private key."""
-        return self._session.post(self.path(""), item.data, reasons=self.reasons)
+        return self._session.post(self.path(""), item.data, known_errors=self.known_errors)
 
 
-class Issuers(Part):
+class Issuers(EnginePart):
     """OpenBao's issuers. The backup's default becomes the server's only if that has none."""
 
-    stage = Stage.BASIS
+    stage = Stage.DEPENDENCY
     blocks = False
-    reasons = _KEY_REASONS
+    known_errors = _KEY_ERRORS
 
     def names(self) -> Iterator[str]:
         """Return only the named issuers, because the IDs of the others differ after a restore."""
@@ -145,24 +153,26 @@ class Issuers(Part):
         The others depend on the default issuer. Without it, the server would make one of them the default.
         """
         issuers = _stored_issuers(backup)
-        default = _default_of(issuers)
+        default = _default_issuer(issuers)
         for identifier, item in issuers.items():
             if name not in (None, identifier, item.name):
                 continue
-            if _has_issuers(self._session):
+            if _supports_issuers(self._session):
                 if default and item is not default:
                     yield replace(item, needs=(self.path(default.name),))
                 else:
                     yield item
             elif item is not default:
-                yield Item(item.name, absent="Vault supports only one CA per engine", left_out=True)
+                yield Item(item.name, absent_reason="Vault supports only one CA per engine", left_out=True)
             elif name is not None:
-                yield Item(item.name, absent=f"Vault has no issuers; restore it as {_CA}", left_out=True)
+                yield Item(
+                    item.name, absent_reason=f"Vault has no issuers; restore it as {_CA}", left_out=True
+                )
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Look the issuer up by its public key, and compare its name, which roles refer to."""
         issuers = _server_issuers(self._session, self._engine)
-        server_id = _find_issuer(issuers, item.data[_PUBLIC])
+        server_id = _find_issuer(issuers, item.data[_PUBLIC_KEY])
         if any(
             fields.get("issuer_name") == item.name and other != server_id for other, fields in issuers.items()
         ):
@@ -170,12 +180,12 @@ class Issuers(Part):
                 "the server has a different issuer with this name, which roles that name it sign with; a key "
                 "is never replaced: rename it, or use --into"
             )
-            return Found(Presence.KEPT, note=why, displaced=not server_id)
+            return Comparison(Presence.KEPT, note=why, displaced=not server_id)
         if server_id:
             server_name = issuers[server_id].get("issuer_name") or server_id
             if server_name == item.name or not self._is_named(item):
-                return Found(Presence.SAME)
-            return Found(
+                return Comparison(Presence.SAME)
+            return Comparison(
                 Presence.DIFFERENT,
                 {"id": server_id},
                 f"named {server_name} on the server",
@@ -185,24 +195,26 @@ class Issuers(Part):
         warning = "it gets a new id"
         if not set_default:
             warning += "; it becomes the default only if the engine has no default by then"
-        elif self._session.read(self._engine + _CA, unset=True):
+        elif self._session.read(self._engine + _CA, missing_is_400=True):
             set_default = False
             warning += "; it was the default, but the server keeps its current default"
-        return Found(Presence.MISSING, {_DEFAULT: set_default}, warning=warning)
+        return Comparison(Presence.MISSING, {_DEFAULT: set_default}, warning=warning)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Return `update` on the path that imports or renames the issuer."""
-        return [Right(self._path_of_write(item, found), "update")]
+        return [PathCapability(self._write_path(item, comparison), "update")]
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Import the key pair, or rename the existing issuer."""
-        renames = "id" in found.state
-        body = {"issuer_name": item.name} if renames else item.data | {"set_default": found.state[_DEFAULT]}
-        return self._session.post(self._path_of_write(item, found), body, reasons=self.reasons)
+        renames = "id" in comparison.state
+        body = (
+            {"issuer_name": item.name} if renames else item.data | {"set_default": comparison.state[_DEFAULT]}
+        )
+        return self._session.post(self._write_path(item, comparison), body, known_errors=self.known_errors)
 
-    def _path_of_write(self, item: Item, found: Found) -> str:
-        if "id" in found.state:
-            return self.path(found.state["id"])
+    def _write_path(self, item: Item, comparison: Comparison) -> str:
+        if "id" in comparison.state:
+            return self.path(comparison.state["id"])
         suffix = f"/{item.name}" if self._is_named(item) else ""
         return f"{self._engine}issuers/import{suffix}"
 
@@ -211,70 +223,74 @@ class Issuers(Part):
         return bool(item.settings["name"]) or not (len(item.name) == 36 and item.name.count("-") == 4)
 
 
-class DefaultIssuer(Part):
+class DefaultIssuer(EnginePart):
     """The setting that selects which OpenBao issuer signs for the roles that specify none."""
 
-    stage = Stage.BASIS + 1
+    stage = Stage.DEPENDENCY + 1
     blocks = False
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
         """Load an item with the public key of the backup's default issuer."""
-        default = _default_of(_stored_issuers(backup))
-        if default is None or default.absent:
+        default = _default_issuer(_stored_issuers(backup))
+        if default is None or default.absent_reason:
             return []
-        if not _has_issuers(self._session):
+        if not _supports_issuers(self._session):
             why = f"this server has only one CA; restore {self._engine}{_CA} instead"
-            return [] if name is None else [Item("", absent=why, left_out=True)]
+            return [] if name is None else [Item("", absent_reason=why, left_out=True)]
         path = self._engine + _ISSUER + default.name
-        return [Item("", {_PUBLIC: default.data[_PUBLIC]}, {"issuer": path}, needs=(path,))]
+        return [Item("", {_PUBLIC_KEY: default.data[_PUBLIC_KEY]}, {"issuer": path}, needs=(path,))]
 
-    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:
+    def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:
         """Load the setting only if the backup's default is among the selected issuers."""
         issuers = _stored_issuers(backup).items() if prefix == _ISSUER else ()
         is_selected = any(item.settings[_DEFAULT] and name in (None, key, item.name) for key, item in issuers)
         return self.load(backup, None) if is_selected else ()
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare the default issuer. An import of this restore may set it, so `write` checks for changes."""
-        current = self._current()
-        if current == _key(item.data[_PUBLIC]):
-            return Found(Presence.SAME)
+        current = self._current_default_key()
+        if current == _normalize_key(item.data[_PUBLIC_KEY]):
+            return Comparison(Presence.SAME)
         if not current:
-            return Found(Presence.MISSING, guarded=True)
+            return Comparison(Presence.MISSING, guarded=True)
         note = (
             "a different CA is the default, and signs for roles that name no issuer; to switch back, restore "
             f"{self.path('')}"
         )
         loss = "hosts that trust only the server's current default CA will reject new certificates"
-        return Found(Presence.DIFFERENT, {_PUBLIC: current}, note, guarded=True, loss=loss)
+        return Comparison(Presence.DIFFERENT, {_PUBLIC_KEY: current}, note, guarded=True, loss=loss)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Return `update` on the setting, unless importing the issuer will fill in a missing default."""
-        if found.state or _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC]):
-            return [Right(self.path(""), "update")]
+        if comparison.state or _find_issuer(
+            _server_issuers(self._session, self._engine), item.data[_PUBLIC_KEY]
+        ):
+            return [PathCapability(self.path(""), "update")]
         return []
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Set the default issuer. The server's previous default remains as an ordinary issuer."""
-        current = self._current()
-        if current == _key(item.data[_PUBLIC]):
+        current = self._current_default_key()
+        if current == _normalize_key(item.data[_PUBLIC_KEY]):
             return ""
-        if current != found.state.get(_PUBLIC, []):
-            return CONFLICT
-        server_id = _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC])
+        if current != comparison.state.get(_PUBLIC_KEY, []):
+            return CONFLICT_REASON
+        server_id = _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC_KEY])
         if not server_id:
             return f"that issuer is missing on the server; restore {item.settings['issuer']} first"
         return self._session.post(self.path(""), {_DEFAULT: server_id}, secrets=())
 
-    def _current(self) -> list[str]:
-        return _key((self._session.read(self._engine + _CA, unset=True) or {}).get(_PUBLIC, ""))
+    def _current_default_key(self) -> list[str]:
+        return _normalize_key(
+            (self._session.read(self._engine + _CA, missing_is_400=True) or {}).get(_PUBLIC_KEY, "")
+        )
 
 
-class Roles(Fields):
+class Roles(ObjectPart):
     """The roles for certificates and for one-time passwords."""
 
     blocks = False
-    defaults: Mapping[str, Any] = {_REF: _DEFAULT}
+    defaults: Mapping[str, Any] = {_ISSUER_REF: _DEFAULT}
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """Load the roles. A role that signs certificates depends on its CA."""
@@ -286,41 +302,42 @@ class Roles(Fields):
 
     def _with_issuer(self, item: Item, issuers: Mapping[str, Item]) -> Item:
         """Add a role's issuer as a dependency. If it is referenced by ID, also record its public key."""
-        reference = item.data.get(_REF) or _DEFAULT
-        by_name = {issuer.name: issuer for issuer in issuers.values()} | {_DEFAULT: _default_of(issuers)}
+        reference = item.data.get(_ISSUER_REF) or _DEFAULT
+        by_name = {issuer.name: issuer for issuer in issuers.values()} | {_DEFAULT: _default_issuer(issuers)}
         issuer = issuers.get(reference) or by_name.get(reference)
-        if not issuers or (issuer and issuer.settings[_DEFAULT] and not _has_issuers(self._session)):
-            return replace(item, data=item.data | {_REF: _DEFAULT}, needs=(self._engine + _CA,))
-        settings = {_PUBLIC: issuers[reference].data.get(_PUBLIC)} if reference in issuers else {}
+        if not issuers or (issuer and issuer.settings[_DEFAULT] and not _supports_issuers(self._session)):
+            return replace(item, data=item.data | {_ISSUER_REF: _DEFAULT}, needs=(self._engine + _CA,))
+        settings = {_PUBLIC_KEY: issuers[reference].data.get(_PUBLIC_KEY)} if reference in issuers else {}
         needs = (self._engine + _ISSUER + issuer.name,) if issuer else ()
-        return replace(item, data=item.data | {_REF: reference}, settings=settings, needs=needs)
+        return replace(item, data=item.data | {_ISSUER_REF: reference}, settings=settings, needs=needs)
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare a role, using the server's ID of its issuer."""
-        return super().look(self._resolved(item) or item)
+        return super().compare(self._with_server_issuer_id(item) or item)
 
-    def write(self, item: Item, found: Found) -> str:
+    def write(self, item: Item, comparison: Comparison) -> str:
         """Write a role, using the server's ID of its issuer."""
-        resolved = self._resolved(item)
+        resolved = self._with_server_issuer_id(item)
         if resolved is None:
             return (
-                f"its issuer is missing on the server; restore {self._engine}issuer/{item.data[_REF]} first"
+                "its issuer is missing on the server; "
+                f"restore {self._engine}issuer/{item.data[_ISSUER_REF]} first"
             )
-        return super().write(resolved, found)
+        return super().write(resolved, comparison)
 
-    def _resolved(self, item: Item) -> Item | None:
+    def _with_server_issuer_id(self, item: Item) -> Item | None:
         """Replace an issuer ID in a role with the server's. Return None if that issuer is missing."""
         if not item.settings:
             return item
-        server_id = _find_issuer(_server_issuers(self._session, self._engine), item.settings[_PUBLIC])
-        return replace(item, data=item.data | {_REF: server_id}) if server_id else None
+        server_id = _find_issuer(_server_issuers(self._session, self._engine), item.settings[_PUBLIC_KEY])
+        return replace(item, data=item.data | {_ISSUER_REF: server_id}) if server_id else None
 
 
-class AnyAddress(Setting):
+class ZeroAddressConfig(ConfigPart):
     """The list of roles that may create passwords for any address. The roles must exist first."""
 
     stage = Stage.ITEM + 1
-    with_enable = False
+    included_with_enable = False
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """Load the setting, with its roles as dependencies."""
@@ -330,19 +347,26 @@ class AnyAddress(Setting):
             )
 
 
-def _parts(session: Session, engine: str) -> Sequence[Part]:
+def _create_parts(session: Session, engine: str) -> Sequence[EnginePart]:
     return (
-        Authority(session, engine, _CA),
+        SingleCa(session, engine, _CA),
         Issuers(session, engine, _ISSUER),
         DefaultIssuer(session, engine, _DEFAULT_ISSUER),
         Roles(session, engine, _ROLES),
-        AnyAddress(session, engine, "config/zeroaddress"),
+        ZeroAddressConfig(session, engine, "config/zeroaddress"),
     )
 
 
-_RESTORED = ("config/ca_p", "config/issuer", "config/migrationLog", "config/zeroaddress", "roles/", "salt")
-SSH = Kind(
-    _parts,
-    dict.fromkeys(_RESTORED, "") | {"otp/": "unused one-time passwords; request new ones"},
+_RESTORED_RECORDS = (
+    "config/ca_p",
+    "config/issuer",
+    "config/migrationLog",
+    "config/zeroaddress",
+    "roles/",
+    "salt",
+)
+SSH = EngineKind(
+    _create_parts,
+    dict.fromkeys(_RESTORED_RECORDS, "") | {"otp/": "unused one-time passwords; request new ones"},
     {_ISSUER: _DEFAULT_ISSUER},
 )

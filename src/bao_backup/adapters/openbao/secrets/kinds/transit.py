@@ -17,22 +17,22 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import Kind, Part, Setting, StoredEngine
+from bao_backup.adapters.openbao.secrets.kind import ConfigPart, EngineKind, EnginePart, StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.adapters.openbao.secrets.temporary_settings import TemporaryFlag
 from bao_backup.core.errors.keys import SecretNotWrittenError
-from bao_backup.core.secrets.fields import UPGRADE, unknown_form
+from bao_backup.core.secrets.fields import UPGRADE_HINT, unknown_format_item
 from bao_backup.core.secrets.item import Item, Stage
-from bao_backup.core.secrets.plan import CONFLICT, Found, Presence, Right
+from bao_backup.core.secrets.plan import CONFLICT_REASON, Comparison, PathCapability, Presence
 from bao_backup.core.secrets.transit import (
     KDFS,
     MLDSA_TYPES,
     KeyRecord,
     KeyVersion,
+    describe_unknown_enum,
     is_portable,
     type_number,
-    unknown_value,
-    why_unsupported,
+    unsupported_reason,
 )
 
 #: Fields with the same name in the record and in the API.
@@ -44,13 +44,13 @@ _FLAGS = (
     "min_encryption_version",
 )
 #: The API fields that determine how a key works.
-_USE = ("type", "derived", "kdf", "convergent_encryption", "soft_deleted")
-_CACHE = "cache-config"
-_ANOTHER = "the server has a different key with this name"
+_BEHAVIOR_FIELDS = ("type", "derived", "kdf", "convergent_encryption", "soft_deleted")
+_CACHE_CONFIG = "cache-config"
+_DIFFERENT_KEY_REASON = "the server has a different key with this name"
 #: The engine stores its own key for imports among the others.
-_WRAPPING = "import/"
+_WRAPPING_KEY_PREFIX = "import/"
 #: The message whose HMAC distinguishes keys. Every version of every key type has a random HMAC key.
-_PROBE = b"bao-backup: is this the same key?"
+_HMAC_PROBE = b"bao-backup: is this the same key?"
 
 
 class _Archive(msgspec.Struct):
@@ -59,7 +59,7 @@ class _Archive(msgspec.Struct):
     keys: list[KeyVersion]
 
 
-class Keys(Part):
+class Keys(EnginePart):
     """The keys of a transit engine. An existing key is never overwritten."""
 
     verifies_writes = True
@@ -67,37 +67,44 @@ class Keys(Part):
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """Load the keys, joining the policy record and the archive record of each."""
         if name is not None:
-            if not name.startswith(_WRAPPING) and (policy := backup.record(f"policy/{name}")) is not None:
-                yield self._item(backup, name, policy, backup.record(f"archive/{name}") or b"")
+            if (
+                not name.startswith(_WRAPPING_KEY_PREFIX)
+                and (policy := backup.record(f"policy/{name}")) is not None
+            ):
+                yield self._build_item(backup, name, policy, backup.record(f"archive/{name}") or b"")
             return
         archives = backup.records("archive/")
         archive = next(archives, None)
         for key_name, policy in backup.records("policy/"):
             while archive is not None and archive[0] < key_name:
                 archive = next(archives, None)
-            if not key_name.startswith(_WRAPPING):
+            if not key_name.startswith(_WRAPPING_KEY_PREFIX):
                 versions = archive[1] if archive is not None and archive[0] == key_name else b""
-                yield self._item(backup, key_name, policy, versions)
+                yield self._build_item(backup, key_name, policy, versions)
 
-    def look(self, item: Item) -> Found:
+    def compare(self, item: Item) -> Comparison:
         """Compare a key's type and version timestamps, then the HMAC of the newest version on both sides."""
         path = self.path(item.name)
         key = self._session.read(path)
         expected = item.settings
         if key is None:
-            cache_stays_stale = expected["type"] in MLDSA_TYPES and not self._may_empty_cache
-            return Found(Presence.MISSING, plan_warning=self._stale_cache if cache_stays_stale else "")
+            cache_stays_stale = expected["type"] in MLDSA_TYPES and not self._can_clear_cache
+            return Comparison(
+                Presence.MISSING, plan_warning=self._stale_cache_warning if cache_stays_stale else ""
+            )
 
-        server_created = {number: _created(version) for number, version in (key.get("keys") or {}).items()}
+        server_created = {
+            number: _parse_created(version) for number, version in (key.get("keys") or {}).items()
+        }
         shared_versions = server_created.keys() & expected["created"].keys()
         if key.get("type") != expected["type"]:
-            why = f"{_ANOTHER}, of type {key.get('type')} instead of {expected['type']}"
+            why = f"{_DIFFERENT_KEY_REASON}, of type {key.get('type')} instead of {expected['type']}"
             return self._keep_server_key(item, why)
         if any(server_created[number] != expected["created"][number] for number in shared_versions):
-            return self._keep_server_key(item, _ANOTHER)
+            return self._keep_server_key(item, _DIFFERENT_KEY_REASON)
         if key.get("soft_deleted") and not expected["soft_deleted"]:
             note = f"the server's key is soft-deleted: write to {path}/soft-delete-restore"
-            return Found(Presence.KEPT, note=note)
+            return Comparison(Presence.KEPT, note=note)
         if key.get("latest_version", 0) < expected["latest_version"]:
             why = f"the server's key lacks the backup's version {expected['latest_version']}"
             return self._keep_server_key(item, why)
@@ -105,14 +112,14 @@ class Keys(Part):
 
     def _compare_material(
         self, item: Item, key: Mapping[str, Any], server_versions: Collection[str]
-    ) -> Found:
+    ) -> Comparison:
         """Check by HMAC that the server has the same key, and that it has not trimmed any needed version."""
         expected = item.settings
         shared_versions = expected["created"].keys() & server_versions
         newest_version = max(shared_versions or expected["created"], key=int, default="")
-        hmac_matches = self._verifies(item, newest_version)
+        hmac_matches = self._verify_hmac(item, newest_version)
         if hmac_matches is False:
-            return self._keep_server_key(item, _ANOTHER)
+            return self._keep_server_key(item, _DIFFERENT_KEY_REASON)
         if key.get("min_available_version", 0) > max(1, expected["min_available_version"]):
             why = f"the server has trimmed the versions below {key['min_available_version']}"
             return self._keep_server_key(item, why, displaced=False)
@@ -121,13 +128,15 @@ class Keys(Part):
         disjoint = bool(server_versions) and not shared_versions
         return self._compare_flags(item, key, verified=bool(hmac_matches), disjoint=disjoint)
 
-    def _keep_server_key(self, item: Item, why: str, *, displaced: bool = True) -> Found:
+    def _keep_server_key(self, item: Item, why: str, *, displaced: bool = True) -> Comparison:
         """Return the result for a key that differs, with a hint to restore it under another name."""
         options = shlex.join([item.settings["source"], "--into", f"{self.path(item.name)}-restored"])
         hint = f"a key is never replaced; to get the backup's key under another name, restore {options}"
-        return Found(Presence.KEPT, note=f"{why}; {hint}", displaced=displaced)
+        return Comparison(Presence.KEPT, note=f"{why}; {hint}", displaced=displaced)
 
-    def _compare_flags(self, item: Item, key: Mapping[str, Any], *, verified: bool, disjoint: bool) -> Found:
+    def _compare_flags(
+        self, item: Item, key: Mapping[str, Any], *, verified: bool, disjoint: bool
+    ) -> Comparison:
         """Compare the flags of a key on the server that is not known to differ from the backup's.
 
         `verified` means that an HMAC confirmed the key. `disjoint` means that the server shows versions, but
@@ -147,67 +156,73 @@ class Keys(Part):
             path = self.path(item.name)
             command = shlex.join(["bao", "write", f"{path}/config", f"min_decryption_version={oldest}"])
             notes.append(f"the key rejects data from older versions; to allow them again, run: {command}")
-            return Found(Presence.KEPT, note="; ".join(notes))
-        return Found(Presence.SAME if verified else Presence.NOT_COMPARED, note="; ".join(notes))
+            return Comparison(Presence.KEPT, note="; ".join(notes))
+        return Comparison(Presence.SAME if verified else Presence.NOT_COMPARED, note="; ".join(notes))
 
-    def _verifies(self, item: Item, version: str) -> bool | None:
+    def _verify_hmac(self, item: Item, version: str) -> bool | None:
         """Return whether the server accepts an HMAC from the backup's key, or None if that is unknown."""
         if version not in item.settings["hmacs"]:
             return None
         path = f"{self._engine}verify/{item.name}"
-        body = {"input": b64encode(_PROBE).decode(), "hmac": item.settings["hmacs"][version]}
+        body = {"input": b64encode(_HMAC_PROBE).decode(), "hmac": item.settings["hmacs"][version]}
         doing = f"compare {self.path(item.name)} at {self._session.address}"
         response = self._session.call(doing, "POST", path, body, writes=False)
         data = response.decode().get("data") if response.status == 200 else None
         valid = data.get("valid") if isinstance(data, dict) else None
         return valid if isinstance(valid, bool) else None
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+    def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
         """Return `update` on the key's restore path."""
-        return [Right(f"{self._engine}restore/{item.name}", "update")]
+        return [PathCapability(f"{self._engine}restore/{item.name}", "update")]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+    def write(self, item: Item, comparison: Comparison) -> str:  # noqa: ARG002 - required by the port
         """Restore the key and verify it. `force` is not sent, so the server rejects an existing name."""
         path = f"{self._engine}restore/{item.name}"
         doing = f"write {path} at {self._session.address}"
         response = self._session.call(doing, "POST", path, item.data)
         if "already exists" in response.errors():
-            return f"{CONFLICT}; {self.look(item).note}".removesuffix("; ")
-        return self._session.judge(doing, path, response) or self._read_back(item) or self._empty_cache(item)
+            return f"{CONFLICT_REASON}; {self.compare(item).note}".removesuffix("; ")
+        return (
+            self._session.check_write_response(doing, path, response)
+            or self._verify_write(item)
+            or self._clear_cache(item)
+        )
 
-    def _empty_cache(self, item: Item) -> str:
+    def _clear_cache(self, item: Item) -> str:
         """Clear the engine's cache after restoring an ML-DSA key. Return a warning if that fails.
 
         OpenBao 2.7 caches such a key in a form that makes every signing request panic.
         """
-        if item.settings["type"] not in MLDSA_TYPES or not self._may_empty_cache:
+        if item.settings["type"] not in MLDSA_TYPES or not self._can_clear_cache:
             return ""
-        path = self._engine + _CACHE
+        path = self._engine + _CACHE_CONFIG
         response = self._session.call(f"read {path} at {self._session.address}", "GET", path)
         if "caching is disabled" in response.errors():
             return ""
         config = response.decode().get("data")
         failed = not isinstance(config, dict) or self._session.post(path, config)
-        return self._stale_cache if failed else ""
+        return self._stale_cache_warning if failed else ""
 
     @cached_property
-    def _may_empty_cache(self) -> bool:
+    def _can_clear_cache(self) -> bool:
         try:
-            return not self.lacking([Right(self._engine + _CACHE, verb) for verb in ("read", "update")])
+            return not self.missing_capabilities(
+                [PathCapability(self._engine + _CACHE_CONFIG, verb) for verb in ("read", "update")]
+            )
         except SecretNotWrittenError:  # the check of all permissions reports that
             return False
 
     @property
-    def _stale_cache(self) -> str:
+    def _stale_cache_warning(self) -> str:
         return (
             "OpenBao cannot sign with a restored ML-DSA key until its cache is cleared, which needs read and "
-            f"update on {self._engine}{_CACHE}: write the current size to that path again"
+            f"update on {self._engine}{_CACHE_CONFIG}: write the current size to that path again"
         )
 
-    def _read_back(self, item: Item) -> str:
+    def _verify_write(self, item: Item) -> str:
         """Read a restored key back. Return a message if its settings differ from the item's, else ""."""
         key = self._session.read(self.path(item.name)) or {}
-        expected = {name: item.settings[name] for name in (*_FLAGS, *_USE)}
+        expected = {name: item.settings[name] for name in (*_FLAGS, *_BEHAVIOR_FIELDS)}
         changed = [name for name, value in expected.items() if (key.get(name) or None) != (value or None)]
         if changed:
             return (
@@ -215,7 +230,7 @@ class Keys(Part):
             )
         return ""
 
-    def _item(self, backup: StoredEngine, name: str, policy: bytes, archive: bytes) -> Item:
+    def _build_item(self, backup: StoredEngine, name: str, policy: bytes, archive: bytes) -> Item:
         """Build the item for `transit/restore` from a key's two records, translating its type if needed."""
         try:
             key = msgspec.json.decode(policy, type=KeyRecord)
@@ -223,19 +238,21 @@ class Keys(Part):
             fields = msgspec.json.decode(policy, type=dict[str, msgspec.Raw])  # keys have huge numbers
             settings = {flag: msgspec.json.decode(fields[flag]) for flag in _FLAGS}
         except (msgspec.DecodeError, KeyError):
-            return unknown_form(name)
+            return unknown_format_item(name)
         all_versions = dict(enumerate(archived.keys, key.min_available_version)) | key.keys
         if key.archive_version != key.latest_version or key.latest_version not in all_versions:
-            return unknown_form(name)
-        if unknown := unknown_value(key):
-            return Item(name, absent=f"{unknown} is unknown; {UPGRADE}", left_out=True)
+            return unknown_format_item(name)
+        if unknown := describe_unknown_enum(key):
+            return Item(name, absent_reason=f"{unknown} is unknown; {UPGRADE_HINT}", left_out=True)
         if not is_portable(key):
-            product, server_version = self._session.server
-            if why := why_unsupported(key, product, server_version):
-                return Item(name, absent=why, left_out=True)
+            product, server_version = self._session.product_and_version
+            if why := unsupported_reason(key, product, server_version):
+                return Item(name, absent_reason=why, left_out=True)
             fields["type"] = msgspec.Raw(b"%d" % type_number(key.type_name, product))
         blob = b'{"policy":%b,"archived_keys":%b}' % (msgspec.json.encode(fields), archive)
-        settings |= _settings(key, all_versions) | {"source": backup.mount.full_path + self.prefix + name}
+        settings |= _comparison_fields(key, all_versions) | {
+            "source": backup.mount.full_path + self.prefix + name
+        }
         notes = [
             f"up to version {key.latest_version}: data encrypted after a later rotation stays unreadable"
         ]
@@ -246,14 +263,14 @@ class Keys(Part):
         return Item(name, {"backup": b64encode(blob).decode()}, settings, note="; ".join(notes))
 
 
-class KeysConfig(TemporaryFlag, Setting):
+class KeysConfig(TemporaryFlag, ConfigPart):
     """`config/keys`. Without `disable_upsert`, an encryption under a missing name creates a new key."""
 
     flag = "disable_upsert"
-    covered = "keys/"
-    protects = True
+    covered_folder = "keys/"
+    blocks_clients = True
     first_stage = Stage.MOUNT
-    without = (
+    risk_without_flag = (
         "an application that encrypts during the restore can create a new key under an old name, which "
         "blocks the backup's key; stop such applications first"
     )
@@ -261,16 +278,16 @@ class KeysConfig(TemporaryFlag, Setting):
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
         """Load the configuration. If it allows upserts, it is written only after the keys."""
         for item in super().load(backup, name):
-            allows_upserts = not (item.absent or item.data.get(self.flag))
+            allows_upserts = not (item.absent_reason or item.data.get(self.flag))
             yield replace(item, stage=Stage.ITEM + 1) if allows_upserts else item
 
 
-def _settings(key: KeyRecord, versions: Mapping[int, KeyVersion]) -> dict[str, Any]:
+def _comparison_fields(key: KeyRecord, versions: Mapping[int, KeyVersion]) -> dict[str, Any]:
     """Return the attributes of the backup's key that the server's key is compared with."""
     hmacs = {}
     for number, version in versions.items():
         if version.hmac_key:
-            digest = hmac.digest(version.hmac_key, _PROBE, "sha256")
+            digest = hmac.digest(version.hmac_key, _HMAC_PROBE, "sha256")
             hmacs[str(number)] = f"vault:v{number}:{b64encode(digest).decode()}"
     return {
         "created": {str(number): version.created for number, version in versions.items() if number},
@@ -285,22 +302,22 @@ def _settings(key: KeyRecord, versions: Mapping[int, KeyVersion]) -> dict[str, A
     }
 
 
-def _created(version: Any) -> int | None:
+def _parse_created(version: Any) -> int | None:
     """Return a version's creation time. The API gives a number for symmetric keys, else an object."""
     if isinstance(version, dict) and isinstance(text := version.get("creation_time"), str):
         return int(datetime.fromisoformat(text).timestamp())
     return version if isinstance(version, int) else None
 
 
-def _parts(session: Session, engine: str) -> Sequence[Part]:
-    cache = Setting(session, engine, _CACHE, record="config/cache")
+def _create_parts(session: Session, engine: str) -> Sequence[EnginePart]:
+    cache = ConfigPart(session, engine, _CACHE_CONFIG, record="config/cache")
     cache.stage = Stage.ITEM - 1  # before the keys, since restoring one may write this setting again
     cache.blocks = False  # no key depends on it
     return Keys(session, engine, "keys/"), KeysConfig(session, engine, "config/keys"), cache
 
 
-TRANSIT = Kind(
-    _parts,
+TRANSIT = EngineKind(
+    _create_parts,
     dict.fromkeys(("policy/", "archive/", "config/keys", "config/cache"), "")
-    | {f"policy/{_WRAPPING}": "the engine creates a new wrapping key; wrap pending imports again"},
+    | {f"policy/{_WRAPPING_KEY_PREFIX}": "the engine creates a new wrapping key; wrap pending imports again"},
 )
