@@ -21,9 +21,9 @@ from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Delivery
 from bao_backup.core.notify.ledger import build_notice
 from bao_backup.core.schedule.credential_expiry import Credential, Expiry
-from bao_backup.managers.health import HealthBoard, KnownCluster
+from bao_backup.managers.health_board import HealthBoard, KnownCluster
 from bao_backup.managers.http import serve_http
-from bao_backup.managers.page import StatusPage
+from bao_backup.managers.status_page import StatusPage
 from bao_backup.pages.status import Event
 
 DAY = timedelta(days=1)

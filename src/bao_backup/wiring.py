@@ -193,7 +193,7 @@ def open_drill_server(program: Path | None, backup: Release) -> tuple[IsolatedSe
     """
     from bao_backup.adapters.drill.isolated_server import NamespacedServer
     from bao_backup.adapters.drill.programs import find_program
-    from bao_backup.adapters.openbao.setup import HttpServerSetup
+    from bao_backup.adapters.openbao.drill_setup import HttpServerSetup
 
     server = NamespacedServer(find_program(program, backup))
     return server, HttpServerSetup(server.address)

@@ -7,7 +7,7 @@ import pytest
 from tests.harness.age import person
 
 import bao_backup
-from bao_backup.cli.variables import SHARED_VARIABLES
+from bao_backup.cli.ignored_variables import SHARED_VARIABLES
 
 pytestmark = pytest.mark.usefixtures("server")
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import click
 import pytest
-from tests.cli.test_variables import options_of
+from tests.cli.test_ignored_variables import options_of
 from tests.cli.world import finish, start
 from tests.core.snapshot.archives import GENUINE
 from tests.harness.http_server import HttpResponse, HttpServer

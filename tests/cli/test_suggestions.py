@@ -11,7 +11,7 @@ from tests.cli.test_aliases import every_command
 from bao_backup.cli.commands.manager.status import _message_without_remedy
 from bao_backup.cli.printed_commands import options_by_name
 from bao_backup.cli.program import COMMANDS
-from bao_backup.cli.suggestions import COMMAND_HINTS, OPTION_HINTS
+from bao_backup.cli.usage import COMMAND_HINTS, OPTION_HINTS
 from bao_backup.core.health.finding import Code, build_finding
 
 

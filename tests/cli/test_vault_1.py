@@ -11,8 +11,8 @@ from tests.project.tree import ROOT
 
 from bao_backup.adapters.openbao.calls import ApiResponse
 from bao_backup.adapters.openbao.connection import ServerAddress
-from bao_backup.adapters.openbao.errors import classify_error_response
 from bao_backup.adapters.openbao.health import probe_health
+from bao_backup.adapters.openbao.responses import classify_error_response
 from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.nodes import NodeState

@@ -12,7 +12,7 @@ from bao_backup.core.errors.kubernetes import (
 )
 from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import decode_findings, encode_findings
-from bao_backup.managers.health import HealthBoard, KnownCluster
+from bao_backup.managers.health_board import HealthBoard, KnownCluster
 
 
 class OneCluster:

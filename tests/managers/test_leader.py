@@ -12,7 +12,7 @@ from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, cluster
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind, KubernetesApi
-from bao_backup.adapters.kubernetes.api.options import JobOptions
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.system import SystemClock
 from bao_backup.managers.leader import DataRestoredError, OperatorLeader
 from bao_backup.managers.logs import LineLog

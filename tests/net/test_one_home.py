@@ -10,7 +10,7 @@ import pytest
 import bao_backup
 
 SOURCE = Path(bao_backup.__file__).parent
-GUARD, PROXY = "bao_backup.net.libraries", "bao_backup.net.proxy"
+GUARD, PROXY = "bao_backup.net.library_guard", "bao_backup.net.proxy"
 TRANSPORT = "bao_backup.adapters.storage.credentials.transport"
 VARIABLE = "a proxy variable"
 

@@ -19,7 +19,7 @@ from bao_backup.core.documents.status import WaitingSlot
 from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import Delivery
 from bao_backup.managers.http import is_loopback
-from bao_backup.managers.page import MAX_SHOWN_EVENTS, EventRecordingLog
+from bao_backup.managers.status_page import MAX_SHOWN_EVENTS, EventRecordingLog
 from bao_backup.pages.status import ROWS_PER_PAGE
 
 NOW = datetime.now(UTC)

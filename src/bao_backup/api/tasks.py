@@ -12,10 +12,10 @@ from bao_backup.api.operation import OnProgress, operation
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import error_type_for_reason
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.retention.plan import Plan
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.run.outcome import RetentionOutcome
-from bao_backup.core.text import format_count
 from bao_backup.core.verify.scrub import ScrubPolicy
 from bao_backup.executor.targets.destination import resolve_destination
 from bao_backup.executor.targets.selected import SelectedBackups

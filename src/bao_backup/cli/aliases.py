@@ -13,8 +13,8 @@ from itertools import islice
 import click
 
 from bao_backup.cli.printed_commands import CommandPart, find_command, options_by_name, split_arguments
-from bao_backup.cli.suggestions import is_foreign_option
 from bao_backup.cli.unquoted_secrets import reject_split_secret
+from bao_backup.cli.usage import is_foreign_option
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: Option -> its alias, in every command that has the option. The help lists both.

@@ -24,7 +24,7 @@ from bao_backup.terminal.warnings import collected_warnings, collecting_warnings
 
 if TYPE_CHECKING:
     from bao_backup.core.notify.run_findings import RunReport
-    from bao_backup.flows.notify.one_run import Job
+    from bao_backup.flows.notify.cron_run import Job
 
 Command = Callable[..., Any]
 #: Keys in the `meta` of the click context.
@@ -102,7 +102,7 @@ def _run_and_notify(name: str, run: Callable[[], Any], notify: NotifyOptions, op
 
     from bao_backup.adapters.system import SystemClock
     from bao_backup.cli.remedies import RemedyCompleter
-    from bao_backup.flows.notify.one_run import RunNotifications, job_found_primary_emptied
+    from bao_backup.flows.notify.cron_run import RunNotifications, job_found_primary_emptied
 
     def warn(error: BaoBackupError) -> None:
         print_message(f"warning: {error.message}")
@@ -169,7 +169,7 @@ def _build_job(name: str, options: dict[str, Any], notify: NotifyOptions) -> Job
 
     from bao_backup.adapters.notify.ledger_file import LedgerFile
     from bao_backup.core.documents.target_url import format_target_url, parse_target_url
-    from bao_backup.flows.notify.one_run import Job
+    from bao_backup.flows.notify.cron_run import Job
     from bao_backup.managers.folders import default_state_directory
 
     source = options["source"]

@@ -17,11 +17,11 @@ from bao_backup.cli.aliases import ALIASES_HELP, add_option_aliases, expand_alia
 from bao_backup.cli.audit import add_audit
 from bao_backup.cli.command_table import COMMANDS
 from bao_backup.cli.help.screens import add_help, short_help
+from bao_backup.cli.ignored_variables import warn_of_ignored_variables
 from bao_backup.cli.invocation import Invocation, bind_click_context
 from bao_backup.cli.selection.manager import import_with_operator_extra
 from bao_backup.cli.unquoted_secrets import reject_split_secret
 from bao_backup.cli.usage import format_usage_error, usage_error
-from bao_backup.cli.variables import warn_of_ignored_variables
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import redact_error_filenames
@@ -182,7 +182,7 @@ def run_command_line(arguments: list[str]) -> int:
 def _complete_hints(arguments: list[str], text: str) -> str:
     if f"{PROGRAM_NAME} " not in text:
         return text
-    from bao_backup.cli.hints import HintCompleter  # most runs print no hint
+    from bao_backup.cli.hint_completion import HintCompleter  # most runs print no hint
 
     return HintCompleter(program, arguments)(text)
 

@@ -57,7 +57,7 @@ class RemedyCompleter:
         """Complete the commands in the text. `cluster` is NAMESPACE/NAME, or empty."""
         if f"{PROGRAM} " not in text:
             return text
-        from bao_backup.cli.hints import HintCompleter  # it loads the commands that the text names
+        from bao_backup.cli.hint_completion import HintCompleter  # it loads the commands that the text names
 
         cluster_option = (CommandPart("cluster", ("--cluster", cluster)),) if cluster else ()
         return HintCompleter(program, (), CommandLine((*self._parts, *cluster_option)))(text)

@@ -14,7 +14,7 @@ from functools import partial
 import msgspec
 
 from bao_backup.adapters.storage.credentials.cache import CredentialCache
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.s3.endpoints import amazon_url
 from bao_backup.adapters.storage.s3.identity import NO_CREDENTIALS_HINT, Keys, choose_identity

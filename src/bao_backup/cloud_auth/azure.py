@@ -17,7 +17,7 @@ from bao_backup.adapters.storage.azure.credentials import Bearer
 from bao_backup.adapters.storage.azure.identity import NO_CREDENTIALS_HINT, ambient_identity
 from bao_backup.adapters.storage.azure.token_services import Resource, fetch_token
 from bao_backup.adapters.storage.credentials.cache import CredentialCache
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.credentials.transport import Transport
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.cloud_auth.hints import replace_hint

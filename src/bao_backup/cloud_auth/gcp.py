@@ -12,7 +12,7 @@ from functools import partial
 
 from google.auth import compute_engine, jwt
 
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs.auth_transport import GoogleRequest
 from bao_backup.adapters.storage.gcs.identity import MachineIdentity, ServiceAccount, choose_identity

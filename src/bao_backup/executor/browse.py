@@ -11,7 +11,7 @@ from pathlib import Path
 
 from bao_backup.adapters.drill.isolated_server import NamespacedServer
 from bao_backup.adapters.drill.programs import find_program
-from bao_backup.adapters.openbao.setup import HttpServerSetup
+from bao_backup.adapters.openbao.drill_setup import HttpServerSetup
 from bao_backup.core.drill.browse_client import client_environment
 from bao_backup.core.drill.server_choice import detect_release
 from bao_backup.executor.tasks.drill import generate_seal

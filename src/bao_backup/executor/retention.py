@@ -9,11 +9,11 @@ from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.retention.plan import count_deferred_deletions, spare_backup
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.schedule.clock_skew import clock_offset
-from bao_backup.core.text import format_count
 from bao_backup.flows.backup.run import CompletedBackup
 from bao_backup.flows.retention import prune
 from bao_backup.flows.retention.plan import build_justified_plan, check_clock_skew

@@ -24,16 +24,16 @@ from bao_backup.core.documents.status import StartRun
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError, ServerUntrustedError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.health.finding import Code
 from bao_backup.core.health.manager import NO_DOCUMENTS, file_findings
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import to_environment
-from bao_backup.core.text import format_count
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.managers.embedded_health import IsolationWatch, LocalClusters, StateWatch
-from bao_backup.managers.health import HealthBoard
+from bao_backup.managers.health_board import HealthBoard
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterMetrics
 from bao_backup.managers.watched_files import WatchedFiles

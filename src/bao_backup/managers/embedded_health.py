@@ -16,7 +16,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding, build_finding
 from bao_backup.core.health.manager import writes_refused_finding
-from bao_backup.managers.health import HealthBoard, KnownCluster
+from bao_backup.managers.health_board import HealthBoard, KnownCluster
 from bao_backup.managers.logs import LineLog
 from bao_backup.ports import Clock
 

@@ -8,7 +8,7 @@ from datetime import timedelta
 from functools import partial
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, KubernetesApi
-from bao_backup.adapters.kubernetes.api.options import JobOptions
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.cache.cluster import is_newer_version
 from bao_backup.adapters.kubernetes.cache.restores import ClusterKey
 from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts, RunCounts, last_restore_durations
@@ -20,9 +20,9 @@ from bao_backup.adapters.kubernetes.runtime.stuck_jobs import StuckJobMonitor
 from bao_backup.adapters.kubernetes.runtime.watch import Watches
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.kubernetes import KubernetesError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.health.finding import CompleteCommands, leave_commands_unchanged
 from bao_backup.core.reconcile.backup.observed import RecordEvent
-from bao_backup.core.text import format_count
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile_restore
 from bao_backup.managers.logs import LineLog

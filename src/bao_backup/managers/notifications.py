@@ -15,7 +15,7 @@ from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.health.manager import manager_down_finding
 from bao_backup.flows.notify.dispatcher import Dispatcher
 from bao_backup.flows.notify.saved_ledger import MemoryLedgerStore
-from bao_backup.managers.health import HealthBoard
+from bao_backup.managers.health_board import HealthBoard
 from bao_backup.managers.logs import LineLog
 from bao_backup.ports.notifier import LedgerStore, Notifiers, without_pings
 

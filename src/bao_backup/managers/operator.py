@@ -13,13 +13,13 @@ from kubernetes_asyncio.client import Configuration
 
 from bao_backup.adapters.kubernetes.api.client import KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import open_client
-from bao_backup.adapters.kubernetes.api.options import JobOptions
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.runtime.leader_election import LeaderElector
 from bao_backup.adapters.kubernetes.runtime.write_failures import is_persistent_error
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.health.manager import writes_refused_finding
 from bao_backup.core.values import Value
-from bao_backup.managers.health import HealthBoard
+from bao_backup.managers.health_board import HealthBoard
 from bao_backup.managers.leader import DataRestoredError, OperatorLeader
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterMetrics

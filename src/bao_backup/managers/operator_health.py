@@ -17,9 +17,9 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.kubernetes import KubernetesError
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.manager import listing_findings
-from bao_backup.core.health.run_warnings import RESTORE_FINDING_MARKERS, restore_findings
+from bao_backup.core.health.one_time_findings import RESTORE_FINDING_MARKERS, restore_findings
 from bao_backup.flows.manager.reconcile import reconcile
-from bao_backup.managers.health import KnownCluster
+from bao_backup.managers.health_board import KnownCluster
 from bao_backup.ports import Clock
 
 #: The minimum time between writes of the same `Ready`: another operator may remove it at each write.

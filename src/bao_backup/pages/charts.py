@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from bao_backup.core.documents.slot_history import PastSlot, SlotState
-from bao_backup.core.text import format_size, format_time, humanize_duration
+from bao_backup.core.formatting import format_size, format_time, humanize_duration
 
 #: In percent of the chart. With few slots, bars are spread out instead of getting wider.
 _MAX_BAR_WIDTH = 8.0

@@ -14,7 +14,7 @@ from markupsafe import Markup
 from bao_backup import __version__
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.base import printable
-from bao_backup.core.text import format_age, format_count, format_size, format_time, humanize_duration
+from bao_backup.core.formatting import format_age, format_count, format_size, format_time, humanize_duration
 
 _STYLE = files(__package__).joinpath("templates/style.css").read_text(encoding="utf-8")
 _STYLE_DIGEST = b64encode(sha256(_STYLE.encode()).digest()).decode()

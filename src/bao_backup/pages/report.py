@@ -10,6 +10,7 @@ from typing import NamedTuple
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.formatting import format_time
 from bao_backup.core.health.objectives import evaluate_report
 from bao_backup.core.report.formatting import (
     COVERAGE_NOTE,
@@ -19,7 +20,6 @@ from bao_backup.core.report.formatting import (
     summary_rows,
 )
 from bao_backup.core.report.report import REPORTED_KINDS, Report
-from bao_backup.core.text import format_time
 from bao_backup.pages.charts import percent_elapsed
 from bao_backup.pages.rendering import render
 

@@ -11,13 +11,13 @@ from urllib.parse import urlencode
 
 from bao_backup.core.documents.slot_history import parse_slot_history
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_count, humanize_duration
 from bao_backup.core.health.finding import Code, Finding
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.objectives import last_drill, last_verification
 from bao_backup.core.health.remedies import describe_cause
 from bao_backup.core.health.state import summarize_state, target_states
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import format_count, humanize_duration
 from bao_backup.pages.charts import build_charts, percent_elapsed
 from bao_backup.pages.rendering import render
 

@@ -15,7 +15,7 @@ from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS
 class Store(Protocol):
     """Stores backups: one bucket, container or folder. Keys are relative, with slashes.
 
-    All failures are `core.errors.StorageError` types, except for invalid keys (`core.storage.check_key`),
+    All failures are `StorageError` types, except for invalid keys (`check_key`),
     which are a ConfigurationError. Stores retry single requests by themselves, before they raise an error. No
     method creates a bucket.
     """

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from types import TracebackType
 
-from bao_backup.core.text import format_size
+from bao_backup.core.formatting import format_size
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.terminal.warnings import WARNING_PREFIX

@@ -25,7 +25,7 @@ from rich.progress import (
 )
 from rich.text import Text
 
-from bao_backup.core.text import format_size
+from bao_backup.core.formatting import format_size
 from bao_backup.terminal.output import complete_hint_commands
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.terminal.warnings import filter_message

@@ -20,7 +20,7 @@ OWN_CONNECTIONS = {
     "adapters/openbao/session.py",
     "adapters/openbao/health.py",  # asks each node for its own state
     "adapters/openbao/new_servers.py",  # an uninitialised node has no leader yet
-    "adapters/openbao/setup.py",  # the throwaway server has one node
+    "adapters/openbao/drill_setup.py",  # the throwaway server has one node
     "adapters/openbao/transit.py",  # the seal's key service is not the cluster
 }
 HEALTH = {"sealed": False, "standby": False, "version": "2.7.2", "cluster_id": "one"}

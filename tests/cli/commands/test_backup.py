@@ -22,7 +22,7 @@ from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.run.result import decode_result
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.executor.targets.fallback import TargetLog, run_backups
+from bao_backup.executor.targets.backup import TargetLog, run_backups
 from bao_backup.terminal.progress import LogReporter
 
 

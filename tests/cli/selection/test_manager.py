@@ -94,7 +94,7 @@ def test_a_module_of_our_own_that_is_missing_is_a_defect() -> None:
     """It is not reported as a missing library."""
     with pytest.raises(ModuleNotFoundError):
         import_with_operator_extra("bao_backup.cli.commands.of_nothing")
-    assert import_with_operator_extra("bao_backup.core.text").format_age
+    assert import_with_operator_extra("bao_backup.core.formatting").format_age
 
 
 def test_a_kubeconfig_that_is_not_there(command: Command, world: World) -> None:

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from bao_backup.adapters.kubernetes.api import credentials
+from bao_backup.adapters.kubernetes.api import transport
 from bao_backup.adapters.kubernetes.api.client import JOBS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import connect, open_client
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -80,7 +80,7 @@ async def who(api):
 @pytest.fixture
 def desk(plane, tmp_path, monkeypatch):
     """Renewals need no pause."""
-    monkeypatch.setattr(credentials, "MIN_RENEWAL_INTERVAL_SECONDS", 0)
+    monkeypatch.setattr(transport, "MIN_RENEWAL_INTERVAL_SECONDS", 0)
     return Desk(plane, tmp_path)
 
 
@@ -102,7 +102,7 @@ def test_files_are_read_again_before_they_are_refused(desk, monkeypatch):
     """While one is missing, the credentials stay."""
 
     async def work(api):
-        monkeypatch.setattr(credentials, "RELOAD_INTERVAL_SECONDS", 0)
+        monkeypatch.setattr(transport, "RELOAD_INTERVAL_SECONDS", 0)
         (desk.folder / "token").unlink()
         assert (await who(api))["username"].endswith(":first")
         desk.write("tokenFile", "second")

@@ -8,7 +8,7 @@ from tests.managers.test_leader import until
 
 from bao_backup.adapters.kubernetes.api.client import KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import connect, open_client
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.adapters.kubernetes.runtime import staleness
 from bao_backup.adapters.kubernetes.runtime.watch import Watches
 

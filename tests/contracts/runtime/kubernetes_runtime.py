@@ -19,8 +19,8 @@ from tests.harness.process import wait_until
 
 from bao_backup.adapters.kubernetes.api.client import KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import connect
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION
-from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.documents.status import StartRun

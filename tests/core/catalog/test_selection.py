@@ -17,7 +17,7 @@ from bao_backup.core.catalog.selection import (
     parse_moment,
 )
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.text import format_time
+from bao_backup.core.formatting import format_time
 
 NOW = datetime(2026, 11, 22, 12, tzinfo=UTC)
 

@@ -6,7 +6,7 @@ from tests.core.reconcile.restore.test_initialize import completed
 from tests.core.reconcile.restore.test_warnings import ended
 
 from bao_backup.core.health.finding import ONE_TIME_CODES
-from bao_backup.core.health.run_warnings import RESTORE_FINDING_MARKERS, restore_findings
+from bao_backup.core.health.one_time_findings import RESTORE_FINDING_MARKERS, restore_findings
 
 
 def finding_of(world):

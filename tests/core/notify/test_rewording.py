@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec.structs import replace
 
-from bao_backup.core.health.run_warnings import run_warning_finding
+from bao_backup.core.health.one_time_findings import run_warning_finding
 from bao_backup.core.notify.ledger import (
     FindingKey,
     Notes,

@@ -19,8 +19,8 @@ from bao_backup.core.errors.storage import ObjectChangedError, ObjectExistsError
 from bao_backup.core.errors.verification import ReceiptVersionError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import MIB
+from bao_backup.flows.backup.backup_object import RECEIPT_ATTEMPTS
 from bao_backup.flows.backup.run import CompletedBackup
-from bao_backup.flows.backup.stored_backup import RECEIPT_ATTEMPTS
 from bao_backup.flows.storage.read import read_receipt
 
 

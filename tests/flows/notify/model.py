@@ -18,7 +18,7 @@ from bao_backup.core.reconcile.backup.observed import Health, RunState
 from bao_backup.core.targets.emptied import Holdings
 from bao_backup.flows.notify.dispatcher import Dispatcher
 from bao_backup.flows.notify.saved_ledger import MemoryLedgerStore
-from bao_backup.managers.health import HealthBoard, KnownCluster
+from bao_backup.managers.health_board import HealthBoard, KnownCluster
 
 SCHEDULE = "*/5 * * * *"
 #: The stated time: a slot comes (5 min), is missed (5 min), and a receiver is tried again (5 min).

@@ -15,7 +15,7 @@ from bao_backup.core.catalog.names import backup_key, parse_attestation_key, rec
 from bao_backup.core.catalog.receipt import ClusterIdentity, decode_receipt
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.snapshot.contents import Area, Inventory
-from bao_backup.core.snapshot.inventory_change import AreaChange
+from bao_backup.core.snapshot.inventory_diff import AreaChange
 from bao_backup.flows.catalog.latest_checks import describe_missing_data
 from bao_backup.flows.retention.continuity import InventoryWatch
 

@@ -14,7 +14,7 @@ from bao_backup.core.catalog.receipt import decode_receipt
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.snapshot.areas import MAX_AREAS
 from bao_backup.core.snapshot.contents import Area
-from bao_backup.core.snapshot.inventory_change import Peak
+from bao_backup.core.snapshot.inventory_diff import Peak
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.flows.catalog.latest_checks import describe_missing_data
 from bao_backup.flows.retention.continuity import InventoryWatch

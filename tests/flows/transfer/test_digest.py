@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from bao_backup.core.errors.base import InternalError
-from bao_backup.flows.transfer.handoff import MAX_QUEUED_CHUNKS, BackgroundDigest
+from bao_backup.flows.transfer.chunk_queue import MAX_QUEUED_CHUNKS, BackgroundDigest
 
 CHUNKS = [bytes([number]) * 5000 for number in range(50)]
 

@@ -17,7 +17,7 @@ from bao_backup.core.snapshot.contents import Contents, Inventory, SnapshotMeta
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.transfer.handoff import MAX_QUEUED_CHUNKS
+from bao_backup.flows.transfer.chunk_queue import MAX_QUEUED_CHUNKS
 from bao_backup.flows.transfer.pipeline import VerifiedStream, create_throttle, transfer
 
 KEY = "folder/a.snap"

@@ -13,7 +13,7 @@ from tests.harness.openbao.features import wait_for
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 
 from bao_backup.cli.main import main
-from bao_backup.core.snapshot.inventory_change import lost_areas, update_peaks
+from bao_backup.core.snapshot.inventory_diff import lost_areas, update_peaks
 
 pytestmark = pytest.mark.servers
 

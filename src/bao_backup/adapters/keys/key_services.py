@@ -162,7 +162,7 @@ def _decode_azure_key(stored: bytes) -> bytes:
 
 
 def _guard_requests() -> AbstractContextManager[object]:
-    from bao_backup.net.libraries import enforce_network_rules  # noqa: PLC0415 - it loads requests
+    from bao_backup.net.library_guard import enforce_network_rules  # noqa: PLC0415 - it loads requests
 
     return enforce_network_rules(_AZURE_LIMITS["read_timeout"])
 

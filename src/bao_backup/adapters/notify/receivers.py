@@ -1,4 +1,7 @@
-"""Reads the receivers from options, a file or a Secret's folder, and creates their notifiers."""
+"""Reads the receivers from options, a file or a Secret's folder, and creates their notifiers.
+
+Incidents for paging services: each finding opens its own, which closes when the finding ends.
+"""
 
 from __future__ import annotations
 
@@ -11,18 +14,19 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
+from hashlib import sha256
 from pathlib import Path
 from uuid import uuid4
 
+import msgspec
 from msgspec.structs import replace
 
 from bao_backup.adapters.notify.http import KumaPush, Ping, Webhook
-from bao_backup.adapters.notify.incidents import Incidents
 from bao_backup.adapters.notify.services import AppriseService
 from bao_backup.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
-from bao_backup.core.notify.message import Message, MessageKind
+from bao_backup.core.notify.message import Message, MessageKind, Notice
 from bao_backup.core.notify.receivers import (
     KUMA_URL_PATTERN,
     Receiver,
@@ -53,6 +57,9 @@ _BUILTIN_WEBHOOK_PATTERN = re.compile(
     r"[^#]*#|https?://(?![^/?]*\.[a-z])|https?://ntfy\.sh/.*[?&](auth|tpl|template)=", re.IGNORECASE
 )
 _KUMA_KIND = "Uptime Kuma ping"
+
+#: After this many failed events, the service counts as down. One rejected event does not block the others.
+_MAX_FAILURES = 3
 
 
 def open_notifier(
@@ -251,3 +258,45 @@ class _TimeLimiter:
             raise NotificationError(self._doing, failure)
         if failure is not None:
             raise failure
+
+
+class Incidents:
+    """Sends one event for each finding of a message, with `send(message, key)`."""
+
+    def __init__(self, name: str, send: Callable[[Message, str], None]) -> None:
+        self._name = name
+        self._send = send
+        #: The notices already delivered from a partly failed message, which its retry skips.
+        self._delivered: dict[str, Notice] = {}
+
+    def send(self, message: Message) -> None:
+        """Send an event for each notice. A test message opens an incident and closes it again.
+
+        Raises the first NotificationError.
+        """
+        if message.kind is not MessageKind.FINDINGS:
+            key = self._incident_key(message.id)
+            self._send(message, key)
+            self._send(replace(message, kind=MessageKind.FINDINGS, open_count=0), key)
+            return
+        errors: list[NotificationError] = []
+        for notice in message.notices:
+            key = self._incident_key(notice.cluster, notice.code, notice.subject)
+            if self._delivered.get(key) != notice and len(errors) < _MAX_FAILURES:
+                self._delivered.pop(key, None)
+                try:
+                    self._send(replace(message, notices=(notice,), open_count=int(not notice.has_ended)), key)
+                except NotificationError as error:
+                    errors.append(error)
+                else:
+                    self._delivered[key] = notice
+        if errors:
+            raise errors[0]
+        self._delivered.clear()
+
+    def _incident_key(self, *parts: str) -> str:
+        """Return an incident key that is stable across processes and releases.
+
+        It includes the receiver's name, which distinguishes installations.
+        """
+        return f"bao-backup-{sha256(msgspec.json.encode([self._name, *parts])).hexdigest()[:32]}"

@@ -71,7 +71,7 @@ class AppriseService:
 
     def send(self, message: Message, key: str = "") -> None:
         """Send the message. With `key`, open or update that incident, or close it if no finding is open."""
-        from bao_backup.net.libraries import enforce_network_rules  # noqa: PLC0415 - it needs the extra
+        from bao_backup.net.library_guard import enforce_network_rules  # noqa: PLC0415 - it needs the extra
 
         service = self._service
         if key:

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 import msgspec
 
 from bao_backup.adapters.openbao.connection import ServerConnection
-from bao_backup.adapters.openbao.errors import (
+from bao_backup.adapters.openbao.responses import (
     STANDBY_RESPONDED_HINT,
     ApiResponse,
     is_forwarding_header_rejected,

@@ -16,8 +16,12 @@ from bao_backup.adapters.openbao.connection import (
     sleep,
     tls_context,
 )
+from bao_backup.adapters.openbao.credential_expiry import (
+    TokenLifetime,
+    read_chain_expiries,
+    read_client_cert_expiry,
+)
 from bao_backup.adapters.openbao.leader import Resolve, deduplicate_leader, find_leader, find_nodes, resolve
-from bao_backup.adapters.openbao.lifetimes import TokenLifetime, read_chain_expiries, read_client_cert_expiry
 from bao_backup.adapters.openbao.login import (
     LoginToken,
     ProveIdentity,

@@ -22,7 +22,7 @@ from bao_backup.adapters.openbao.connection import (
     describe_connection_error,
     is_permanent_error,
 )
-from bao_backup.adapters.openbao.errors import is_proxy_rejection, is_rate_limit, is_standby, is_wrong_node
+from bao_backup.adapters.openbao.responses import is_proxy_rejection, is_rate_limit, is_standby, is_wrong_node
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.products import detect_server_product

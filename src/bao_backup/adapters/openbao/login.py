@@ -11,7 +11,7 @@ from typing import NoReturn, TypeAlias
 from urllib.parse import quote
 
 from bao_backup.adapters.openbao.calls import ApiResponse
-from bao_backup.adapters.openbao.errors import classify_error_response
+from bao_backup.adapters.openbao.responses import classify_error_response
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.server import LoginError, ServerFailedError
 from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind

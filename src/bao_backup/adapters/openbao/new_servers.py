@@ -21,9 +21,9 @@ from bao_backup.adapters.openbao.connection import (
     read_ca_certificates,
     tls_context,
 )
-from bao_backup.adapters.openbao.errors import is_unknown_token
 from bao_backup.adapters.openbao.health import ProbeResult, probe_health
 from bao_backup.adapters.openbao.leader import Resolve, probe_all, resolve
+from bao_backup.adapters.openbao.responses import is_unknown_token
 from bao_backup.adapters.openbao.restore import upload_snapshot
 from bao_backup.adapters.openbao.route import ROUTE_SAMPLES, sample_health
 from bao_backup.core.documents.auth import ServerAccess

@@ -10,7 +10,7 @@ from email.utils import parsedate_to_datetime
 
 from bao_backup.adapters.openbao.calls import ApiResponse, call, default_headers, send_once
 from bao_backup.adapters.openbao.connection import ServerConnection, describe_connection_error
-from bao_backup.adapters.openbao.errors import classify_error_response, is_unknown_token
+from bao_backup.adapters.openbao.responses import classify_error_response, is_unknown_token
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
 from bao_backup.core.server.auth_methods import TokenInfo

@@ -19,7 +19,7 @@ from typing import cast
 
 from bao_backup.adapters.openbao.calls import ApiResponse, connect_to_leader, default_headers
 from bao_backup.adapters.openbao.connection import ServerConnection, describe_connection_error
-from bao_backup.adapters.openbao.errors import classify_error_response, is_proxy_rejection, listener_hint
+from bao_backup.adapters.openbao.responses import classify_error_response, is_proxy_rejection, listener_hint
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.restore import (
     RestoreCutOffError,

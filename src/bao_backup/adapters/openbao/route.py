@@ -14,7 +14,7 @@ from bao_backup.adapters.openbao.calls import (
     send_with_retries,
 )
 from bao_backup.adapters.openbao.connection import ServerConnection, describe_connection_error
-from bao_backup.adapters.openbao.errors import (
+from bao_backup.adapters.openbao.responses import (
     STANDBY_RESPONDED_HINT,
     ApiResponse,
     classify_error_response,

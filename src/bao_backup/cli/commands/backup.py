@@ -37,13 +37,13 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_size, humanize_duration
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.request import kind_for_trigger
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.credential_expiry import is_warning_due
-from bao_backup.core.text import format_size, humanize_duration
 from bao_backup.executor.backup import hold_run_claim
-from bao_backup.executor.targets.fallback import TargetLog, run_backups
+from bao_backup.executor.targets.backup import TargetLog, run_backups
 from bao_backup.flows.backup.run import RetryPolicy
 from bao_backup.terminal.output import (
     discard_output,

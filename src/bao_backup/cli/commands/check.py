@@ -32,11 +32,11 @@ from bao_backup.cli.selection.encryption import (
     reject_encrypt_to,
     with_environment_recipients,
 )
-from bao_backup.cli.selection.location import resolve_target_root
 from bao_backup.cli.selection.manager import ManagerSelection, import_with_operator_extra, manager_options
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
 from bao_backup.cli.selection.target import open_target
+from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.cli.selection.without_document import cluster_name_for_target, find_server
 from bao_backup.core.catalog.names import cluster_prefix

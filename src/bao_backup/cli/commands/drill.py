@@ -13,7 +13,7 @@ from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import find_snapshot
 from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
 from bao_backup.core.drill.result import DrillResult, step_label
-from bao_backup.core.text import format_size
+from bao_backup.core.formatting import format_size
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import DRILL
 from bao_backup.terminal.output import (

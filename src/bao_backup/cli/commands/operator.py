@@ -17,7 +17,7 @@ from bao_backup.managers.http import is_loopback, serve_http
 from bao_backup.managers.logs import LineLog
 
 if TYPE_CHECKING:  # --help must work without the Kubernetes libraries
-    from bao_backup.adapters.kubernetes.api.options import JobOptions
+    from bao_backup.adapters.kubernetes.api.job_options import JobOptions
     from bao_backup.managers.operator import LeaseNames
 
 EPILOG = """\b
@@ -148,7 +148,7 @@ def operator_command(
     from bao_backup.adapters.kubernetes.runtime.ledger import LedgerConfigMap
     from bao_backup.cli.remedies import RemedyCompleter
     from bao_backup.managers.notifications import Notifications
-    from bao_backup.managers.page import EventRecordingLog, StatusPage
+    from bao_backup.managers.status_page import EventRecordingLog, StatusPage
 
     with_page = is_loopback(listen) if page is None else page
     log_class = EventRecordingLog if with_page else LineLog
@@ -194,7 +194,7 @@ def operator_command(
 
 def _job_options(options: Mapping[str, Any]) -> JobOptions:
     from bao_backup.adapters.kubernetes.api.connection import api_audiences
-    from bao_backup.adapters.kubernetes.api.options import DEFAULT_AUDIENCE, JobOptions
+    from bao_backup.adapters.kubernetes.api.job_options import DEFAULT_AUDIENCE, JobOptions
     from bao_backup.core.admission.allowlist import parse_allowlist
 
     audience = os.environ.get("OPENBAO_JWT_AUDIENCE") or DEFAULT_AUDIENCE

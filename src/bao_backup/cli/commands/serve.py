@@ -116,7 +116,7 @@ def serve_command(  # noqa: PLR0913 - one for each option
     status_page = None
     with_page = is_loopback(listen) if page is None else page
     if with_page:
-        from bao_backup.managers.page import StatusPage, read_stored_events
+        from bao_backup.managers.status_page import StatusPage, read_stored_events
 
         options = [word for option in paths.items() for word in option]
         events = partial(read_stored_events, state / DATABASE_FILE)

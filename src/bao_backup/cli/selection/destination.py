@@ -6,8 +6,8 @@ from pathlib import Path
 
 from bao_backup.cli.selection.cluster import ClusterSelection, load_document
 from bao_backup.cli.selection.encryption import with_environment_recipients
-from bao_backup.cli.selection.location import resolve_target_root
 from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, open_target
+from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.executor.targets.destination import resolve_destination
 
 

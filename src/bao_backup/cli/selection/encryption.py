@@ -10,8 +10,8 @@ from pathlib import Path
 
 import click
 
+from bao_backup.cli.ignored_variables import ENCRYPT_TO_IGNORED_WARNING, ENCRYPT_TO_VARIABLE
 from bao_backup.cli.selection.cluster import ClusterSelection, F
-from bao_backup.cli.variables import ENCRYPT_TO_IGNORED_WARNING, ENCRYPT_TO_VARIABLE
 from bao_backup.core.documents.encryption import parse_recipients
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.terminal.output import print_message

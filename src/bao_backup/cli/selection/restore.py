@@ -11,7 +11,6 @@ from msgspec.structs import replace
 
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, resolve_secrets_folder
 from bao_backup.cli.selection.encryption import reject_encrypt_to, with_environment_recipients
-from bao_backup.cli.selection.location import resolve_target_root
 from bao_backup.cli.selection.server_options import (
     ServerOptions,
     client_certificate_files,
@@ -19,6 +18,7 @@ from bao_backup.cli.selection.server_options import (
     select_server,
 )
 from bao_backup.cli.selection.target import OpenTarget, open_target, readable_signing_file, select_backups
+from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.core.catalog.name_matching import parse_backup_path, qualify_key
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.catalog.selection import parse_moment

@@ -18,8 +18,8 @@ from bao_backup.cli.selection.cluster import (
     load_document,
     load_settings,
 )
-from bao_backup.cli.selection.location import open_target_url, resolve_target_root, warn_of_nesting
 from bao_backup.cli.selection.lookup import open_document_lookup, open_lookup
+from bao_backup.cli.selection.target_root import open_target_url, resolve_target_root, warn_of_nesting
 from bao_backup.cli.selection.without_document import cluster_name_for_target
 from bao_backup.core.catalog.listing import ClusterBackups, build_cluster_catalogs
 from bao_backup.core.catalog.name_matching import find_backups

@@ -6,8 +6,8 @@ import os
 from pathlib import Path
 
 from bao_backup.cli.selection.cluster import ClusterSelection
-from bao_backup.cli.selection.location import resolve_target_root
 from bao_backup.cli.selection.server_options import SelectedServer, ServerOptions, select_server
+from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError

@@ -13,8 +13,8 @@ import msgspec
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.names import folder_of, relocate_key
 from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.snapshot.contents import Area
-from bao_backup.core.text import format_count
 from bao_backup.core.values import Moment, Value
 
 OPENED_VERSION = 1

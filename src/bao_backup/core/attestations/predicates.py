@@ -10,7 +10,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.snapshot.inventory_change import AreaChange
+from bao_backup.core.snapshot.inventory_diff import AreaChange
 from bao_backup.core.values import Moment, Value
 
 

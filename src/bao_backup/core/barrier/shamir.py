@@ -16,8 +16,8 @@ from itertools import combinations, islice
 from bao_backup.core.attestations.opened import KeyCheck, describe_keys
 from bao_backup.core.barrier.aes_gcm import KEY_SIZE
 from bao_backup.core.errors.keys import KeysUnusableError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.core.text import format_count
 
 _POLYNOMIAL = 0x11B
 #: x is one byte, and never 0.

@@ -20,7 +20,7 @@ from bao_backup.core.catalog.names import (
     plain_key,
 )
 from bao_backup.core.catalog.selection import parse_instant
-from bao_backup.core.text import format_time
+from bao_backup.core.formatting import format_time
 
 #: The shortest prefix of a file name that selects a backup. A year alone ("2026") is too short.
 _MIN_NAME_PREFIX = 5

@@ -19,7 +19,7 @@ from bao_backup.core.errors.verification import ReceiptVersionError, Verificatio
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Contents, Inventory, SnapshotMeta
-from bao_backup.core.snapshot.inventory_change import Peak
+from bao_backup.core.snapshot.inventory_diff import Peak
 from bao_backup.core.values import Moment, Value
 
 RECEIPT_VERSION = 1

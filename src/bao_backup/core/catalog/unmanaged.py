@@ -14,9 +14,9 @@ from typing import NamedTuple
 
 from bao_backup.core.catalog.listing import ClusterBackups
 from bao_backup.core.catalog.names import parse_key
+from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.snapshot.wrapping import SIDECAR_PATTERN
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import format_count, format_time
 
 _SNAPSHOT_NAME_PATTERN = re.compile(
     r"snap|raft|vault|bao|backup|\.(t?gz|tar|zst|xz|bz2|zip|gpg|age|enc)$", re.IGNORECASE

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from bao_backup.core.check.report import CheckLine, failed_line, passed_line, skipped_line, warning_line
 from bao_backup.core.errors.keys import IdentityError
-from bao_backup.core.text import shorten_recipient
+from bao_backup.core.formatting import shorten_recipient
 from bao_backup.core.values import Value
 
 _WRONG_IDENTITY_HINT = "pass a recipient's private key, or add this identity's public key to the recipients"

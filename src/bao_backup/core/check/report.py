@@ -16,9 +16,9 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import ServerClockError
 from bao_backup.core.errors.storage import StorageClockError
+from bao_backup.core.formatting import format_age, format_time, humanize_duration
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.schedule.credential_expiry import Credential, Expiry, is_warning_due
-from bao_backup.core.text import format_age, format_time, humanize_duration
 from bao_backup.core.values import Value
 
 if TYPE_CHECKING:

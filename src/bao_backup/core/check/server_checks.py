@@ -7,6 +7,7 @@ from datetime import timedelta
 
 from bao_backup.core.check.report import CheckLine, not_permitted_line, passed_line, warning_line
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.formatting import format_count, humanize_duration
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities, always_reaches_leader
 from bao_backup.core.server.auth_methods import (
     ALLOW_LOOKUP_HINT,
@@ -18,7 +19,6 @@ from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.server.routes import Balancing, Route
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.core.text import format_count, humanize_duration
 
 #: The hint for tokens that expire.
 _LOGIN_EXPIRY_HINT = "use a periodic token, or an auth method that logs in on each run (AppRole, JWT)"

@@ -18,11 +18,11 @@ from bao_backup.core.check.report import (
     warning_line,
 )
 from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.policies.lifecycle import CENTURY_PREFIX
 from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin, rule_deletes_before
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
-from bao_backup.core.text import format_count, format_size
 from bao_backup.core.values import Value
 
 #: The names of the lines that `evaluate_store_facts` returns, in order.

@@ -46,7 +46,7 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.schedule import cron
-from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
+from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 
 _YEAR_SECONDS = 366 * 24 * 3600
 

@@ -11,7 +11,7 @@ from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyrings
 from bao_backup.core.barrier.mounts import Mount, MountCollector, decompress
 from bao_backup.core.barrier.sealed import namespace_prefix
 from bao_backup.core.errors.drill import MountsNotServedError
-from bao_backup.core.text import format_count
+from bao_backup.core.formatting import format_count
 
 #: A server with unreachable audit devices cannot be unsealed, and the drill's server cannot reach any.
 #: https://openbao.org/docs/audit/

@@ -20,6 +20,7 @@ from bao_backup.core.documents.secondary_targets import COPY
 from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.errors.rewording import reword_for_cluster_document
+from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.health.finding import (
     Code,
     Finding,
@@ -51,7 +52,6 @@ from bao_backup.core.reconcile.backup.run_status import INITIAL_RETRY_DELAY, RET
 from bao_backup.core.schedule.credential_expiry import MIN_EXPIRY_NOTICE, Expiry, warning_start
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.targets.emptied import KnownHoldings
-from bao_backup.core.text import format_count, format_time
 
 _TRIGGER_COMMAND = "bao-backup trigger"
 #: Findings that a backup resolves, or the work that a manual backup retries. The next slot may be far away,

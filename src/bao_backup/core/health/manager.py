@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError
+from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.health.finding import Code, Finding, build_finding, worst_first
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.core.health.objectives import effective_schedule
-from bao_backup.core.text import format_count, format_time
 
 #: Allows for another replica to take over an expired Lease, and for clock skew.
 LEASE_TAKEOVER_GRACE = timedelta(seconds=10)

@@ -19,12 +19,12 @@ from bao_backup.core.documents.backup import BackupSpec, Objectives
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_count, humanize_duration
 from bao_backup.core.health.finding import Severity
 from bao_backup.core.reconcile.backup.maintenance_kinds import MaintenanceSpec
 from bao_backup.core.report.report import Report
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import format_count, humanize_duration
 
 #: A backup's grace period is the interval to the following slot, clamped to these limits.
 MIN_GRACE = timedelta(minutes=10)

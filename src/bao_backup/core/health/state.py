@@ -13,9 +13,9 @@ from typing import NamedTuple
 
 from bao_backup.core.documents.secondary_targets import COPY, PRIMARY
 from bao_backup.core.documents.status import BackupStatus, Condition, TargetStatus
+from bao_backup.core.formatting import format_time
 from bao_backup.core.health.finding import Code, Finding
 from bao_backup.core.reconcile.backup.conditions import find_pending_pods_condition
-from bao_backup.core.text import format_time
 
 #: While the manager has one of these findings, the clusters' statuses may be outdated.
 _STALE_STATUS_CODES = frozenset({Code.MANAGER_DOWN, Code.WRITES_REFUSED})

@@ -20,13 +20,13 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.health.finding import ONE_TIME_CODES, Code, Finding, Severity, build_finding
 from bao_backup.core.health.fleet import Roster
 from bao_backup.core.health.resolution import Absence
 from bao_backup.core.notify.message import Message, MessageKind, Notice, NoticeState
 from bao_backup.core.notify.receivers import select_receivers
 from bao_backup.core.targets.emptied import KnownHoldings
-from bao_backup.core.text import format_count
 from bao_backup.core.values import Moment, Value
 
 REMINDER_INTERVALS = {Severity.CRITICAL: timedelta(hours=4), Severity.WARNING: timedelta(hours=24)}

@@ -15,11 +15,11 @@ from enum import StrEnum
 import msgspec
 
 from bao_backup.core.errors.base import one_line
+from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.health.finding import Code, Severity, is_damage
 from bao_backup.core.health.remedies import describe_cause
 from bao_backup.core.notify.run_findings import FAILURE_CODE_BY_COMMAND
 from bao_backup.core.notify.summary import Summary
-from bao_backup.core.text import format_count, format_time
 from bao_backup.core.values import Moment, Value
 
 #: The number of findings that a message lists. Further ones are only counted.

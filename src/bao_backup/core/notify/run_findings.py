@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.health.finding import Code, Finding, build_finding, failure_finding
+from bao_backup.core.health.one_time_findings import run_warning_finding
 from bao_backup.core.health.remedies import first_backup_name
-from bao_backup.core.health.run_warnings import run_warning_finding
 from bao_backup.core.reconcile.backup.fallback import describe_fallback
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.warnings import warnings_to_notify

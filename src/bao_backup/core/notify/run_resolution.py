@@ -14,8 +14,7 @@ from bao_backup.core.health.finding import Code
 from bao_backup.core.health.resolution import Absence
 from bao_backup.core.notify.ledger import JobNotes
 from bao_backup.core.notify.run_findings import FAILURE_CODE_BY_COMMAND, RunReport
-from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.repairs import DAMAGED_OR_LOST_REASONS, may_have_missed_damage
+from bao_backup.core.run.outcome import DAMAGED_OR_LOST_REASONS, Result, may_have_missed_damage
 from bao_backup.core.targets.emptied import KnownHoldings, is_primary_emptied, update_known_holdings
 
 _UNSEAL_ERRORS = (

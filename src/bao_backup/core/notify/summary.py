@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 
+from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.health.fleet import ClusterHealth
-from bao_backup.core.text import format_count, format_time
 from bao_backup.core.values import Moment, Value
 
 PERIODS = {"daily": timedelta(days=1), "weekly": timedelta(weeks=1)}

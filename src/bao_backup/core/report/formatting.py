@@ -7,8 +7,8 @@ from datetime import UTC, timedelta
 
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.formatting import format_count, format_size, format_time, humanize_duration
 from bao_backup.core.report.report import RecoveryPoint, Report, ReportedBackup, ReportedCheck
-from bao_backup.core.text import format_count, format_size, format_time, humanize_duration
 
 SIGNATURES_UNCHECKED = "not checked: no trusted key was given"
 #: A note on what the report cannot cover.

@@ -17,8 +17,8 @@ from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, parse_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.restore.settings import BackupChoice, RestoreSettings
-from bao_backup.core.text import format_count, format_time
 
 
 def check_backup_choice(settings: RestoreSettings) -> None:

@@ -14,12 +14,12 @@ from bao_backup.core.errors.server import (
     ServerAddressError,
     ServerUntrustedError,
 )
+from bao_backup.core.formatting import format_count, format_size, format_time
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState, Standby
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal
-from bao_backup.core.text import format_count, format_size, format_time
 
 UNCHANGED_HINT = "nothing was changed"
 _INIT_ACTION = "initialise a new cluster"

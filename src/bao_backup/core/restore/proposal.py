@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.formatting import format_count, format_size, format_time
 from bao_backup.core.restore.compatibility import is_from_other_cluster, snapshot_version, unseal_keys_differ
 from bao_backup.core.restore.preconditions import restore_path
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
 from bao_backup.core.snapshot.contents import Contents, Seal
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import format_count, format_size, format_time
 from bao_backup.core.values import Moment, Value
 
 _RECOVERY_KEYS_NOTE = "the recovery keys are those from the time of the backup"

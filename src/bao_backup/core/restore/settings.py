@@ -14,7 +14,7 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
+from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.core.values import Moment, Value
 from bao_backup.core.wire_format import decode_settings, encode_settings

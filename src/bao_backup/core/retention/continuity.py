@@ -25,8 +25,8 @@ from bao_backup.core.attestations.predicates import (
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import display_id, extract_backup_names, parse_key, plain_key
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.snapshot.inventory_change import AreaChange, is_loss
-from bao_backup.core.text import format_time
+from bao_backup.core.formatting import format_time
+from bao_backup.core.snapshot.inventory_diff import AreaChange, is_loss
 
 Mark: TypeAlias = ShrunkBackup | ForkedBackup
 

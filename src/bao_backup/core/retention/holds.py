@@ -17,9 +17,9 @@ from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.names import parse_attestation_keys
-from bao_backup.core.snapshot.inventory_change import AreaChange
+from bao_backup.core.formatting import format_time
+from bao_backup.core.snapshot.inventory_diff import AreaChange
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, ExpiryRule, SparedPins
-from bao_backup.core.text import format_time
 from bao_backup.core.values import Moment, Value
 
 #: The kind in a pin's key. A pin is plain JSON, not an attestation.

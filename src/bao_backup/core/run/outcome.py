@@ -1,10 +1,15 @@
-"""The outcome of a run, the outcome of its retention, and the complete result."""
+"""The outcome of a run, the outcome of its retention, and the complete result.
+
+Decides whether a successful run covered the damage that an earlier run found, for cron and managers.
+"""
 
 from __future__ import annotations
 
 from enum import StrEnum
 
 from bao_backup.core.catalog.backups import KeysProof, Trigger, VerifyLevel
+from bao_backup.core.errors.drill import DAMAGE_REASONS
+from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.schedule.credential_expiry import Expiry
 from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.targets.emptied import Holdings
@@ -16,6 +21,9 @@ NOT_CHECKED_PREFIX = "not checked: "
 DRY_RUN_NOTICE = "this is a dry run: nothing was changed"
 #: The prefix of warnings about data missing from a backup. The finding `InventoryDropped` covers these.
 SHRUNK_PREFIX = "backup has shrunk: "
+
+#: The failure reasons whose cause is visible in a listing.
+DAMAGED_OR_LOST_REASONS = DAMAGE_REASONS | {ObjectNotFoundError.reason}
 
 
 class Outcome(StrEnum):
@@ -140,3 +148,14 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     def succeeded(self) -> bool:
         """Whether the run succeeded. After a backup run, this means that the backup is stored at `key`."""
         return self.outcome is Outcome.SUCCEEDED
+
+
+def may_have_missed_damage(result: Result, *, emptied: bool) -> bool:
+    """Whether the run may have passed only because it did not read the damaged backup.
+
+    Args:
+        result: the result of a successful run.
+        emptied: whether it read a primary target that has lost its earlier backups, as an unmounted disk
+            has. A secondary target is refilled by the next copy, so its scrub counts.
+    """
+    return emptied or result.left_out > 0

@@ -20,7 +20,7 @@ from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
+from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS, CredentialFiles
 from bao_backup.core.values import Value
 from bao_backup.core.verify.scrub import VerifyObjective

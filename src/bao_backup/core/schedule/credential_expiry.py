@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from bao_backup.core.bounds import is_bounded
-from bao_backup.core.text import format_time
+from bao_backup.core.formatting import format_time
 from bao_backup.core.values import Moment, Value
 
 if TYPE_CHECKING:

@@ -15,10 +15,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple, Protocol
 
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.identities import Alias, Directory, Identity, MfaRule, StoredIdentities
 from bao_backup.core.secrets.policies import Rule, parse_rules, restricting_rules, restricts_grants
 from bao_backup.core.secrets.roles import canonical_auth_type
-from bao_backup.core.text import format_count
 
 #: The maximum number of lost restrictions that are listed for one auth method.
 _MAX_LISTED_LOSSES = 20

@@ -11,8 +11,8 @@ import msgspec
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.formatting import format_time
 from bao_backup.core.secrets.kv import SecretMetadata, ValueStatus
-from bao_backup.core.text import format_time
 from bao_backup.core.values import Value
 
 PRESENT = "there"

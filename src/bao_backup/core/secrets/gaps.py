@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.record_forms import RecordForm, classify_record
+from bao_backup.core.formatting import format_count
 from bao_backup.core.snapshot.entries import Entry
-from bao_backup.core.text import format_count
 
 
 class Gaps:

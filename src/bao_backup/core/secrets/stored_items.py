@@ -5,12 +5,12 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.fields import UnknownFieldsError, unknown_format_item
 from bao_backup.core.secrets.item import Item
 from bao_backup.core.secrets.kv import SecretMetadata, VersionState
 from bao_backup.core.secrets.policies import check_policy
 from bao_backup.core.snapshot.protobuf import NotProtobufError, bytes_field, number_field, read_message
-from bao_backup.core.text import format_count
 
 _NO_VALUE_REASON = "the backup has no readable value"
 

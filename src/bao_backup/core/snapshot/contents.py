@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bao_backup.core.text import format_count
+from bao_backup.core.formatting import format_count
 from bao_backup.core.values import Value
 
 

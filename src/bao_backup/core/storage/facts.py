@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from bao_backup.core.text import format_count
+from bao_backup.core.formatting import format_count
 from bao_backup.core.values import Value
 
 

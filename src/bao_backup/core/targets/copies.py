@@ -21,10 +21,10 @@ from bao_backup.core.catalog.names import (
     plain_key,
 )
 from bao_backup.core.catalog.selection import Selection, newest_good
+from bao_backup.core.formatting import format_count
 from bao_backup.core.retention.holds import PINNED
 from bao_backup.core.retention.plan import plan_retention
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.text import format_count
 
 #: An RSA key has hundreds of characters, and a result has little room for warnings. An age key fits.
 _MAX_RECIPIENT_CHARS = 62

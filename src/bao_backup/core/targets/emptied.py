@@ -13,7 +13,7 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.text import format_time
+from bao_backup.core.formatting import format_time
 from bao_backup.core.values import Moment, Value
 
 #: A deliberate deletion looks the same as an accident, so a loss is forgotten after this time.

@@ -23,6 +23,7 @@ from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.barrier.mounts import POLICIES, Mount, MountCollector
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.bindings import (
     RestoredAuthMethod,
     binding_warnings,
@@ -45,7 +46,6 @@ from bao_backup.core.secrets.roles import (
     role_policies,
     select_role,
 )
-from bao_backup.core.text import format_count
 from bao_backup.executor.secrets.branches import Branch, OpenBackup, OpenEngine, PathSelection
 from bao_backup.flows.secrets.bindings import StoredBindings, read_bindings, read_quotas
 from bao_backup.ports.secrets import Destination

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.secrets.auth_methods import auth_method_folders, find_auth_method
 from bao_backup.adapters.openbao.secrets.destinations import Engine, find_engine, find_namespace
+from bao_backup.adapters.openbao.secrets.engine_parts import EngineKind, EnginePart
 from bao_backup.adapters.openbao.secrets.folder import EXTERNAL_PATH_MARKER, CompositeFolder
-from bao_backup.adapters.openbao.secrets.kind import EngineKind, EnginePart
 from bao_backup.adapters.openbao.secrets.kinds.mount_config import mount_config_part
 from bao_backup.adapters.openbao.secrets.policies import PASSWORD_POLICIES, PasswordPolicies
 from bao_backup.adapters.openbao.secrets.session import Session
@@ -30,6 +30,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotInBackupError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv import parse_json_object
@@ -49,7 +50,6 @@ from bao_backup.core.secrets.roles import (
 )
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.snapshot.entries import Entry
-from bao_backup.core.text import format_count
 from bao_backup.executor.browse import serve_backup
 from bao_backup.flows.barrier.entries import raise_if_damaged
 from bao_backup.flows.barrier.unseal import Unsealed

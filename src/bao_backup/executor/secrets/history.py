@@ -7,7 +7,7 @@ from collections.abc import Callable
 from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.storage import ObjectNotFoundError
-from bao_backup.core.text import format_count
+from bao_backup.core.formatting import format_count
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.run_context import RunContext

@@ -33,6 +33,7 @@ from bao_backup.core.barrier.mounts import KV_TYPES, POLICIES, Mount, MountColle
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWrittenError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv_plan import EngineConfig
@@ -47,7 +48,6 @@ from bao_backup.core.secrets.mount_requests import (
 from bao_backup.core.secrets.plan import Action, Step
 from bao_backup.core.secrets.roles import AUTH, ROLE_FOLDERS, canonical_auth_type, is_auth, is_auth_config
 from bao_backup.core.secrets.stored_items import parse_engine_config
-from bao_backup.core.text import format_count
 from bao_backup.executor.secrets.bindings import BindingOptions, BindingPlanner
 from bao_backup.executor.secrets.branches import (
     Branch,

@@ -13,8 +13,8 @@ from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import newest_good
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
 from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.targets.copies import keys_to_decrypt, missing_copies
-from bao_backup.core.text import format_count
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.retention.copy_continuity import CopyContinuity

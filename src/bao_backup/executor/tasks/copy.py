@@ -20,13 +20,14 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.retention.plan import spare_backup
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
 from bao_backup.core.run.settings import RunSettings, SecondaryRules
-from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
+from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.core.targets.copies import (
     as_copies,
     as_copies_in_plain_target,
@@ -35,7 +36,6 @@ from bao_backup.core.targets.copies import (
     wanted_copies,
 )
 from bao_backup.core.targets.emptied import Holdings, summarize_holdings
-from bao_backup.core.text import format_count, format_size
 from bao_backup.executor.targets.copy_route import (
     Route,
     RouteOutcome,

@@ -7,9 +7,9 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
+from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.cron import Schedule
-from bao_backup.core.text import format_count, format_size
 from bao_backup.core.verify.scrub import NOTHING_READ, ScrubPlan, ScrubPolicy, VerifyObjective, plan_scrub
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks.verdicts import count_recorded_damage, result_from_verdicts

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
-from bao_backup.core.text import format_count
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks.runner import TaskKind
 from bao_backup.executor.tasks.verdicts import collect_verdicts, count_recorded_damage, result_from_verdicts

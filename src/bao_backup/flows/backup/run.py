@@ -28,18 +28,18 @@ from bao_backup.core.errors.server import (
 )
 from bao_backup.core.errors.storage import ObjectChangedError, ObjectExistsError, StorageError
 from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import format_count
 from bao_backup.core.values import Value
-from bao_backup.flows.backup.stored_backup import BackupObject, confirm_listed
+from bao_backup.flows.backup.backup_object import BackupObject, confirm_listed
 from bao_backup.flows.leader import LeaderRetryPolicy, diagnose_truncation, wait_for_leader
 from bao_backup.flows.retention.continuity import InventoryWatch
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.long_wait import report_long_wait
-from bao_backup.flows.transfer.handoff import BackgroundDigest
+from bao_backup.flows.transfer.chunk_queue import BackgroundDigest
 from bao_backup.flows.transfer.pipeline import ABORT_GRACE_SECONDS, Throttle, VerifiedStream, create_throttle
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.ports import Bao, Detail, Store

@@ -9,10 +9,10 @@ from bao_backup.core.barrier.proof import RecordOpener
 from bao_backup.core.errors.keys import ArchiveForgedError, KeysUnusableError, RecordsUnreadableError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import ArchiveError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.members import META, STATE, parse_sums
 from bao_backup.core.snapshot.seal_blob import read_seal_blobs
-from bao_backup.core.text import format_count
 from bao_backup.core.values import Value
 from bao_backup.flows.barrier.entries import RecordStream
 from bao_backup.flows.barrier.unseal import Unsealed

@@ -40,12 +40,12 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import KeysRefusedError, SealUnsupportedError
 from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import StoredDiffersError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.snapshot.contents import Contents, SnapshotMeta
 from bao_backup.core.snapshot.entries import Entry
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import format_count
 from bao_backup.flows.attestations.statements import attest
 from bao_backup.flows.barrier.entries import RecordStream
 from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable

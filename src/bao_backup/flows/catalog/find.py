@@ -43,8 +43,8 @@ from bao_backup.core.errors.storage import (
     StorageError,
 )
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import format_count
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.catalog.latest_checks import describe_missing_data, find_fork
 from bao_backup.flows.storage.read import Readable, read_receipt

@@ -22,8 +22,8 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.restore import BackupUnexpectedError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT, losses_since_peaks, lost_areas
-from bao_backup.core.text import format_count
+from bao_backup.core.formatting import format_count
+from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT, losses_since_peaks, lost_areas
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.attestations.statements import read_attestation
 from bao_backup.flows.catalog.hints import LookupHints

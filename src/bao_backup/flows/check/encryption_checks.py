@@ -23,7 +23,7 @@ from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.text import format_count
+from bao_backup.core.formatting import format_count
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import read_small
 from bao_backup.flows.transfer.age import (

@@ -34,9 +34,9 @@ from bao_backup.core.errors.storage import (
     StorageKeyError,
 )
 from bao_backup.core.errors.verification import StoredDiffersError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.schedule.clock_skew import clock_offset
 from bao_backup.core.storage.objects import PROBE_CONTENT, Stored, is_probe, probe_keys
-from bao_backup.core.text import format_count
 from bao_backup.flows.backup.write_probe import backups_missing_error, enforces_conditional_create
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.check.lines import CheckLines

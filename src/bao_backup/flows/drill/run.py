@@ -19,8 +19,8 @@ from bao_backup.core.drill.survey import Survey
 from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.snapshot.contents import Contents
-from bao_backup.core.text import format_count
 from bao_backup.flows.drill.resealed_copy import DrillKeys, SnapshotCopy, prepare_copy, translate_file_errors
 from bao_backup.flows.drill.scratch_server import ScratchServer
 from bao_backup.flows.secrets.get import find_mount

@@ -13,10 +13,10 @@ from typing import IO
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.drill.canary import LocatedCanary
 from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
+from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.record_comparison import RecordComparison, compare_records
 from bao_backup.core.snapshot.records import read_records
-from bao_backup.core.text import format_count, format_size
 from bao_backup.flows.drill.resealed_copy import DISK_SPACE_HINT, PreparedCopy, SnapshotCopy
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports.drill import IsolatedServer, ServerSetup

@@ -23,8 +23,8 @@ from bao_backup.core.health.fleet import (
     removal_findings,
     update_roster,
 )
+from bao_backup.core.health.one_time_findings import run_warning_finding
 from bao_backup.core.health.resolution import classify_absence
-from bao_backup.core.health.run_warnings import run_warning_finding
 from bao_backup.core.notify.ledger import (
     END_STATE_BY_ABSENCE,
     FindingKey,

@@ -17,7 +17,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable, snapshot_chunks
-from bao_backup.flows.transfer.handoff import read_ahead
+from bao_backup.flows.transfer.chunk_queue import read_ahead
 from bao_backup.ports import Bao
 
 #: How many bytes to read to find the seal blob, which follows the records of logins and audit devices.

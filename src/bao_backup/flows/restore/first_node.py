@@ -22,7 +22,7 @@ from bao_backup.core.server.nodes import NodeState, Standby
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.handoff import read_ahead
+from bao_backup.flows.transfer.chunk_queue import read_ahead
 from bao_backup.ports.new_servers import NewNode
 
 #: The longest time between two checks of a node, in seconds.

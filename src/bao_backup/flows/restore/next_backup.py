@@ -15,15 +15,15 @@ from bao_backup.core.catalog.names import display_id, parse_attestation_keys
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.storage import ObjectExistsError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.restore.compatibility import is_from_other_servers
 from bao_backup.core.restore.proposal import Proposal
-from bao_backup.core.snapshot.inventory_change import (
+from bao_backup.core.snapshot.inventory_diff import (
     AreaChange,
     losses_since_peaks,
     lost_areas,
     outermost_changes,
 )
-from bao_backup.core.text import format_count
 from bao_backup.flows.attestations.statements import attest
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.ports import Store

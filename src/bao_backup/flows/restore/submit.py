@@ -23,7 +23,7 @@ from bao_backup.flows.leader import wait_for_rate_limit
 from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.handoff import read_ahead
+from bao_backup.flows.transfer.chunk_queue import read_ahead
 from bao_backup.ports import Bao, Detail
 
 #: How much longer the marker lives than the watch, to cover the upload and clock skew.

@@ -46,7 +46,7 @@ from bao_backup.core.retention.continuity import (
 )
 from bao_backup.core.run.outcome import SHRUNK_PREFIX
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.snapshot.inventory_change import (
+from bao_backup.core.snapshot.inventory_diff import (
     AreaChange,
     Peak,
     losses_since_peaks,

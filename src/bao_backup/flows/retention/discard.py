@@ -26,9 +26,9 @@ from bao_backup.core.errors.storage import (
     StorageError,
     StorageFullError,
 )
+from bao_backup.core.formatting import format_time
 from bao_backup.core.retention.holds import MARKS_BY_RELEASE, describe_mark, is_held_by, marked_backups
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import format_time
 from bao_backup.flows.attestations.history import collect_history_entry, write_history_entries
 from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.retention.plan import check_deleted

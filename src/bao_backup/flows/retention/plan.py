@@ -25,12 +25,12 @@ from bao_backup.core.errors.storage import (
     StorageFullError,
 )
 from bao_backup.core.errors.verification import ReceiptVersionError, UntrustedBackupError, VerificationError
+from bao_backup.core.formatting import humanize_duration
 from bao_backup.core.retention.plan import Plan, plan_retention
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.schedule.clock_skew import clock_offset
 from bao_backup.core.storage.objects import probe_keys
 from bao_backup.core.storage.settings import MIB
-from bao_backup.core.text import humanize_duration
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.storage.read import map_concurrently

@@ -18,6 +18,7 @@ from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.fields import UPGRADE_HINT
 from bao_backup.core.secrets.item import EXPIRED_WARNING, Item, skip_if_expired
 from bao_backup.core.secrets.plan import (
@@ -30,7 +31,6 @@ from bao_backup.core.secrets.plan import (
     Step,
     decide_action,
 )
-from bao_backup.core.text import format_count
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.single_restore import write_unless_changed

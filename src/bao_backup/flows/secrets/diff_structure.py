@@ -8,10 +8,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.api_paths import has_named_items
 from bao_backup.core.secrets.item import differing_keys
 from bao_backup.core.secrets.roles import is_auth
-from bao_backup.core.text import format_count
 from bao_backup.flows.secrets.diff import Change, ComparedBackup
 from bao_backup.flows.secrets.get import is_below
 

@@ -23,10 +23,10 @@ from bao_backup.core.errors.keys import (
 )
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.api_paths import has_named_items
 from bao_backup.core.secrets.changes import BackupTimes, SecretChange, UnopenedBackup
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.text import format_count
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.run_context import RunContext

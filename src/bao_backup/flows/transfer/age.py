@@ -21,7 +21,7 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import Digest
-from bao_backup.flows.transfer.handoff import BackgroundDigest
+from bao_backup.flows.transfer.chunk_queue import BackgroundDigest
 from bao_backup.flows.transfer.pipeline import VerifiedStream
 from bao_backup.ports.keys import Identity
 

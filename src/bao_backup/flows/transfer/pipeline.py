@@ -17,7 +17,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.rate_limit import RateLimit
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.handoff import CANCEL_POLL_INTERVAL, ChunkQueue
+from bao_backup.flows.transfer.chunk_queue import CANCEL_POLL_INTERVAL, ChunkQueue
 from bao_backup.ports import Clock, Store
 
 #: How long a store may take to abort an upload when the run must end, in seconds.

@@ -28,10 +28,10 @@ from bao_backup.core.errors.verification import (
     DecryptedDiffersError,
     StoredDiffersError,
 )
+from bao_backup.core.formatting import shorten_recipient
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import GZIP_MAGIC, ArchiveReader
 from bao_backup.core.snapshot.wrapping import HEAD_SIZE, find_wrapping, unpack_command, unpacked_name
-from bao_backup.core.text import shorten_recipient
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import (
     Readable,

@@ -14,7 +14,7 @@ from tests.adapters.kubernetes.api.in_memory import client_of, served
 from tests.harness.kubernetes.api_rules import failure
 from tests.harness.ports import free_ports
 
-from bao_backup.adapters.kubernetes.api import credentials
+from bao_backup.adapters.kubernetes.api import transport
 from bao_backup.adapters.kubernetes.api.client import LEASES, KubernetesApi
 from bao_backup.core.errors.kubernetes import (
     KubernetesDeniedError,
@@ -68,7 +68,7 @@ def test_the_token_goes_to_the_server_only() -> None:
 @pytest.mark.parametrize("status", [200, 502])
 def test_an_answer_without_end(monkeypatch, status):
     """It would take all memory, in a call and in a watch."""
-    monkeypatch.setattr(credentials, "MAX_RESPONSE_BYTES", 100_000)
+    monkeypatch.setattr(transport, "MAX_RESPONSE_BYTES", 100_000)
 
     async def endless(request):
         answer = web.StreamResponse(status=status)

@@ -13,7 +13,7 @@ from bao_backup.adapters.kubernetes.api.objects import (
     RECORDED_ANNOTATION,
     label_value,
 )
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 
 Json = dict[str, Any]
 LONG = "a-cluster-with-a-name-that-is-longer-than-any-label-may-be-on-kubernetes"

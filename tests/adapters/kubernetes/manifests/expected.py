@@ -14,7 +14,7 @@ import yaml
 from msgspec.structs import replace
 from tests.core.admission.lists import EVERYTHING
 
-from bao_backup.adapters.kubernetes.api.options import JobOptions
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.manifests import RunObjects, restore_objects, run_objects, task_objects
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import (

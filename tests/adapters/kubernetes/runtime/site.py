@@ -13,8 +13,8 @@ from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.api.objects import CLUSTER_LABEL, CLUSTER_UID, MANAGED_BY, MANAGER_NAME
-from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import Attempt, BackupStatus, OperationLock, StartRun

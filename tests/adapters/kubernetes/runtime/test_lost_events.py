@@ -7,7 +7,7 @@ from tests.adapters.kubernetes.job_outcome.jobs import START
 from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, RESTORES
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.adapters.kubernetes.runtime.events import MAX_BACKFILL_AGE, EventBackfill
 
 AT = f"{START:%Y-%m-%dT%H:%M:%SZ}"

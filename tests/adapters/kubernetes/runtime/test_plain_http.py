@@ -8,7 +8,7 @@ from tests.adapters.kubernetes.api.in_memory import with_api
 from tests.adapters.kubernetes.job_outcome.jobs import START
 from tests.adapters.kubernetes.runtime.hand_clock import HandClock
 from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site, cluster
-from tests.adapters.kubernetes.runtime.test_memory import annotate, foreign
+from tests.adapters.kubernetes.runtime.test_state_lease import annotate, foreign
 
 from bao_backup.adapters.kubernetes.api.client import JOBS, RESTORES
 from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION

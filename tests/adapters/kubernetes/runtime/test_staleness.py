@@ -14,7 +14,7 @@ from tests.managers.test_leader import PATIENCE, until
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS
 from bao_backup.adapters.kubernetes.api.objects import TRIGGER_ANNOTATION
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished
 from bao_backup.adapters.kubernetes.runtime import staleness
 from bao_backup.adapters.kubernetes.runtime.watch import Watches

@@ -31,8 +31,8 @@ from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, JOBS, PODS
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE_ANNOTATION, MANAGED_BY
-from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.adapters.kubernetes.runtime.stuck_jobs import (

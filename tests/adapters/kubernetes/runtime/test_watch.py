@@ -14,7 +14,7 @@ from tests.managers.test_leader import PATIENCE, until
 from bao_backup.adapters.kubernetes.api import client
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, RESTORES, KubernetesApi, resource_path
 from bao_backup.adapters.kubernetes.api.connection import connect, open_client
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.adapters.kubernetes.runtime import watch
 from bao_backup.core.errors.base import InternalError
 

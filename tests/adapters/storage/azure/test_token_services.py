@@ -37,7 +37,7 @@ from bao_backup.adapters.storage.azure.identity import (
     ambient_identity,
 )
 from bao_backup.adapters.storage.azure.token_services import fetch_token
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.credentials.user_login import listen_for_logins
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.core.errors.storage import (

@@ -15,7 +15,7 @@ from tests.harness import build
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.storage.s3_servers import S3Server
 
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs import identity as gcs_identity
 from bao_backup.adapters.storage.gcs import token_services as gcs_services

@@ -19,7 +19,7 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.storage.azure import codes as azure_codes
 from bao_backup.adapters.storage.azure import token_services as azure_services
 from bao_backup.adapters.storage.azure.identity import ClientSecret
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.errors.codes import CodeRow, find_row
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs import codes as gcs_codes

@@ -24,7 +24,7 @@ from tests.harness.storage.gcs_identities import (
 from tests.harness.storage.identities import InstanceMetadata, PodIdentityAgent, Temporary, TokenService
 from tests.harness.storage.s3 import Keys
 
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs.identity import choose_identity
 from bao_backup.adapters.storage.gcs.token_services import fetch_token

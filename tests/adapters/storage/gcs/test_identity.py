@@ -26,7 +26,7 @@ from tests.harness.storage.gcs_identities import (
     external_account,
 )
 
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.credentials.transport import METADATA_CONNECT_TIMEOUT
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.gcs.external_account import CredentialSource

@@ -25,7 +25,7 @@ from tests.harness.storage.identities import (
 )
 from tests.harness.storage.s3 import Keys as Pair
 
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.s3 import endpoints as s3_addresses
 from bao_backup.adapters.storage.s3 import token_services

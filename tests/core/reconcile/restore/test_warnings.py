@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.restore.world import KEY, SAFETY, RestoreWorld
 
-from bao_backup.core.health.run_warnings import restore_findings
+from bao_backup.core.health.one_time_findings import restore_findings
 from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 from bao_backup.core.run.result import decode_result, encode_result

@@ -20,7 +20,7 @@ import aiohttp
 import msgspec
 from kubernetes_asyncio.client import ApiClient, ApiException
 
-from bao_backup.adapters.kubernetes.api.credentials import check_response_size
+from bao_backup.adapters.kubernetes.api.transport import check_response_size
 from bao_backup.core.documents.api_groups import API_VERSIONS
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.kubernetes import (

@@ -10,7 +10,6 @@ from pathlib import Path
 from kubernetes_asyncio.client import ApiClient, Configuration
 from kubernetes_asyncio.config import load_incluster_config
 
-from bao_backup.adapters.kubernetes.api.credentials import RenewingTransport, replace_session
 from bao_backup.adapters.kubernetes.api.kubeconfigs import (
     KUBECONFIG_ERRORS,
     Kubeconfig,
@@ -19,6 +18,7 @@ from bao_backup.adapters.kubernetes.api.kubeconfigs import (
     describe_kubeconfig_error,
     find_kubeconfig_files,
 )
+from bao_backup.adapters.kubernetes.api.transport import RenewingTransport, replace_session
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import redact_path
 from bao_backup.net.proxy import parse_proxy, proxy_for

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from bao_backup.adapters.kubernetes.api.options import JobOptions
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.manifests.job import build_job, build_service_account
 from bao_backup.adapters.kubernetes.manifests.metadata import Manifest
 from bao_backup.adapters.kubernetes.manifests.network_policy import build_network_policy

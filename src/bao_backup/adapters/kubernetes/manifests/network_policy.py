@@ -11,7 +11,7 @@ from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from bao_backup.adapters.kubernetes.api import objects
-from bao_backup.adapters.kubernetes.api.options import JobOptions
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.manifests.metadata import Manifest, build_metadata, common_labels
 from bao_backup.adapters.kubernetes.manifests.work import JobWork
 from bao_backup.core.documents.auth import ServerAccess

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from bao_backup.adapters.kubernetes.api.client import EVENTS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.api.objects import MANAGER_NAME
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus

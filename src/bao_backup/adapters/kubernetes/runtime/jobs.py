@@ -9,10 +9,10 @@ from copy import deepcopy
 from msgspec.structs import replace
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, JOBS, PODS, Json, KubernetesApi
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.api.objects import RECORDED_ANNOTATION, RELEASED_ANNOTATION
-from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_recorded
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import (
     created_pod_names,
     is_finished,

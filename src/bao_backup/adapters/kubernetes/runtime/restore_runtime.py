@@ -8,7 +8,7 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, Json, KubernetesApi
-from bao_backup.adapters.kubernetes.api.options import JobOptions
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.api.status_patch import pruned_restore_fields, restore_patch
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_recorded, is_watched, restore_uid
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, ClusterKey

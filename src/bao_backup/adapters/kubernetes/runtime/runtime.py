@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from datetime import datetime
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, KubernetesApi
-from bao_backup.adapters.kubernetes.api.options import JobOptions
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.cache.admission import AllowedDocuments
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.jobs import (
@@ -19,10 +19,10 @@ from bao_backup.adapters.kubernetes.cache.jobs import (
     is_restore_job,
     is_task_job,
 )
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_held
 from bao_backup.adapters.kubernetes.manifests import run_objects, task_objects
-from bao_backup.adapters.kubernetes.runtime.cluster_writes import ClusterWriter
+from bao_backup.adapters.kubernetes.runtime.cluster_writer import ClusterWriter
 from bao_backup.adapters.kubernetes.runtime.counters import RunCounts
 from bao_backup.adapters.kubernetes.runtime.events import build_event, trigger_not_cleared_event
 from bao_backup.adapters.kubernetes.runtime.gates import GateTracker

@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from bao_backup.adapters.kubernetes.api.client import PAGE_SIZE, Kind, KubernetesApi, resource_path
 from bao_backup.adapters.kubernetes.cache.cluster import is_newer_version
 from bao_backup.adapters.kubernetes.cache.listing import Scope
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.adapters.kubernetes.runtime.watch import Watches, label_selector_for
 from bao_backup.core.errors.kubernetes import KubernetesError
 from bao_backup.core.health.finding import CODES, Code, Finding, build_finding

@@ -11,7 +11,7 @@ from itertools import cycle
 from bao_backup.adapters.kubernetes.api.client import JOBS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.cache.jobs import JOB_SELECTOR
 from bao_backup.adapters.kubernetes.cache.listing import Scope, list_scope
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.kubernetes import (
     KubernetesDeniedError,

@@ -10,11 +10,12 @@ from datetime import UTC, datetime
 from typing import Any
 
 from bao_backup.adapters.openbao.secrets.destinations import Engine
+from bao_backup.adapters.openbao.secrets.engine_parts import AcceptedFields
 from bao_backup.adapters.openbao.secrets.folder import ServerFolder
-from bao_backup.adapters.openbao.secrets.kind import AcceptedFields
 from bao_backup.adapters.openbao.secrets.session import UNEXPECTED_RESPONSE, Session
 from bao_backup.adapters.openbao.secrets.write_errors import KnownError
 from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.item import Item
 from bao_backup.core.secrets.location import RestoreLocation
 from bao_backup.core.secrets.plan import UNVERSIONED_LOSS, Comparison, PathCapability, Presence
@@ -32,7 +33,6 @@ from bao_backup.core.secrets.roles import (
     differing_role_fields,
     role_write_warning,
 )
-from bao_backup.core.text import format_count
 
 _ROLE_ERRORS = (KnownError("role_id already in use", "another role already has this role id"),)
 

@@ -7,8 +7,8 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from bao_backup.adapters.openbao.secrets.engine_parts import ConfigPart
 from bao_backup.adapters.openbao.secrets.folder import EXTERNAL_PATH_MARKER, CompositeFolder, ServerFolder
-from bao_backup.adapters.openbao.secrets.kind import ConfigPart
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.barrier.mounts import POLICIES, Mount
 from bao_backup.core.errors.keys import SecretNotWrittenError

@@ -11,9 +11,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.errors import is_unknown_token
+from bao_backup.adapters.openbao.responses import is_unknown_token
+from bao_backup.adapters.openbao.secrets.engine_parts import ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.folder import ServerFolder, hash_fields
-from bao_backup.adapters.openbao.secrets.kind import ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.barrier.mounts import POLICIES
 from bao_backup.core.secrets.fields import unknown_format_item

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from bao_backup.adapters.openbao.secrets.kind import ObjectPart
+from bao_backup.adapters.openbao.secrets.engine_parts import ObjectPart
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.secrets.item import Item

@@ -17,8 +17,8 @@ from bao_backup.adapters.openbao.calls import ApiResponse, RetryState, connect_t
 from bao_backup.adapters.openbao.connection import (
     describe_connection_error,
 )
-from bao_backup.adapters.openbao.errors import is_proxy_rejection, is_rate_limit, is_unknown_token
 from bao_backup.adapters.openbao.login import read_token
+from bao_backup.adapters.openbao.responses import is_proxy_rejection, is_rate_limit, is_unknown_token
 from bao_backup.adapters.openbao.secrets.write_errors import TOO_LARGE, KnownError, explain_known_error
 from bao_backup.adapters.openbao.session import LeaderSession
 from bao_backup.core.documents.auth import ServerAccess

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
 
-from bao_backup.adapters.openbao.secrets.kind import ObjectPart, StoredEngine
+from bao_backup.adapters.openbao.secrets.engine_parts import ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.keys import SecretNotWrittenError

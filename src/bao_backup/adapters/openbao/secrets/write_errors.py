@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from bao_backup.adapters.openbao.errors import ApiResponse
+from bao_backup.adapters.openbao.responses import ApiResponse
 from bao_backup.core.secrets.plan import CONFLICT_REASON
 
 

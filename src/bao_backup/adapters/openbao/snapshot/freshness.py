@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 
 from bao_backup.adapters.openbao.calls import MAX_BALANCER_ATTEMPTS
-from bao_backup.adapters.openbao.errors import STANDBY_RESPONDED_HINT, ApiResponse
+from bao_backup.adapters.openbao.responses import STANDBY_RESPONDED_HINT, ApiResponse
 from bao_backup.adapters.openbao.route import Connect, fetch_leader_status
 from bao_backup.adapters.openbao.snapshot.stream import HttpSnapshot, request_snapshot
 from bao_backup.core.errors.server import (

@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator, Iterator
 
 from bao_backup.adapters.openbao.calls import SNAPSHOT_API_PATH, ApiResponse, RetryState, default_headers
 from bao_backup.adapters.openbao.connection import ServerConnection, describe_connection_error, shut_down
-from bao_backup.adapters.openbao.errors import classify_error_response
+from bao_backup.adapters.openbao.responses import classify_error_response
 from bao_backup.adapters.openbao.snapshot.chunked import ChunkedBody
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import (

@@ -173,7 +173,7 @@ def _credential_fetcher(
         return read_static
     # Only loaded if there is no key.
     from bao_backup.adapters.storage.azure.token_services import fetch_token  # noqa: PLC0415
-    from bao_backup.adapters.storage.credentials.request import RequestContext  # noqa: PLC0415
+    from bao_backup.adapters.storage.credentials.context import RequestContext  # noqa: PLC0415
 
     # The token service is not the store, so its certificate is always verified.
     context = RequestContext(

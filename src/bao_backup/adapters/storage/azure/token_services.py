@@ -34,7 +34,7 @@ from bao_backup.adapters.storage.azure.identity import (
     FederatedToken,
     ManagedIdentity,
 )
-from bao_backup.adapters.storage.credentials.request import RequestContext, read_token
+from bao_backup.adapters.storage.credentials.context import RequestContext, read_token
 from bao_backup.adapters.storage.credentials.transport import (
     Transport,
     no_credentials_error,
@@ -45,7 +45,7 @@ from bao_backup.adapters.storage.errors.codes import find_row
 from bao_backup.adapters.storage.errors.identity import identity_service_error
 from bao_backup.adapters.storage.http.request import HttpResponse
 from bao_backup.core.errors.storage import StorageError, StorageLoginError, StorageUnavailableError
-from bao_backup.net.libraries import send_prepared_request
+from bao_backup.net.library_guard import send_prepared_request
 from bao_backup.user_input import read_bytes
 
 #: The scope of the tokens.

@@ -13,7 +13,7 @@ from socket import EAI_NONAME, gaierror
 from typing import TypeVar
 from urllib.parse import urlsplit
 
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.http.request import HttpResponse, send_request
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError

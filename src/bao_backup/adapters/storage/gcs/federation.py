@@ -7,7 +7,7 @@ from typing import Any
 
 from google.auth import aws, identity_pool
 
-from bao_backup.adapters.storage.credentials.request import RequestContext, read_token
+from bao_backup.adapters.storage.credentials.context import RequestContext, read_token
 from bao_backup.adapters.storage.credentials.transport import Transport
 from bao_backup.adapters.storage.errors.identity import identity_service_error
 from bao_backup.adapters.storage.gcs.codes import TOKEN_DENIED

@@ -15,12 +15,11 @@ from urllib.parse import quote, urlencode
 from obstore.store import GCSStore
 
 from bao_backup.adapters.storage.adapter import StoreAdapter
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.credentials.reload import CredentialReloader, ReloadedCredentials
-from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
-from bao_backup.adapters.storage.gcs.client import GcsClient
+from bao_backup.adapters.storage.gcs.client import GcsClient, exempt
 from bao_backup.adapters.storage.gcs.codes import STORE_ERRORS
-from bao_backup.adapters.storage.gcs.holds import exempt
 from bao_backup.adapters.storage.gcs.identity import Identity, choose_identity
 from bao_backup.adapters.storage.gcs.token_services import (
     FULL_CONTROL_SCOPE,

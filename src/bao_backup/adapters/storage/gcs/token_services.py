@@ -12,7 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from bao_backup.adapters.storage.credentials.cache import CredentialCache
-from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.credentials.context import RequestContext
 from bao_backup.adapters.storage.credentials.transport import (
     Transport,
     no_credentials_error,

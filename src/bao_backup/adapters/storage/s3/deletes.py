@@ -17,9 +17,9 @@ from bao_backup.adapters.storage.errors.codes import find_row
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.object_store.delete_many import delete_concurrently
+from bao_backup.adapters.storage.s3.client import XML_NAMESPACE, S3Requests
 from bao_backup.adapters.storage.s3.codes import STORE_ERRORS
 from bao_backup.adapters.storage.s3.locks import ObjectLocks, raise_if_locked
-from bao_backup.adapters.storage.s3.requests import XML_NAMESPACE, S3Requests
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError

@@ -11,7 +11,7 @@ from xml.etree import ElementTree as ET
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.http.request import HttpResponse
-from bao_backup.adapters.storage.s3.requests import S3Requests
+from bao_backup.adapters.storage.s3.client import S3Requests
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageRegionError
 from bao_backup.core.storage.facts import (

@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from xml.etree import ElementTree as ET
 
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.s3.requests import XML_NAMESPACE, S3Requests
+from bao_backup.adapters.storage.s3.client import XML_NAMESPACE, S3Requests
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (

@@ -36,6 +36,7 @@ from bao_backup.adapters.storage.object_store.pages import (
     parse_listing_page,
 )
 from bao_backup.adapters.storage.object_store.store import CloudStore, ObjectStoreHandle
+from bao_backup.adapters.storage.s3.client import Bucket, S3Requests
 from bao_backup.adapters.storage.s3.codes import STORE_ERRORS, ChecksumRequiredError
 from bao_backup.adapters.storage.s3.endpoints import STS_ENDPOINT_FIELD, amazon_url, bucket_url
 from bao_backup.adapters.storage.s3.identity import (
@@ -47,7 +48,6 @@ from bao_backup.adapters.storage.s3.identity import (
 )
 from bao_backup.adapters.storage.s3.locks import ObjectLocks, expects_locks
 from bao_backup.adapters.storage.s3.part_checksums import choose_crc64_client
-from bao_backup.adapters.storage.s3.requests import Bucket, S3Requests
 from bao_backup.adapters.storage.s3.settings import (
     apply_aws_settings,
     find_profile_region,
@@ -265,7 +265,7 @@ def _credential_fetcher(
 
         return read_static
     # Only loaded if there are no keys.
-    from bao_backup.adapters.storage.credentials.request import RequestContext  # noqa: PLC0415
+    from bao_backup.adapters.storage.credentials.context import RequestContext  # noqa: PLC0415
     from bao_backup.adapters.storage.s3.token_services import fetch_keys  # noqa: PLC0415
 
     # `insecureSkipVerify` applies only to the store: other services are always verified.

@@ -12,7 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource
-from bao_backup.adapters.storage.s3.requests import S3Requests
+from bao_backup.adapters.storage.s3.client import S3Requests
 from bao_backup.adapters.storage.s3.signature import PAYLOAD_HASH_HEADER, UNSIGNED_PAYLOAD
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.settings import MIB

@@ -23,7 +23,7 @@ from bao_backup.adapters.storage.object_store.pages import (
     parse_listing_page,
 )
 from bao_backup.adapters.storage.object_store.tiers import update_expiry_tag
-from bao_backup.adapters.storage.s3.requests import XML_NAMESPACE, S3Requests
+from bao_backup.adapters.storage.s3.client import XML_NAMESPACE, S3Requests
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError

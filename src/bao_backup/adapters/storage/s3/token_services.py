@@ -25,7 +25,7 @@ from botocore.utils import (
     parse_timestamp,
 )
 
-from bao_backup.adapters.storage.credentials.request import RequestContext, read_token
+from bao_backup.adapters.storage.credentials.context import RequestContext, read_token
 from bao_backup.adapters.storage.credentials.transport import (
     Transport,
     no_credentials_error,

@@ -15,7 +15,7 @@ from xml.etree import ElementTree as ET
 from msgspec.structs import replace
 
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.s3.requests import S3Requests
+from bao_backup.adapters.storage.s3.client import S3Requests
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.catalog.names import backup_key_of_receipt, parse_key
 from bao_backup.core.documents.target import Target

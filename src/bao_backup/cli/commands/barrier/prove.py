@@ -11,7 +11,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, attest_snapshot, opening_options
 from bao_backup.core.attestations.opened import OpenedBackup
 from bao_backup.core.attestations.statement import AttestationKind
-from bao_backup.core.text import format_count, format_size
+from bao_backup.core.formatting import format_count, format_size
 from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
 from bao_backup.terminal.output import output_option, print_json, print_message, print_pairs
 

@@ -11,14 +11,14 @@ from pathlib import Path
 import click
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
-from bao_backup.adapters.keys.recipients import check_recipient, encrypt_pairwise
+from bao_backup.adapters.keys.share_encryption import check_recipient, encrypt_pairwise
 from bao_backup.adapters.new_file import check_new_file, create_atomically
 from bao_backup.adapters.snapshot_file import SnapshotFile
+from bao_backup.cli.ignored_variables import ENCRYPT_TO_VARIABLE
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.destination import open_destination
 from bao_backup.cli.selection.encryption import encrypt_option
 from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, opening_options
-from bao_backup.cli.variables import ENCRYPT_TO_VARIABLE
 from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
 from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.core.barrier.shamir import combine

@@ -9,9 +9,9 @@ from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import SnapshotResolver
 from bao_backup.core.catalog.names import display_id
+from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
-from bao_backup.core.snapshot.inventory_change import AreaChange, area_changes, part_changes
-from bao_backup.core.text import format_count, format_size
+from bao_backup.core.snapshot.inventory_diff import AreaChange, area_changes, part_changes
 from bao_backup.core.values import Value
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.reader import read_contents

@@ -11,9 +11,9 @@ from bao_backup.cli.commands.catalog.list import print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import SnapshotResolver
+from bao_backup.core.formatting import format_size
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
-from bao_backup.core.text import format_size
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.reader import read_contents
 from bao_backup.terminal.key_list import KeyList

@@ -16,13 +16,12 @@ import click
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.cli.commands.barrier.key_generations import print_key_generations
+from bao_backup.cli.commands.catalog.key_generations import print_key_generations
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     selection_options,
 )
-from bao_backup.cli.selection.location import resolve_target_root
 from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.target import (
     OpenTarget,
@@ -32,6 +31,7 @@ from bao_backup.cli.selection.target import (
     open_target,
     select_backups,
 )
+from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key, build_cluster_catalogs
@@ -42,9 +42,9 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_age, format_count, format_size, format_time
 from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
-from bao_backup.core.text import format_age, format_count, format_size, format_time
 from bao_backup.core.verify.levels import Level
 from bao_backup.executor.targets.enclosing import location_url
 from bao_backup.flows.catalog.find import LATEST, describe_nearby_folders, read_candidate_receipts

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import click
 import msgspec
 
-from bao_backup.cli.commands.barrier.key_generations import format_key_status
+from bao_backup.cli.commands.catalog.key_generations import format_key_status
 from bao_backup.cli.commands.catalog.list import key_argument, print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import (
@@ -20,6 +20,7 @@ from bao_backup.core.catalog.names import display_id, parse_attestation_keys
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.formatting import format_size, format_time, humanize_duration
 from bao_backup.core.retention.holds import (
     MARK_KINDS,
     MARKS_BY_RELEASE,
@@ -29,7 +30,6 @@ from bao_backup.core.retention.holds import (
     is_held_by,
     marked_backups,
 )
-from bao_backup.core.text import format_size, format_time, humanize_duration
 from bao_backup.core.verify.levels import Level
 from bao_backup.flows.attestations.key_proof import find_last_prove_result
 from bao_backup.flows.attestations.signatures import describe_previous, verify_receipt_signature

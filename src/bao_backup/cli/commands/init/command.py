@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from bao_backup.cli.commands.init.files import NewFiles
 from bao_backup.cli.commands.init.login import SECRET_KEYS_BY_METHOD, LoginPrompt, login_secret_name
-from bao_backup.cli.commands.init.questions import (
+from bao_backup.cli.commands.init.prompts import (
     CLUSTER_NAME,
     INIT_ACTION,
     KEEP_COUNT_TYPE,

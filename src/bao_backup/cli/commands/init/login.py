@@ -9,7 +9,7 @@ from pathlib import Path
 
 from bao_backup.adapters.openbao.login import read_token
 from bao_backup.cli.commands.init.files import NewFiles
-from bao_backup.cli.commands.init.questions import INIT_ACTION, Prompter
+from bao_backup.cli.commands.init.prompts import INIT_ACTION, Prompter
 from bao_backup.cli.selection.server_options import ServerOptions, select_login
 from bao_backup.core.check.server_checks import accepted_login_line, evaluate_token
 from bao_backup.core.documents.auth import Auth, ServerAccess

@@ -7,7 +7,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, KubernetesApi
-from bao_backup.adapters.kubernetes.api.options import DEFAULT_AUDIENCE
+from bao_backup.adapters.kubernetes.api.job_options import DEFAULT_AUDIENCE
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.discovery import (
     inspect_crd,

@@ -34,11 +34,11 @@ from bao_backup.core.catalog.unmanaged import retirement_hint
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import DeadlineError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_age, format_count
 from bao_backup.core.health.finding import Code, Finding, Severity, worst_severity
 from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.health.targets import ObservedTarget, assess_targets
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import format_age, format_count
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.storage.read import map_concurrently

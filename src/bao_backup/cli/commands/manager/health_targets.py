@@ -25,7 +25,8 @@ from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageUnreachableError
-from bao_backup.core.health.targets import ObservedTarget, find_size_mismatches
+from bao_backup.core.health.copies import find_size_mismatches
+from bao_backup.core.health.targets import ObservedTarget
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target

@@ -32,13 +32,13 @@ from bao_backup.cli.selection.manager import (
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, OperationLock
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.formatting import format_age, format_size
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.health.manager import reports_missing_role
 from bao_backup.core.health.state import TargetState, summarize_state, target_states
 from bao_backup.core.reconcile.backup.conditions import find_pending_pods_condition
 from bao_backup.core.reconcile.restore.warnings import status_warnings
-from bao_backup.core.text import format_age, format_size
 from bao_backup.core.values import Value
 from bao_backup.terminal.output import output_option, print_error, print_json, print_table, terminal_width
 

@@ -13,6 +13,7 @@ from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.reconcile.restore.final_status import RESTART_REQUIRED, SEE_WARNINGS
 from bao_backup.core.reconcile.restore.next_steps import (
     ACTION_REQUIRED,
     FIND_OUT_NEEDS,
@@ -22,7 +23,6 @@ from bao_backup.core.reconcile.restore.next_steps import (
     UNDO_INSTRUCTIONS_PREFIX,
     distrusts_safety_backup,
 )
-from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED, SEE_WARNINGS
 from bao_backup.core.restore.outcome import LOGINS_GONE_HINT
 from bao_backup.core.restore.rewording import fields_to_options
 from bao_backup.flows.catalog.hints import DocumentLookupHints

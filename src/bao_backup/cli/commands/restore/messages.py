@@ -7,9 +7,9 @@ from datetime import datetime
 
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.base import BaoBackupError, one_line
+from bao_backup.core.formatting import format_age, format_size, format_time
 from bao_backup.core.restore.initialization import CompletedInit, InitProposal
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
-from bao_backup.core.text import format_age, format_size, format_time
 
 _LABEL_WIDTH = 14
 #: Line prefixes for the suggested commands, and for the requirements of the undo command.

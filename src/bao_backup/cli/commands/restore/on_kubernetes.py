@@ -41,6 +41,7 @@ from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 from bao_backup.core.errors.kubernetes import KubernetesError, KubernetesMissingError
 from bao_backup.core.errors.restore import RestoreUnknownError
+from bao_backup.core.formatting import format_age, format_size
 from bao_backup.core.health.manager import ROLE_REMEDY
 from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.resolve.restore_job import restore_problems
@@ -48,7 +49,6 @@ from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP_WARNING
 from bao_backup.core.restore.rewording import fields_to_options
 from bao_backup.core.restore.standbys import RESTART_ALL_NODES_HINT, RESTART_ANY_STANDBYS_HINT
 from bao_backup.core.run.outcome import DRY_RUN_NOTICE, NOT_CHECKED_PREFIX
-from bao_backup.core.text import format_age, format_size
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
 from bao_backup.terminal.output import print_json, print_message, print_run_error, write_out

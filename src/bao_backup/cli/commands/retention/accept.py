@@ -18,7 +18,7 @@ from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import one_line
-from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
+from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.flows.retention.release import accept_everywhere, unique_backup_names
 from bao_backup.ports import Store
 from bao_backup.terminal.output import output_option, print_message, print_result

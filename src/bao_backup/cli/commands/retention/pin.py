@@ -17,8 +17,8 @@ from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.selection import describe_fault, parse_future_time
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_time
 from bao_backup.core.retention.holds import Pin
-from bao_backup.core.text import format_time
 from bao_backup.flows.retention.pins import exempt_pinned, pin_backup, remove_exemption
 from bao_backup.flows.retention.release import release_hold
 from bao_backup.terminal.output import output_option, print_message, print_result

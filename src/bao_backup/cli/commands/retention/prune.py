@@ -17,13 +17,13 @@ from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
 from bao_backup.core.catalog.names import Task, display_id
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_size, format_time
 from bao_backup.core.resolve.overrides import override_retention
 from bao_backup.core.retention.plan import Plan
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.tasks import KILL_MARGIN_SECONDS, PRUNE_SECONDS
 from bao_backup.core.schedule.cron import check_time_zone
 from bao_backup.core.schedule.duration import parse_duration
-from bao_backup.core.text import format_size, format_time
 from bao_backup.executor.tasks.prune import PruneRequest
 from bao_backup.executor.tasks.runner import plan_task, run_task
 from bao_backup.executor.tasks.table import PRUNE

@@ -17,8 +17,8 @@ from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import one_line, printable
+from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.secrets.changes import ChangeKind, SecretChange, UnopenedBackup
-from bao_backup.core.text import format_count, format_time
 from bao_backup.executor.secrets.history import find_history
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.history import History

@@ -12,7 +12,7 @@ from bao_backup.cli.commands.catalog.list import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.target import find_copies, select_backups
-from bao_backup.core.text import format_size
+from bao_backup.core.formatting import format_size
 from bao_backup.executor.download import download_to
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.reader import download_unverified

@@ -15,8 +15,8 @@ from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
 from bao_backup.core.catalog.names import display_id
+from bao_backup.core.formatting import format_age, format_count, format_size
 from bao_backup.core.resolve.overrides import override_scrub_policy
-from bao_backup.core.text import format_age, format_count, format_size
 from bao_backup.core.verify.scrub import DEFAULT_SCRUB_INTERVAL_DAYS, ScrubPlan, last_verified_time
 from bao_backup.executor.tasks.runner import plan_task, run_task
 from bao_backup.executor.tasks.scrub import ScrubRequest, format_scrub_summary

@@ -26,7 +26,7 @@ from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
-from bao_backup.core.text import format_size
+from bao_backup.core.formatting import format_size
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import VERIFY
 from bao_backup.executor.tasks.verify import VERIFY_FILE, VerifyFileRequest, VerifyRequest

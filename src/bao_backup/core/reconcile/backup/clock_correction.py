@@ -10,8 +10,8 @@ from datetime import datetime, timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.documents.status import Attempt, BackupStatus, ObservedSchedule, RepeatedSlots
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.due_run import handled_until
-from bao_backup.core.reconcile.backup.round import ReconcileContext
 
 #: A timestamp that is further in the future than this was written while a clock was ahead.
 MAX_CLOCK_SKEW = timedelta(minutes=1)

@@ -15,9 +15,9 @@ from __future__ import annotations
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import BackupStatus, Condition
 from bao_backup.core.documents.target import SKIP_VERIFY_WARNING
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RecordEvent
 from bao_backup.core.reconcile.backup.preflight import describe_problems
-from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.retention.continuity import loss_hint
 from bao_backup.core.run.outcome import Result
 

@@ -16,8 +16,8 @@ from bao_backup.core.catalog.names import check_run_hash, check_run_name
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import CheckAttempt
 from bao_backup.core.errors.base import InternalError, InterruptedRunError
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState, StartTask
-from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.run.outcome import Result
 
 CONFIGURATION_PROVEN = "ConfigurationProven"

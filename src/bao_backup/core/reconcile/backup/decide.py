@@ -21,6 +21,7 @@ from bao_backup.core.reconcile.backup.conditions import (
     report_pending_pods,
 )
 from bao_backup.core.reconcile.backup.config_check import reconcile_config_check
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.due_run import (
     DueRun,
     find_due_run,
@@ -53,9 +54,8 @@ from bao_backup.core.reconcile.backup.preflight import (
     effective_lock,
     preflight,
 )
-from bao_backup.core.reconcile.backup.round import ReconcileContext
-from bao_backup.core.reconcile.backup.run_ended import reconcile_runs
 from bao_backup.core.reconcile.backup.run_status import RETRY_GRACE
+from bao_backup.core.reconcile.backup.run_tracking import reconcile_runs
 
 #: The delay before retrying a blocked slot, and before checking that a started run exists.
 REQUEUE_AFTER = timedelta(seconds=60)

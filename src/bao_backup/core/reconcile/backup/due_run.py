@@ -10,8 +10,8 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import Attempt, BackupStatus
 from bao_backup.core.errors.base import InternalError
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Gate, Observed
-from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.run.request import kind_for_trigger, trigger_for_request
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.values import Value

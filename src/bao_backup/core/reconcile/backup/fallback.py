@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from bao_backup.core.documents.status import Attempt, EarlierFailure
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.due_run import new_attempt, next_attempt_number
-from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import may_be_target_failure
 

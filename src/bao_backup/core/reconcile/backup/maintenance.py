@@ -22,6 +22,7 @@ from bao_backup.core.documents.status import (
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DAMAGE_REASONS
 from bao_backup.core.reconcile.backup.conditions import record_copy_holds, remove_hold_conditions
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
 from bao_backup.core.reconcile.backup.maintenance_kinds import (
     MaintenanceKind,
@@ -34,7 +35,6 @@ from bao_backup.core.reconcile.backup.maintenance_retries import (
 )
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.reconcile.backup.preflight import check_restore_hold
-from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.reconcile.backup.run_status import record_check_times, record_holdings, record_warnings
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.schedule.cron import Schedule

@@ -16,10 +16,9 @@ from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.secondary_targets import COPY
 from bao_backup.core.documents.status import Attempt, MaintenanceStatus
 from bao_backup.core.reconcile.backup.conditions import has_hold
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.maintenance_kinds import MaintenanceKind, list_maintenance_kinds
-from bao_backup.core.reconcile.backup.round import ReconcileContext
-from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.repairs import DAMAGED_OR_LOST_REASONS, may_have_missed_damage
+from bao_backup.core.run.outcome import DAMAGED_OR_LOST_REASONS, Result, may_have_missed_damage
 from bao_backup.core.targets.emptied import is_primary_emptied
 
 

@@ -11,6 +11,7 @@ from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.slot_history import PastSlot, SlotState
 from bao_backup.core.documents.status import ObservedSchedule, WaitingSlot
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.due_run import (
     get_slot_deadline,
     handled_until,
@@ -19,7 +20,6 @@ from bao_backup.core.reconcile.backup.due_run import (
 )
 from bao_backup.core.reconcile.backup.observed import ProbeHealth
 from bao_backup.core.reconcile.backup.preflight import is_leader_problem
-from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.reconcile.backup.run_status import record_failure
 from bao_backup.core.schedule.cron import Schedule
 

@@ -11,15 +11,15 @@ from bao_backup.core.catalog.backups import KeysState
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.documents.slot_history import PastSlot, SlotState, with_slot
 from bao_backup.core.documents.status import Attempt, LatestSnapshot, RunWarnings, SuccessfulBackup
+from bao_backup.core.formatting import format_count, format_size, humanize_duration
 from bao_backup.core.reconcile.backup.conditions import record_holds
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Run
-from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.schedule.credential_expiry import merge_expiries
 from bao_backup.core.schedule.duration import format_duration
 from bao_backup.core.targets.emptied import update_known_holdings
-from bao_backup.core.text import format_count, format_size, humanize_duration
 
 INITIAL_RETRY_DELAY = timedelta(minutes=1)
 MAX_RETRY_DELAY = timedelta(minutes=15)

@@ -23,6 +23,12 @@ from bao_backup.core.reconcile.backup.preflight import (
     has_unfinished_restore_run,
     restore_lock_holder,
 )
+from bao_backup.core.reconcile.restore.final_status import (
+    failed_status,
+    restart_events,
+    status_after_lost_run,
+    status_after_run,
+)
 from bao_backup.core.reconcile.restore.next_steps import action_events
 from bao_backup.core.reconcile.restore.observed import (
     DiscardRun,
@@ -33,12 +39,6 @@ from bao_backup.core.reconcile.restore.observed import (
     StartRestore,
 )
 from bao_backup.core.reconcile.restore.preflight import OPERATION_LOCKED, restore_preflight
-from bao_backup.core.reconcile.restore.run_ended import (
-    failed_status,
-    restart_events,
-    status_after_lost_run,
-    status_after_run,
-)
 from bao_backup.core.reconcile.restore.warnings import warning_events
 
 #: A waiting restore is reconciled again after this delay, unless something happens earlier.

@@ -1,6 +1,6 @@
 """The engine types that can be restored in addition to KV, policies and auth roles.
 
-Each has a module here and an entry in `KINDS`. Start with their base classes in `../kind.py`.
+Each has a module here and an entry in `KINDS`. Start with their base classes in `../engine_parts.py`.
 `core/secrets/api_paths.py` provides their paths for `secrets list` and `history`.
 """
 
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from bao_backup.adapters.openbao.secrets.kind import EngineKind
+from bao_backup.adapters.openbao.secrets.engine_parts import EngineKind
 from bao_backup.adapters.openbao.secrets.kinds.database import DATABASE
 from bao_backup.adapters.openbao.secrets.kinds.pki import PKI
 from bao_backup.adapters.openbao.secrets.kinds.ssh import SSH

@@ -14,7 +14,7 @@ from urllib.parse import unquote
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import (
+from bao_backup.adapters.openbao.secrets.engine_parts import (
     EngineKind,
     EnginePart,
     ObjectPart,

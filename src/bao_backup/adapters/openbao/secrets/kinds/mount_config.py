@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import ConfigPart
+from bao_backup.adapters.openbao.secrets.engine_parts import ConfigPart
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.adapters.openbao.secrets.write_errors import KnownError
 from bao_backup.core.barrier.mounts import Mount

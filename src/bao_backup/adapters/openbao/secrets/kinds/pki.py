@@ -11,7 +11,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import EngineKind, EnginePart, ObjectPart, StoredEngine
+from bao_backup.adapters.openbao.secrets.engine_parts import EngineKind, EnginePart, ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     DEFAULT_ISSUER,
     ISSUER,

@@ -18,7 +18,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import StoredEngine
+from bao_backup.adapters.openbao.secrets.engine_parts import StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.secrets.fields import UnknownFieldsError, unknown_format_item
 from bao_backup.core.secrets.item import Item, Stage

@@ -8,7 +8,7 @@ from typing import Any
 from cryptography import x509
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import EnginePart, ObjectPart, StoredEngine
+from bao_backup.adapters.openbao.secrets.engine_parts import EnginePart, ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     DEFAULT_ISSUER,
     ISSUER,

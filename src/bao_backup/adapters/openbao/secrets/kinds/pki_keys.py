@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import EnginePart, StoredEngine
+from bao_backup.adapters.openbao.secrets.engine_parts import EnginePart, StoredEngine
 from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     DEFAULT_ISSUER,
     ISSUER,

@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import EnginePart, StoredEngine
+from bao_backup.adapters.openbao.secrets.engine_parts import EnginePart, StoredEngine
 from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     ISSUER,
     KEY,
@@ -20,10 +20,10 @@ from bao_backup.adapters.openbao.secrets.kinds.pki_authority import (
     Authority,
 )
 from bao_backup.adapters.openbao.secrets.write_errors import KnownError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.fields import unknown_format_item
 from bao_backup.core.secrets.item import Item
 from bao_backup.core.secrets.plan import Comparison, PathCapability, Presence
-from bao_backup.core.text import format_count
 
 _CERT = "cert/"
 #: Servers do not revoke a certificate that expires within this time.

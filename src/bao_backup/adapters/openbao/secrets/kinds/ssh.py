@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import (
+from bao_backup.adapters.openbao.secrets.engine_parts import (
     ConfigPart,
     EngineKind,
     EnginePart,

@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.kind import ConfigPart, EngineKind, EnginePart, StoredEngine
+from bao_backup.adapters.openbao.secrets.engine_parts import ConfigPart, EngineKind, EnginePart, StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.adapters.openbao.secrets.temporary_settings import TemporaryFlag
 from bao_backup.core.errors.keys import SecretNotWrittenError

@@ -10,8 +10,8 @@ from bao_backup.core.catalog.backups import KeysState
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.storage import ObjectArchivedError
+from bao_backup.core.formatting import format_age, format_time
 from bao_backup.core.snapshot.contents import Inventory
-from bao_backup.core.text import format_age, format_time
 from bao_backup.core.verify.levels import Level
 from bao_backup.flows.attestations.key_proof import evaluate_keys, find_last_prove_result
 from bao_backup.flows.storage.read import read_receipt

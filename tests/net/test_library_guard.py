@@ -11,7 +11,7 @@ import requests
 from tests.harness.certificates import Authority
 from tests.harness.http_server import HttpResponse, HttpServer
 
-from bao_backup.net.libraries import MAX_LIBRARY_RESPONSE_BYTES, enforce_network_rules
+from bao_backup.net.library_guard import MAX_LIBRARY_RESPONSE_BYTES, enforce_network_rules
 
 pytestmark = pytest.mark.filterwarnings("ignore:.imghdr. is deprecated")  # apprise imports it
 #: More than the limit and the buffers of the sockets together.

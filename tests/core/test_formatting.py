@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from bao_backup.core.text import (
+from bao_backup.core.formatting import (
     SIZE_UNITS,
     format_age,
     format_count,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bao_backup.core.snapshot.contents import Area, Inventory
-from bao_backup.core.snapshot.inventory_change import area_changes, lost_areas
+from bao_backup.core.snapshot.inventory_diff import area_changes, lost_areas
 
 SECRETS = "logical/0b3c9a1e-0000-4000-8000-000000000001"
 

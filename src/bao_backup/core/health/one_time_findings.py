@@ -12,8 +12,8 @@ from zlib import crc32
 
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.health.finding import CODES, Code, Finding, build_finding
+from bao_backup.core.reconcile.restore.final_status import RESTART_REQUIRED, summarize_restart
 from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, summarize_action
-from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED, summarize_restart
 from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, status_warnings
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 

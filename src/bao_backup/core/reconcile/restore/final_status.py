@@ -10,6 +10,7 @@ from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, merge_condition
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
+from bao_backup.core.formatting import format_size
 from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
 from bao_backup.core.reconcile.restore.next_steps import (
     FIND_OUT_PREFIX,
@@ -30,7 +31,6 @@ from bao_backup.core.restore.outcome import FIND_OUT_COMMAND
 from bao_backup.core.restore.rewording import options_to_fields
 from bao_backup.core.restore.standbys import format_restart_instructions
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.text import format_size
 
 #: The reason of a run that ended without a result.
 NO_RESULT = "NoResult"

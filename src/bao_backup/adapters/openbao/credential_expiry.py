@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.calls import call
 from bao_backup.adapters.openbao.connection import ServerConnection
-from bao_backup.adapters.openbao.errors import is_unknown_token
+from bao_backup.adapters.openbao.responses import is_unknown_token
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.schedule.credential_expiry import Credential, Expiry, Lifetimes, build_expiry

@@ -10,7 +10,7 @@ import pytest
 from tests.cli.commands.test_encryption import flip
 
 import bao_backup
-from bao_backup.cli.hints import HintCompleter
+from bao_backup.cli.hint_completion import HintCompleter
 from bao_backup.cli.program import program
 
 NAME = "2026-11-22T02-00-00Z-5c7ad90e.snap"

@@ -10,6 +10,7 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.slot_history import PastSlot, SlotState
 from bao_backup.core.documents.status import LOCK_HOLDER, Attempt
 from bao_backup.core.errors.base import InternalError
+from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.due_run import get_slot_deadline, is_schedule_stopped, retry_deadline
 from bao_backup.core.reconcile.backup.fallback import (
     record_used_target,
@@ -19,7 +20,6 @@ from bao_backup.core.reconcile.backup.fallback import (
 from bao_backup.core.reconcile.backup.maintenance_retries import retry_maintenance_after_backup
 from bao_backup.core.reconcile.backup.observed import DeleteRun, Observed, Run, RunState
 from bao_backup.core.reconcile.backup.preflight import check_operator_status, check_restore_hold
-from bao_backup.core.reconcile.backup.round import ReconcileContext
 from bao_backup.core.reconcile.backup.run_status import record_failed_run, record_failure, record_success
 from bao_backup.core.run.outcome import Outcome, Result
 

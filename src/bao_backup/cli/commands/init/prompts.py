@@ -23,11 +23,11 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.notify.receivers import parse_receivers
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import find_credentials
-from bao_backup.core.text import format_count, format_time
 from bao_backup.terminal.output import print_error, print_message
 from bao_backup.wiring import connect
 

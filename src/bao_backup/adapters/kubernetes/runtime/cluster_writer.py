@@ -23,7 +23,7 @@ from bao_backup.adapters.kubernetes.api.status_patch import (
     pruned_backup_fields,
 )
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
+from bao_backup.adapters.kubernetes.cache.object_cache import ObjectCache
 from bao_backup.adapters.kubernetes.cache.state_lease import StateLease, build_state_lease, state_lease_name
 from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock
 from bao_backup.core.errors.kubernetes import (
