@@ -72,7 +72,11 @@ def is_descriptor_path(file: Path | str) -> bool:
 
 
 def absolute_unless_secret(file: Path | str) -> str:
-    """Return the absolute path, unless it may be a secret: an added folder would defeat the redaction."""
+    """Return the absolute path, or the name unchanged if it may be a secret.
+
+    A name that begins with an existing folder counts as a path, so making a secret absolute would stop it
+    from being redacted.
+    """
     path = Path(file)
     return str(path if path.is_absolute() or may_be_secret(file) else path.absolute())
 

@@ -60,7 +60,11 @@ def chown_to_folder_owner(created: int, folder: int, path: str | Path) -> None:
 
 
 def make_folder(folder: int, name: str, mode: int, path: str | Path) -> None:
-    """Create a subfolder under the descriptor `folder`, unless the name already exists."""
+    """Create the subfolder `name` under the descriptor `folder`, unless the name already exists.
+
+    As root, assign the new subfolder to the owner of `folder`. `path` is only used in the warning if that
+    fails.
+    """
     try:
         os.mkdir(name, mode, dir_fd=folder)
     except FileExistsError:
@@ -168,7 +172,8 @@ class IntendedReader(NamedTuple):
 def intended_reader(folder: int | Path) -> IntendedReader | None:
     """Return who must be able to read what root puts in this folder. None if this process is not root.
 
-    That is its owner, or its group if root shares the folder with that group alone, as the package does.
+    That is the folder's owner. If root owns the folder and lets only its group read it, as bao-backup's
+    system package does, it is that group. For any other folder of root, the result is None.
     """
     if os.geteuid() != 0:
         return None
@@ -194,7 +199,10 @@ def find_unreadable(root: Path) -> tuple[Path, IntendedReader] | None:
 
 
 def share_with_group(created: int, folder: int) -> None:
-    """Let the group read a new file or folder, if root shares the folder above it with that group alone."""
+    """Make a new file or folder readable for its parent's group, if root shares the parent only with it.
+
+    `created` and `folder` are the descriptors of the new entry and of its parent.
+    """
     reader = intended_reader(folder)
     if reader is not None and reader.uid is None:
         mode = os.fstat(created).st_mode
@@ -203,13 +211,22 @@ def share_with_group(created: int, folder: int) -> None:
 
 
 def describe_os_error(error: OSError, *paths: Path) -> str:
-    """Return the error's `strerror`. If another user's file on `paths` denied access, add the fix."""
+    """Return the error's `strerror` in lower case.
+
+    If access was denied because another user owns one of the `paths` or a folder above it, append that owner
+    and the command that repairs the ownership.
+    """
     why = (error.strerror or "failed").lower()
     return why + describe_foreign_owner(*paths) if error.errno in {errno.EACCES, errno.EPERM} else why
 
 
 def describe_foreign_owner(*paths: Path) -> str:
-    """Return a clause that names another user's file blocking one of the paths, and the fix, or ""."""
+    """Explain which file or folder of another user blocks access to one of the paths.
+
+    Return a clause to append to an error, such as ": /srv/state belongs to root; as root, run chown …", or ""
+    if there is no such entry. An entry only counts if its parent belongs to this user, or is shared with one
+    of this user's groups.
+    """
     euid = os.geteuid()
     for path in paths:
         for entry in (*reversed(path.absolute().parents), path.absolute()):
@@ -247,7 +264,11 @@ def _stat_if_foreign_folder(folder: int) -> os.stat_result | None:
 
 
 def _open_existing(folder: int, name: str, flags: int) -> int:
-    """Open an existing entry. In another user's folder, a symlink or hard link must lead to their file."""
+    """Open the existing entry `name` under the descriptor `folder`, and return its descriptor.
+
+    As root in another user's folder, raise OSError for a symlink or hard link to a file that this user does
+    not own.
+    """
     owner = _stat_if_foreign_folder(folder)
     if owner is None:
         return os.open(name, flags, dir_fd=folder)

@@ -32,7 +32,11 @@ _process_cache: dict[Hashable, _CacheEntry] = {}
 
 @contextmanager
 def caching_pipe_reads() -> Iterator[None]:
-    """Within this context, read each source only once: its writer may prompt for a passphrase or a touch."""
+    """Within this context, read each pipe or program only once, and reuse its content.
+
+    A second read could make the program behind it prompt again for a passphrase, or for a touch of a security
+    key.
+    """
     _command_caches.append({})
     try:
         yield

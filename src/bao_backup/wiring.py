@@ -47,7 +47,10 @@ def open_store_at(location: BackupLocation, environment: Mapping[str, str] | Non
 
 
 def credentials_for_commands(files: CredentialFiles) -> str:
-    """Return the --credentials value for printed commands: "" in a pod, whose mounts are private."""
+    """Return the value of --credentials for commands that are printed for the user.
+
+    In a pod this is "", because the user cannot reach the pod's mounted Secrets.
+    """
     return "" if "KUBERNETES_SERVICE_HOST" in os.environ else files.folder
 
 
@@ -107,7 +110,8 @@ def load_signing_key(settings: RunSettings | RestoreSettings | OwnBackups) -> Si
 def load_run_keys(settings: RunSettings, now: datetime) -> tuple[SigningKey | None, tuple[PublicKey, ...]]:
     """Load the run's signing key and its trusted public keys.
 
-    Raises ConfigurationError, also if the run's own backup would not count: nobody could restore it.
+    Raises ConfigurationError if a key cannot be loaded. It also does so if there are trusted keys and the
+    signing key is not a currently valid one of them, since nobody could restore the backups that it signs.
     """
     signing_key = load_signing_key(settings)
     trusted = parse_trusted_keys(settings.trusted_keys)

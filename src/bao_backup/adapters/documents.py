@@ -90,6 +90,7 @@ class Document(NamedTuple):
         return configures_backups or SequenceMatcher(None, kind.lower(), CLUSTER_KIND.lower()).ratio() > 0.9
 
     def _locate_field(self, field: str) -> str:
+        """Return "FILE:LINE" for a field's path, or only the file if line numbers are not available."""
         node = self._root_node()
         return f"{self.source}:{find_node(node, self.item + field)[0]}" if node else str(self.source)
 
@@ -244,7 +245,10 @@ def _read_document_text(file: Path | None, doing: str) -> str:
 
 @functools.cache
 def _read_standard_input(_stream: TextIO) -> str:
-    """Read the standard input once: a command may need its documents twice."""
+    """Read standard input, and cache the text: a command may need its documents twice.
+
+    `_stream` serves only as the cache key.
+    """
     return _read_document_text(None, f"read {STANDARD_INPUT}")
 
 

@@ -34,9 +34,10 @@ class SystemClock:
 
 
 def read_secret_folder(folder: str) -> Mapping[str, str]:
-    """Read the storage credentials from a mounted Secret's folder or from a single file, by name.
+    """Read the storage credentials from a mounted Secret's folder, and return their values by name.
 
-    Other files are not read. Raises ConfigurationError that names the folder or file, never a value.
+    Only files that are named after a known credential are read. `folder` may also be a single credentials
+    file. Raises a ConfigurationError that names the folder or file, never a value.
     """
     path = Path(folder)
     doing = f"read the credentials in {folder}"

@@ -88,15 +88,14 @@ def expand_aliases(program: click.Group, arguments: Sequence[str]) -> list[str]:
     if LATEST_FLAG not in options:
         expanded = _expand_latest_flag(expanded, command)
     if path == ("restore",):
-        reject_split_secret(
-            command, _flatten_parts(expanded)
-        )  # before a stray word becomes the value of an option
+        # This must come first: the next step could turn a part of a secret into the value of an option.
+        reject_split_secret(command, _flatten_parts(expanded))
         expanded = list(map(_as_restore_option, expanded))
     return list(arguments) if expanded == parts else [*path, *_flatten_parts(expanded)]
 
 
 def _move_command_first(program: click.Group, arguments: Sequence[str]) -> Sequence[str]:
-    """Move the options that precede a command or subcommand to after it."""
+    """Move the command in front of any options before it: `--config F list` becomes `list --config F`."""
     group_path, group = find_command(program, arguments)
     rest = arguments[len(group_path) :]
     if not isinstance(group, click.Group) or not rest or not rest[0].startswith("-"):
@@ -149,6 +148,7 @@ def _expand_latest_flag(parts: list[CommandPart], command: click.Command) -> lis
 
 
 def _backup_arguments(command: click.Command) -> frozenset[str]:
+    """Return the names of the command's positional arguments that select a backup."""
     names = (parameter.name for parameter in command.params if isinstance(parameter, click.Argument))
     return _BACKUP_ARGUMENTS.intersection(names)
 

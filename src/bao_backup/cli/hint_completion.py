@@ -31,7 +31,7 @@ _ARGUMENT_PATTERN = re.compile(r"[A-Z]{3,}|ID|latest|(break-glass-)?[0-9a-f]{8}|
 _DOCUMENT_PARAMETERS = frozenset({"config", "secrets", "target_name"})
 _URL_PARAMETERS = frozenset({"target", "credentials"})
 _MANAGER_PARAMETERS = frozenset({"kubernetes", "kubeconfig", "kube_context", "state"})
-#: The parameters that say where a cluster's backups are. A hint that has one is complete.
+#: The parameters that locate a cluster's backups. A hint with one of them needs no completion.
 _LOCATION_PARAMETERS = frozenset({"config", "target"}) | _MANAGER_PARAMETERS
 #: The parameters that select the cluster, and open its backups.
 _SELECTION_PARAMETERS = frozenset({"cluster", "trusted_keys"})
@@ -85,7 +85,10 @@ class HintCompleter:
         return text
 
     def _parse_mention(self, text: str, start: int) -> _Mention | None:
-        """Parse the command after the program's name. Return None if the text means the program itself."""
+        """Parse the command that follows "bao-backup" at the position `start` of the text.
+
+        Return None if no complete command name follows, as in a sentence about the program itself.
+        """
         matches: list[re.Match[str]] = []
         position = start
         while match := _NEXT_WORD.match(text, position):
@@ -148,10 +151,14 @@ def _options_for_manager(mention: _Mention, selection: CommandLine) -> list[str]
 
 
 def _missing_arguments(mention: _Mention, command: click.Command, current: CommandLine) -> list[str]:
-    """Return the required arguments that the mention omits: the user's own values, or placeholders."""
+    """Return values for the required arguments that the mentioned command lacks.
+
+    `command` and `current` are the command that the user ran, and its command line. Where possible, a value
+    is reused from there. Otherwise it is a placeholder such as BACKUP.
+    """
     names = (argument.name for argument in _positional_arguments(command))
     typed = dict(zip(names, current.arguments, strict=False))
-    # A backup called `key` is the one that failed, and the hint may mean another.
+    # The argument `key` is not reused: it names the backup that failed, and the hint may mean another.
     reused = {name: value for name, value in typed.items() if name in {"what", "path"}}
     reused["cluster"] = typed.get("cluster") or "".join(current.options({"cluster"})[-1:])
     return [
@@ -174,7 +181,7 @@ def _carried_parameters(current_path: tuple[str, ...], mention: _Mention) -> fro
         # Only a document names the other targets, and with an identity a copy may be written decrypted.
         carried -= _URL_PARAMETERS | _KEY_PARAMETERS | {"target_name"}
     if current_path == ("copy",):
-        # Its options select the source, and its hints may be about the destination.
+        # The options of `copy` select its source, but its hints may be about the destination.
         carried -= {"target_name"}
     if "target_name" in mention.parameters:
         carried -= _URL_PARAMETERS
@@ -184,9 +191,13 @@ def _carried_parameters(current_path: tuple[str, ...], mention: _Mention) -> fro
 
 
 def _needs_document(current: CommandLine, carried: frozenset[str]) -> bool:
-    """Whether the command ran in a mode, such as --kubernetes, that the hinted command does not have."""
+    """Whether the command in a hint needs the placeholder `--config FILE` to locate the backups.
+
+    It does if the user located them with an option, such as --kubernetes, that is not among the parameters
+    `carried` over to the hint, and if the environment names neither a document nor a target.
+    """
     typed = current.parameters & _LOCATION_PARAMETERS
-    if not typed or typed & carried - {"state"}:
+    if not typed or typed & (carried - {"state"}):
         return False
     return not any(os.environ.get(name) for name in ("BAO_BACKUP_CONFIG", "BAO_BACKUP_TARGET"))
 

@@ -66,7 +66,8 @@ def warn_of_ignored_variables(
         command: the top-level command that runs.
         name: its name.
         commands: the names of all top-level commands. Each checks its own variables when it runs.
-        arguments: the command's arguments. A script may keep one of them in a variable of any name.
+        arguments: the command's arguments. A variable whose value is among them causes no warning: it is
+            probably the calling script's own.
     """
     if isinstance(command, click.Group) and arguments and arguments[0] in command.commands:
         command = command.commands[arguments[0]]
@@ -114,6 +115,7 @@ def _describe_ignored(
 
 
 def _command_prefix(command: str) -> str:
+    """Return the prefix of a command's variables: "secrets get" -> "BAO_BACKUP_SECRETS_GET_"."""
     return f"{VARIABLE_PREFIX}{re.sub('[ -]', '_', command).upper()}_"
 
 
@@ -127,7 +129,12 @@ def _command_variables(command: click.Command) -> set[str]:
 
 
 def _suggest_variable(variable: str, supported: Collection[str], prefix: str, *, encrypts: bool) -> str:
-    """Return the supported variable that this one resembles, or "" if there is none."""
+    """Return the supported variable that `variable` resembles, or "" if there is none.
+
+    `supported` are the running command's variables, and `prefix` is their prefix, such as
+    "BAO_BACKUP_RESTORE_". `encrypts` means that the command can encrypt backups, so that a name such as
+    ENCRYPT_TO is probably meant for it.
+    """
     match = _SIMILAR_PREFIX_PATTERN.fullmatch(variable)
     if match is None:
         return ENCRYPT_TO_VARIABLE if encrypts and _UNPREFIXED_ENCRYPTION_PATTERN.fullmatch(variable) else ""

@@ -39,15 +39,20 @@ def record_run_result(result: Result) -> None:
 
 
 def record_run_targets(covered: Collection[str], tried: Mapping[str, Result] | None = None) -> None:
-    """Record the targets that this command covers, and the results of those that it tried.
+    """Record the targets of this command and their results, for `with_notifications` to send.
 
-    Without `tried`, the command's result is that of its only target. The command may fill both as it goes.
+    `covered` names all targets that the command is responsible for. `tried` maps the targets that it has
+    worked on to their results; without it, the command's result is that of its only target. Both are read
+    when the command ends, so it may still add to them.
     """
     click.get_current_context().meta[_TARGETS_KEY] = covered, tried
 
 
 def failed_copies_reader() -> Callable[[], Collection[str]]:
-    """Return a function that lists the targets with an open `CopyFailed`. Any thread may call it."""
+    """Return a function that lists the targets with an unresolved `CopyFailed` finding.
+
+    Any thread may call that function.
+    """
     read: Callable[[], Collection[str]] = click.get_current_context().meta.get(_FAILED_COPIES_KEY, tuple)
     return read
 
@@ -202,7 +207,11 @@ def _build_report(
     covered: Collection[str] | None,
     tried: Mapping[str, Result] | None,
 ) -> RunReport:
-    """Build the run's report. As in findings, the primary target is named ""."""
+    """Build the report of the command `name` for notifications, with a result for each target.
+
+    `covered` and `tried` are the arguments of `record_run_targets`. The results name the primary target with
+    an empty string, as findings do.
+    """
     from bao_backup.core.notify.run_findings import RunReport
 
     def subject(target: str) -> str:
@@ -212,21 +221,22 @@ def _build_report(
     if covered and tried is None:
         (selected_target,) = covered
     selected_target = subject(selected_target) if _is_target_name(selected_target) else ""
-    results = {subject(target): outcome for target, outcome in (tried or {}).items()} or {
-        selected_target: result
-    }
+    results = {subject(target): outcome for target, outcome in (tried or {}).items()}
+    if not results:
+        results = {selected_target: result}
     return RunReport(name, result, results, covered or None, selected_target)
 
 
 def _identify_cluster(name: str, source: ClusterSelection, result: Result) -> tuple[str, tuple[str, ...]]:
     """Return the cluster's NAMESPACE/NAME, and the receivers that its document selects.
 
-    The name is "" if it is unknown, which is better than naming the wrong cluster.
+    `name` is the command that ran. An unknown cluster is returned as "", which is better than naming the
+    wrong one.
     """
     from bao_backup.cli.selection.without_document import cluster_name_for_target
 
     if (config := source.config) is not None and source.target is None:
-        # The run has reported a document that cannot be read. A pipe cannot be read again.
+        # Ignore errors: if the document is unreadable, the run has reported that already.
         with suppress(BaoBackupError, OSError):
             from_document = call_with_timeout(
                 SMALL_FILE_TIMEOUT,
@@ -242,4 +252,5 @@ def _identify_cluster(name: str, source: ClusterSelection, result: Result) -> tu
 
 
 def _is_rereadable(config: Path) -> bool:
+    """Whether the configuration can be read a second time, unlike a pipe or standard input."""
     return config.is_file() or config.is_dir()

@@ -149,6 +149,7 @@ def split_arguments(arguments: Sequence[str], command: click.Command) -> Iterato
 
 
 def _split_and_redact(arguments: Sequence[str], command: click.Command) -> Iterator[CommandPart]:
+    """Split the arguments into parts, omitting receivers' URLs and redacting other possible secrets."""
     options = options_by_name(command)
     for part in split_arguments(arguments, command):
         name, *values = part.words

@@ -154,7 +154,7 @@ add_help(program)
 def run_command_line(arguments: list[str]) -> int:
     """Run the command line, and return the exit code. Every failure is printed on standard error.
 
-    With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the cause follows.
+    With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the error's details and traceback are printed too.
     """
     before_separator = arguments[: arguments.index("--")] if "--" in arguments else arguments
     has_verbose_flag = not {"--verbose", "-verbose", "-v"}.isdisjoint(before_separator)

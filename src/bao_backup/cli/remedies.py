@@ -23,7 +23,10 @@ _MANAGER_OPTIONS = {
 
 
 class RemedyCompleter:
-    """The command line's implementation of `CompleteCommands`. Any thread may call it."""
+    """Adds the options that select a cluster to the commands in a finding's remedy.
+
+    This implements `CompleteCommands` for the command line. Any thread may call it.
+    """
 
     def __init__(self, selection: CommandLine) -> None:
         # A finding names its own cluster and target.

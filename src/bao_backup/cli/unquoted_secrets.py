@@ -34,7 +34,11 @@ def is_input_file_option(option: click.Parameter) -> bool:
 
 
 def reject_split_secret(command: click.Command, words: Sequence[str]) -> None:
-    """Raise ConfigurationError if an option's file does not exist, and a stray word follows its name."""
+    """Raise ConfigurationError if a secret seems to have been passed, unquoted, instead of a file name.
+
+    The shell splits the value in `--identity $KEY` into several words. This shows as a file option whose file
+    does not exist, followed by a word that is neither an option nor a file.
+    """
     options = list(_all_options(command))
     reserved = _RESERVED_WORDS.union(*(option.opts + option.secondary_opts for option in options))
     file_options = {name for option in options if is_input_file_option(option) for name in option.opts}

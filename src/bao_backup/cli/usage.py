@@ -1,8 +1,7 @@
 """Formats usage errors: in click's style on a terminal, and on one line elsewhere.
 
-Hints for commands and options of restic, kubectl and vault that have no exact equivalent here.
-
-They stay errors, because the nearest command does something slightly different. See `aliases` for the rest.
+Commands and options of restic, kubectl and vault that have no exact equivalent here get a hint. They remain
+errors, because our nearest command does something slightly different. Exact equivalents are in `aliases`.
 """
 
 from __future__ import annotations
@@ -135,6 +134,7 @@ def suggest_equivalent(error: click.ClickException) -> tuple[str, str] | None:
 
 
 def _option_hint(option_name: str, command: click.Command) -> str:
+    """Return a hint on what to use in this command instead of another tool's option, or ""."""
     arguments = (parameter.name for parameter in command.params if isinstance(parameter, click.Argument))
     supported = {*options_by_name(command), *arguments}
     hints = next((hints for names, hints in OPTION_HINTS.items() if option_name in names), {})

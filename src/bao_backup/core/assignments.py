@@ -86,11 +86,12 @@ def _split_statements(pattern: re.Pattern[str], line: str) -> list[re.Match[str]
 
 
 def _parse_sh(name: str, word: str) -> Assignment:
+    """Parse the sh assignment `name=word`: unquote `word`, and detect whether sh would expand it."""
     value = ""
     expandable = ""  # has a space for each part that sh would not expand
     for part in _SH_PART.finditer(word):
         single_quoted, double_quoted, escaped, plain = part.groups()
-        if escaped and escaped.isalnum():  # sh drops it, and Docker keeps it
+        if escaped and escaped.isalnum():  # sh drops the backslash, and Docker keeps it
             raise UnclearLineError("{line} has a backslash outside of quotes")
         if double_quoted:
             value += re.sub(r'\\([$`"\\])', r"\1", double_quoted)
@@ -122,7 +123,12 @@ def _parse_cmd(statement: re.Match[str]) -> Assignment:
 
 
 def _parse_literal(name: str, text: str, *, in_profile: bool, exported: bool) -> Assignment:
-    """Parse a value as Docker and systemd do: literally, without its outer quotes and trailing comment."""
+    """Parse a value as Docker and systemd do: literally, without its outer quotes and trailing comment.
+
+    `text` is everything after the "=". `in_profile` means that the line is from an INI file, where ";" also
+    starts a comment. `exported` means that the line began with `export`, so a space or ";" in an unquoted
+    value is ambiguous. Raises UnclearLineError for an ambiguous value.
+    """
     if text.startswith("{"):  # a Google Cloud key
         return Assignment(name, re.sub(r"(?<=\});?(?:\s+#[^}]*)?$", "", text))
     if quoted := _QUOTED_VALUE.fullmatch(text):

@@ -15,7 +15,7 @@ MAX_DEPTH = 100
 MAX_WIDTH = 100_000
 MAX_VALUES = 5_000_000
 
-#: UTF-32 comes first: its little-endian mark begins with that of UTF-16.
+#: UTF-32 comes first: its little-endian byte order mark begins with that of UTF-16.
 _BOM_ENCODINGS = (
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),

@@ -14,7 +14,7 @@ def format_count(count: int, noun: str) -> str:
 
 
 def shorten_recipient(recipient: str) -> str:
-    """Abbreviate a long recipient for a message. Keep its end, which distinguishes RSA keys."""
+    """Abbreviate a long age recipient (a public key). The end is kept, as it distinguishes RSA keys."""
     return recipient if len(recipient) < 100 else f"{recipient[:8]}...{recipient[-24:]}"
 
 

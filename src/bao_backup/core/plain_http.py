@@ -8,12 +8,12 @@ from __future__ import annotations
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-#: The validation message for such a URL in a document or an option.
+#: The validation message for a plain HTTP URL in a document or an option.
 EXPECTED_HTTPS = (
     "expected https: over plain HTTP, anyone on the network can read credentials and alter backups; "
     "to accept that risk, set allowInsecure: true next to it"
 )
-#: The same for a target. The OpenBao operator's CRD drops that field.
+#: The message for a target's URL. The OpenBao operator's CRD drops the field `allowInsecure`.
 EXPECTED_HTTPS_TARGET = f"{EXPECTED_HTTPS}, or on Kubernetes list the host in the chart's allowed.plainHttp"
 
 

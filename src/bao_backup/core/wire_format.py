@@ -16,8 +16,8 @@ from bao_backup.core.values import Value
 
 S = TypeVar("S")
 
-#: Increase it if a field changes its meaning or its default. New fields do not need that: they are only sent
-#: if they are set, and older readers refuse them.
+#: The version of the format. Increase it if a field changes its meaning or its default. A new field needs no
+#: new version: it is only sent if it is set, and older readers refuse it.
 FORMAT = 3
 #: Format 1 had no number. Its readers parse this text as an auth method, and quote it in their error.
 _FORMAT_1_REJECTION = "settings of a newer release: give manager and executor the same release"

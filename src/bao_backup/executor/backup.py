@@ -41,7 +41,7 @@ from bao_backup.wiring import (
     store_credential_expiries,
 )
 
-#: Seconds that retention has after a signal or the deadline, to finish its batch.
+#: Seconds that retention has after a signal or the deadline, to finish its batch of deletions.
 RETENTION_GRACE = 30.0
 
 
@@ -73,6 +73,7 @@ def execute_backup(
     flow: BackupFlow | None = None
 
     def take() -> tuple[CompletedBackup, Callable[[], Result]]:
+        """Take the backup. Return it, and a function that applies retention and builds the result."""
         nonlocal flow
         store = ports.store(settings, environment)
         bao = ports.bao(settings)
@@ -129,7 +130,7 @@ def execute_backup(
 def _result_without_retention(
     settings: RunSettings, completed: CompletedBackup, error: BaoBackupError, now: datetime
 ) -> Result:
-    """Return a successful result for a backup whose store stopped responding after the receipt."""
+    """Return a successful result for a backup that was stored before its store stopped responding."""
     fault = f"the store stopped responding after the backup: {error.why}"
     receipt = completed.receipt
     return build_backup_result(
@@ -178,7 +179,7 @@ def _finish_backup(
         warnings += (ENCRYPTION_STOPPED,)
     fault = watch.failure or fault
     # Before retention, which may delete the backups that were checked.
-    verified, drilled = _find_last_checks(receipt, store, backups, trusted, clock.now())
+    last_verified, last_drill = _find_last_checks(receipt, store, backups, trusted, clock.now())
     retention = None
     if settings.retention is not None:
         if fault:
@@ -216,9 +217,9 @@ def _finish_backup(
         loss=describe_loss(store, backups),
         forked=forked,
         encryption_stopped=has_stopped_encrypting,
-        last_verified=verified,
-        last_drilled=drilled.time if drilled else None,
-        last_drill_level=drilled.level if drilled else "",
+        last_verified=last_verified,
+        last_drilled=last_drill.time if last_drill else None,
+        last_drill_level=last_drill.level if last_drill else "",
         damaged=damaged,
         holdings=holdings if backups else None,
         location=store.location,
@@ -302,7 +303,11 @@ def _ensure_key(settings: RunSettings, clock: Clock) -> RunSettings:
 
 
 def hold_run_claim() -> None:
-    """Hold the run's claim until this process ends, if an embedded manager started it."""
+    """Take over the run's claim, if an embedded manager started this process.
+
+    The claim is a locked file whose descriptor the manager passes in BAO_BACKUP_RUN_CLAIM. It stays locked
+    until this process ends, which shows a restarted manager that the run is still going.
+    """
     if claim := os.environ.pop("BAO_BACKUP_RUN_CLAIM", ""):
         from bao_backup.adapters.local.run_folder import adopt_claim
 

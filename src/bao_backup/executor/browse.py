@@ -37,7 +37,10 @@ class BackupServer:
     client_config: Path
 
     def environment(self, own: Mapping[str, str] | None = None) -> dict[str, str]:
-        """Return `own` (default: `os.environ`), with this server replacing all settings of `bao`."""
+        """Return an environment in which the `bao` and `vault` clients use this server.
+
+        It is a copy of `own` (default: `os.environ`) in which all settings of these clients are replaced.
+        """
         own = os.environ if own is None else own
         return client_environment(own, self.address, self.token, str(self.client_config))
 
@@ -46,8 +49,8 @@ class BackupServer:
 def serve_backup(source: SnapshotSource, unsealed: Unsealed, binary: Path | None) -> Iterator[BackupServer]:
     """Verify the backup, and serve it until the block ends or this process is killed.
 
-    `binary`: the server program; None: one on the PATH. Raises the errors of a drill, except
-    DrillFailedError.
+    `binary` is the server program to start. If it is None, `bao` or `vault` is looked up on the PATH. Raises
+    the errors of a drill, except DrillFailedError.
     """
     context = source.context
     context.reporter.report("reading and verifying the backup")

@@ -1,4 +1,4 @@
-"""Deletes one backup, for `discard`. A mark is not proof, so the failed check is repeated first.
+"""Deletes one backup, for `discard`. A "damaged" mark is not proof, so the failed check is repeated.
 
 Safety backups and break-glass copies need not be damaged: retention never deletes them, so this is the only
 way to remove them.
@@ -67,7 +67,7 @@ def discard_backup(
         selected: the cluster's backups.
         name: the backup's key, or a part of it.
         context: the run's context.
-        drill_request_for: provides the keys and the server, for damage that only they can confirm.
+        drill_request_for: provides unseal keys and a drill server, if confirming the damage needs them.
         confirm: receives the key and the cause, and raises to prevent the deletion.
         by: the user who discards the backup.
         reason: the user's reason.
@@ -83,15 +83,15 @@ def discard_backup(
     key = backup.key
     receipt = find_receipt(store, key)
     check_not_held(backup, backups, receipt, context.clock.now())
-    body = head_snapshot(store, key)
+    snapshot_object = head_snapshot(store, key)
     fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "the snapshot is missing")
-    if body is not None and backup.kind in _NEVER_PRUNED_CLASSES:
+    if snapshot_object is not None and backup.kind in _NEVER_PRUNED_CLASSES:
         check_not_last_good(backup, backups)
         cause = DiscardCause(NOT_NEEDED, _NEVER_PRUNED_CLASSES[backup.kind])
     else:
-        if body is not None:
+        if snapshot_object is not None:
             fault = _confirm_damage(
-                SnapshotSource(store, body, context, receipt, selected.recorder), drill_request_for
+                SnapshotSource(store, snapshot_object, context, receipt, selected.recorder), drill_request_for
             )
         cause = DiscardCause(fault.reason, fault.why)
     confirm(key, cause)
@@ -107,7 +107,7 @@ def discard_backup(
     discard(
         store,
         key,
-        body,
+        snapshot_object,
         receipt,
         record,
         signing_key=signing_key,

@@ -37,12 +37,12 @@ def apply_retention(
     """
     clock, cancellation, reporter, _ = context
     try:
-        if waiting := count_deferred_deletions(backups, policy, clock.now()):
-            count = format_count(waiting, "backup")
+        if deferred_count := count_deferred_deletions(backups, policy, clock.now()):
+            count = format_count(deferred_count, "backup")
             reporter.report(f"retention defers {count} to a later run, to delete in batches")
             return RetentionOutcome(kept=len(backups))
         cluster_id = completed.receipt.cluster.id
-        plan, unread, receipts = build_justified_plan(
+        plan, read_errors, receipts = build_justified_plan(
             store, backups, policy, clock.now(), cluster_id=cluster_id, trusted=trusted, stop=cancellation
         )
         plan = spare_backup(plan, completed.receipt.key)
@@ -56,7 +56,7 @@ def apply_retention(
             plan,
             cancellation,
             on_locked=lambda error: reporter.report(f"retention: {error.message}"),
-            read_errors=unread,
+            read_errors=read_errors,
             receipts=receipts,
             listed_keys={stored.key for stored in completed.listed} if completed.listed else None,
             evidence_days=policy.evidence_days,

@@ -143,7 +143,11 @@ def save_result_on_error(file: Path | None, started: datetime) -> Iterator[None]
 
 
 def check_result_folder(file: Path) -> None:
-    """Raise ConfigurationError if the result's folder is missing. If it hangs, only the write fails."""
+    """Raise ConfigurationError if the folder of the result file does not exist.
+
+    A folder that does not respond, as on a dead network share, is not an error here: the run goes ahead, and
+    only writing its result fails.
+    """
     with suppress(TimeoutError):
         if not call_with_timeout(SMALL_FILE_TIMEOUT, file.parent.is_dir):
             raise ConfigurationError(f"write the result {file}", "the folder does not exist")

@@ -14,7 +14,8 @@ from bao_backup.ports import Clock
 
 T = TypeVar("T")
 
-#: Seconds that a cancelled run has to clean up: more than the abort of an upload, less than `serve` waits.
+#: Seconds that a cancelled run has to clean up. This is long enough to abort an upload, and shorter than the
+#: time for which `serve` waits for the run.
 GRACE_SECONDS = 15.0
 #: Work that has not noticed Ctrl-C after this many seconds is considered blocked.
 BLOCKED_AFTER_SECONDS = 2.0
@@ -172,7 +173,7 @@ class Cancellation:
 
     @contextmanager
     def close_on_cancel(self, close: Callable[[], None]) -> Iterator[None]:
-        """Call `close` if the run is cancelled or times out within this context. It must unblock a read."""
+        """Within this context, call `close` to unblock a read when the run is cancelled or times out."""
         self._closers.append(close)
         remaining = self.remaining
         alarm = threading.Timer(remaining, self.interrupt_reads) if remaining is not None else None

@@ -51,8 +51,8 @@ def wait_for_leader(
     """Poll the servers until there is a leader, and return it.
 
     Each new reason to wait is reported once, with the hint from `hint_for` if the user has to act. The leader
-    is reported, unless it is the `previous` one and responded immediately. As a side effect, `bao` waits out
-    rate limits within this run from now on.
+    is reported, unless it is the `previous` one and responded immediately. As a side effect, this installs
+    a handler in `bao` that makes later rate-limited requests wait and retry.
 
     Raises the last LeaderError when the wait times out, shortly before the run's deadline, or immediately if
     waiting cannot help.
@@ -62,15 +62,15 @@ def wait_for_leader(
     started = clock.monotonic()
     reported_cause = ""
     reported_hint = ""
-    first_index = 0
+    first_raft_index = 0
     while True:
         try:
             leader = bao.find_leader()
         except LeaderError as error:
             waited = clock.monotonic() - started
-            first_index = first_index or error.raft_index
+            first_raft_index = first_raft_index or error.raft_index
             if waited >= ELECTION_SECONDS and error.raft_index:
-                error.hint = refine_no_leader_hint(error.hint, first_index, error.raft_index)
+                error.hint = refine_no_leader_hint(error.hint, first_raft_index, error.raft_index)
                 if error.hint != reported_hint:
                     reporter.report(f"no leader after {waited:.0f} s: {error.hint}")
                     reported_hint = error.hint
@@ -114,10 +114,11 @@ def _wait_limit(policy: LeaderRetryPolicy, error: LeaderError) -> tuple[float, s
 
 
 def diagnose_truncation(error: ArchiveTruncatedError, bao: Bao, leader: Leader) -> BaoBackupError:
-    """Return the error for an archive that is truncated although the server closed the stream normally.
+    """Return the best error for an archive that is truncated although its stream ended normally.
 
-    A server with an automatic seal does so when the key service does not encrypt the checksums at the end. It
-    neither returns an error nor logs one (seen on OpenBao 2.6.2 and 2.7.2).
+    This is SealUnavailableError if the server has an automatic seal, and otherwise `error` itself. Such a
+    server truncates the archive when its key service fails to encrypt the checksums at the end. It neither
+    returns an error nor logs one (seen on OpenBao 2.6.2 and 2.7.2).
     """
     try:
         seal = bao.seal(leader)

@@ -60,7 +60,7 @@ def run_child(
             elif number not in _KEYBOARD_SIGNALS:
                 # A shell ignores SIGTERM. At SIGHUP it also ends its jobs.
                 child.send_signal(signal.SIGHUP if is_shell else number)
-                signal.alarm(signal.alarm(0) or grace)
+                signal.alarm(signal.alarm(0) or grace)  # a second signal does not extend the grace period
             elif not _in_foreground(terminal):
                 child.send_signal(number)
 
@@ -77,6 +77,7 @@ def run_child(
 def _spawn(
     command: Sequence[str], environment: Mapping[str, str], stdin: int | None, parent_death_signal: int
 ) -> subprocess.Popen[bytes]:
+    """Start the command. The kernel sends it `parent_death_signal` if this process dies."""
     prctl = ctypes.CDLL(None).prctl
     parent = os.getpid()
 

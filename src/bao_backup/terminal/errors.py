@@ -65,6 +65,7 @@ def _install_command(match: re.Match[str]) -> str:
 
 
 def _installer_command() -> str:
+    """Return the pip or uv command that installs packages into this program's Python environment."""
     from importlib.util import find_spec
     from shutil import which
 

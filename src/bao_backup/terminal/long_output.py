@@ -46,7 +46,10 @@ def print_long_table(
 
 
 def print_json_list(items: Iterable[Any], *, name: str = "", header: Mapping[str, Any] | None = None) -> None:
-    """Print a list as `print_json` does. With `name`, it is the last field of an object, after `header`."""
+    """Print the items as a JSON list in the format of `print_json`, one item at a time.
+
+    With `name`, print an object instead: the fields of `header`, and then the list as the field `name`.
+    """
     skeleton = _format_json({**(header or {}), name: []} if name else [])
     head, _, tail = skeleton.rpartition("[]")
     write_lines(_json_lines(iter(items), head, tail, "  " if name else ""))

@@ -120,7 +120,7 @@ def print_message(text: str) -> None:
 
 
 def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool = True) -> int:
-    """Print an error, with `verbose` also its details and cause. Returns its exit code."""
+    """Print an error, and return its exit code. `verbose` adds its details and the cause's traceback."""
     print_message(format_error(error, terminal=stderr_is_terminal(), with_hint=with_hint))
     if verbose and error.details:
         print_message(error.details)

@@ -50,7 +50,7 @@ class LogReporter(ScopedReporter):
 
 
 def create_reporter(*, quiet: bool = False) -> ScopedReporter:
-    """Create a progress bar if standard error is a terminal, otherwise or with `quiet` a log reporter."""
+    """Create a progress bar for a terminal, or a log reporter if stderr is redirected or `quiet` is set."""
     is_terminal = sys.stderr is not None and sys.stderr.isatty() and os.environ.get("TERM") != "dumb"
     if not is_terminal or quiet:
         return LogReporter(quiet=quiet)

@@ -64,6 +64,7 @@ def format_table(
 
 
 def _shorten_key(cell: str) -> str:
+    """Return the backup's ID if the cell is a backup's key. Cells with free text are left unchanged."""
     return cell if " " in cell else display_id(cell)
 
 

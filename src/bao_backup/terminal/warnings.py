@@ -16,7 +16,10 @@ _EARLIER_WARNINGS: ContextVar[tuple[str, ...]] = ContextVar("warnings from befor
 
 @contextmanager
 def with_earlier_warnings(warnings: Iterable[str]) -> Iterator[None]:
-    """Within this context, start each collection with these warnings, which are already printed."""
+    """Within this context, make `collecting_warnings` start with these warnings.
+
+    They were printed before the command began, but belong in its result too.
+    """
     token = _EARLIER_WARNINGS.set(tuple(warnings))
     try:
         yield
@@ -62,7 +65,10 @@ def is_collecting_warnings() -> bool:
 
 
 def collected_warnings(priority: Iterable[str] = ()) -> tuple[str, ...]:
-    """Return the warnings so far, with `priority` first: a long result keeps only its first warnings."""
+    """Return the warnings in `priority`, followed by those collected so far, without duplicates.
+
+    The order matters because a result that is too long keeps only its first warnings.
+    """
     prefixed = [_TARGET_PREFIX.get() + warning for warning in priority]
     collected = (_COLLECTED_WARNINGS.get() or {}).copy()
     return tuple(dict.fromkeys((*prefixed, *collected)))

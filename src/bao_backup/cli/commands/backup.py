@@ -166,7 +166,10 @@ def backup_command(  # noqa: PLR0913 - one for each option
 
 
 def _apply_class(settings: RunSettings, trigger: Trigger) -> RunSettings:
-    """Apply --class to the settings. Without that option, a manager's run keeps its own class."""
+    """Return the settings with the backup class of --class, which arrives as `trigger`.
+
+    `Trigger.MANUAL` is the option's default and changes nothing, so a manager's run keeps its own class.
+    """
     if trigger is Trigger.MANUAL:
         return settings
     if settings.key:
@@ -176,7 +179,11 @@ def _apply_class(settings: RunSettings, trigger: Trigger) -> RunSettings:
 
 
 def _refuse_during_restore(settings: RunSettings, state: Path, *, is_default_state: bool) -> None:
-    """Raise ConfigurationError while a restore into the cluster holds the lock in this state folder."""
+    """Raise ConfigurationError while a restore into the cluster holds the lock in the `state` folder.
+
+    If the lock cannot be read, that is only a warning for the default folder, but an error for a folder that
+    the user chose.
+    """
     from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 
     restore_target = RestoreTarget(
@@ -198,7 +205,10 @@ def _refuse_during_restore(settings: RunSettings, state: Path, *, is_default_sta
 
 
 def _find_restoring_user(state: Path, read_lock: Callable[[], str]) -> str:
-    """Call `read_lock` with a timeout. Raises ConfigurationError if the state directory hangs."""
+    """Return who is restoring the cluster, or "" if nobody is, by calling `read_lock` with a timeout.
+
+    Raises ConfigurationError if the state directory does not respond.
+    """
     try:
         return call_with_timeout(SMALL_FILE_TIMEOUT, read_lock)
     except TimeoutError as error:

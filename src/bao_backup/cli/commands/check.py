@@ -313,7 +313,11 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
 
 
 def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
-    """Return the recipients of the document's other targets, since --identity covers all targets."""
+    """Return the encryption recipients of the targets that are not being checked, by target name.
+
+    A key in --identity may belong to any of the document's targets. Without a document or --identity, the
+    result is empty.
+    """
     if source.config is None or not source.identity_files:
         return {}
     with open_document(source.config, source.cluster) as document:

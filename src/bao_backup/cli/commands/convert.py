@@ -107,11 +107,11 @@ def _render_documents(conversion: Conversion) -> str:
         lines = text.splitlines(keepends=True)
         root = next(yaml.compose_all(text, yaml.SafeLoader))
         comments = [""] * len(lines)
-        for mark in conversion.field_notes:
-            if mark.document in (None, number) and (mark.field or number == 0):
-                index = find_node(root, mark.field)[0] - 1
+        for note in conversion.field_notes:
+            if note.document in (None, number) and (note.field or number == 0):
+                index = find_node(root, note.field)[0] - 1
                 indent = " " * (len(lines[index]) - len(lines[index].lstrip()))
-                comments[index] += f"{indent}# CHECK: {one_line(mark.message)}\n"
+                comments[index] += f"{indent}# CHECK: {one_line(note.message)}\n"
         texts += ["".join(comment + line for comment, line in zip(comments, lines, strict=True))]
     return "---\n".join(texts)
 
@@ -134,11 +134,15 @@ def _read_configuration(configuration: Path) -> Mapping[str, Any]:
 
 
 def _write_secrets(conversion: Conversion, folder: Path, source_folder: Path) -> None:
-    """Write each secret to its own file. Add a note if it is missing, or copied from a variable or file."""
+    """Write each secret of the conversion to its own file under `folder`.
+
+    The conversion gets a note for each secret that is missing, or that was copied from a variable or a file.
+    Relative paths in the old configuration are resolved against `source_folder`.
+    """
     for secret, values in conversion.secrets.items():
         for key, value in values.items():
             file = folder / secret / key
-            text, why = _resolve_secret(value, source_folder)
+            text, hint = _resolve_secret(value, source_folder)
             if text:
                 _write_secret(file, text)
                 if value.variable or value.file:
@@ -149,7 +153,7 @@ def _write_secrets(conversion: Conversion, folder: Path, source_folder: Path) ->
                     )
                     conversion.note(f"{file}: copied from {source}")
             elif not file.exists():
-                conversion.note(f"missing: {file}: {why}")
+                conversion.note(f"missing: {file}: {hint}")
 
 
 def _resolve_secret(value: SecretValue, source_folder: Path) -> tuple[str, str]:

@@ -100,9 +100,10 @@ def _print_drill_result(result: DrillResult) -> None:
 
 
 def _format_records(result: DrillResult) -> str:
-    """Describe how many records are unchanged after the drill.
+    """Describe how many of the backup's records are unchanged in the drill's server.
 
-    Only the server itself can have changed any: nothing else can reach it, and a loss fails the drill.
+    Any changed record was changed by the server itself: the server is isolated, and a lost record would have
+    failed the drill.
     """
     if not result.records:
         return ""

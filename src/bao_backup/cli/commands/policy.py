@@ -124,6 +124,7 @@ def _policy_request(
 
 
 def _service_accounts(cluster: str) -> Accounts:
+    """Return the names of the ServiceAccounts of the cluster's backup and restore Jobs."""
     from bao_backup.adapters.kubernetes.api import objects
 
     components = (objects.BACKUP_COMPONENT, objects.RESTORE_COMPONENT)

@@ -74,6 +74,7 @@ def _describe_range(param_type: click.IntRange | click.FloatRange) -> str:
 
 
 def _placeholder(option: click.Option, name: str, context: click.Context) -> str:
+    """Return the placeholder for the option's value in the help, such as "N", "FILE" or "table|json"."""
     if isinstance(option.type, click.Choice):
         return option.make_metavar(context).strip("[]{}")
     if isinstance(option.type, click.IntRange) and not option.metavar:

@@ -177,6 +177,7 @@ def _write_usage_and_summary(context: click.Context, formatter: click.HelpFormat
 def _write_commands(
     group: click.Group, context: click.Context, formatter: click.HelpFormatter, *, common_only: bool
 ) -> None:
+    """Write a group's subcommands, or else the program's commands: the common ones, or all by task."""
     if context.parent is not None:
         rows = ((name, _help_paragraphs(command)[0]) for name, command in group.commands.items())
         _write_list(formatter, "Commands", rows)
@@ -227,7 +228,11 @@ def _help_paragraphs(command: click.Command) -> list[str]:
 
 
 def _option_entries(context: click.Context) -> list[OptionHelp]:
-    """Return the help entries of all visible options. An alias follows its option, or comes first."""
+    """Return the help entries of all visible options and their aliases.
+
+    An alias for an option (--json) is listed after that option. An alias for an argument (--latest) is listed
+    first.
+    """
     options = (option for option in context.command.get_params(context) if isinstance(option, click.Option))
     entries = [describe_option(option, context) for option in options if not option.hidden]
     for alias, (option, text) in describe_aliases(context.command).items():
@@ -253,7 +258,7 @@ class Epilog(NamedTuple):
 
     @classmethod
     def parse(cls, epilog: str | None) -> Epilog:
-        """Split the text after the last indented block that runs this program."""
+        """Split an epilog into examples and notes, after the last indented block that runs this program."""
         text = (epilog or "").replace("\b\n", "").replace("\b", "") + "\n"
         ends = [block.end() for block in _INDENTED_BLOCK.finditer(text) if f"{PROGRAM} " in block[0]]
         end = max(ends, default=0)

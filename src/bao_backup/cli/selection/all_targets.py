@@ -64,7 +64,10 @@ def secondary_target_names(
 def _read_secondary_names(
     source: ClusterSelection, applies: Callable[[BackupSpec], bool]
 ) -> list[str] | None:
-    """Like `secondary_target_names`, but return None if no document was read."""
+    """Return the names of the document's secondary targets for which `applies` is true.
+
+    Return None if there is no document, if it cannot be read, or if the options select a single target.
+    """
     config = source.config
     if config is None or source.target is not None or source.target_name:
         return None

@@ -305,7 +305,10 @@ def open_document(config: Path, cluster: str | None) -> AbstractContextManager[O
 
 
 def open_documents(config: Path, cluster: str | None) -> Iterator[AbstractContextManager[OpenBaoCluster]]:
-    """Like `open_document`, but for every cluster if none is named. The files are searched once."""
+    """Yield a context manager for the named cluster's document, or one for each cluster if none is named.
+
+    Each works like that of `open_document`. The configuration's files are searched only once.
+    """
     if cluster:
         return iter([open_document(config, cluster)])
     return map(_parse_document, _read_cluster_documents(config).values())

@@ -14,7 +14,11 @@ from bao_backup.executor.targets.destination import resolve_destination
 def open_destination(
     source: ClusterSelection, origin: SelectedBackups, url: str, credentials: Path | None = None
 ) -> OpenTarget:
-    """Open the target, with the recipients of --encrypt-to, or else those that it inherits."""
+    """Open the target at `url` as the destination for backups from `origin`.
+
+    Its encryption recipients are those of --encrypt-to. Without that option, it inherits them from the
+    origin's target or the document's targets (see `resolve_destination`).
+    """
     recipients = with_environment_recipients(source).recipients
     cluster = f"{origin.namespace}/{origin.name}"
     selection = ClusterSelection(cluster=cluster, target=url, credentials=credentials, recipients=recipients)

@@ -45,7 +45,8 @@ class DrillOptions:
     server_binary: Path | None = None
     keys: KeySource | None = None
     canaries: tuple[Canary, ...] = ()
-    #: Fields of `KeySource` that options give without naming a key: they complete the document's keys.
+    #: Fields of `KeySource` from options such as --kms-endpoint, if no option names a key itself. They are
+    #: applied to the keys from the document.
     key_details: Mapping[str, Any] = field(default_factory=dict)
 
     def build_request(self, snapshot: SelectedSnapshot, reporter: ScopedReporter) -> DrillRequest:
@@ -101,11 +102,11 @@ def drill_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
     @functools.wraps(command)
     def with_options(
-        *, keys: KeySource | None, server_binary: Path | None, canaries: tuple[str, ...], **others: Any
+        *, keys: KeySource | None, server_binary: Path | None, canaries: tuple[str, ...], **kwargs: Any
     ) -> Any:
         parsed = tuple(parse_canary(text) for text in canaries)
-        options = DrillOptions(server_binary, keys, parsed, others.pop("key_details", {}))
-        return command(options=options, **others)
+        options = DrillOptions(server_binary, keys, parsed, kwargs.pop("key_details", {}))
+        return command(options=options, **kwargs)
 
     canary = click.option(
         "--canary",

@@ -67,7 +67,10 @@ def with_environment_recipients(source: ClusterSelection) -> ClusterSelection:
 
 
 def reject_encrypt_to(source: ClusterSelection) -> None:
-    """For a document's target: raise ConfigurationError for --encrypt-to, and warn of its variable."""
+    """Raise ConfigurationError if --encrypt-to is given, and warn if BAO_BACKUP_ENCRYPT_TO is set.
+
+    Call this if the target comes from a document, which sets its own recipients.
+    """
     if source.recipients:
         hint = "set encryption.recipients in the document's target"
         raise ConfigurationError(

@@ -38,7 +38,11 @@ def open_lookup(
     *,
     tiers: bool = False,
 ) -> Lookup | None:
-    """Start listing the document's targets. Return None if there is only one, or the options select one."""
+    """Return a lookup that searches all targets of the document, and start listing them.
+
+    Return None if the document has only one target, or if the options select one. With `tiers`, the listings
+    show which backups are archived.
+    """
     spec = selected.spec
     if source.target_name or spec is None or not spec.secondaries:
         return None
@@ -96,7 +100,7 @@ class CommandLineHints:
     def read_from(self, target: str) -> str:
         """Suggest the same command with --target-name.
 
-        Backup URLs become IDs, since a URL fixes the store.
+        Backup URLs become IDs, since a URL would still point to the original target.
         """
         line = CommandLine(tuple(map(_replace_url_with_id, self.line.without("target_name").parts)))
         words = line.with_options("--target-name", target)
@@ -111,9 +115,10 @@ class CommandLineHints:
         return f"with the private key of a recipient in FILE, {self._rerun_hint('--identity', 'FILE')}"
 
     def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:
-        """Suggest the `copy` command that repairs the backup.
+        """Suggest the `copy` command that repairs the backup in the target `into` from the target `source`.
 
-        It copies only this slot, because `latest` trusts everything that is copied into the primary target.
+        `decrypts` means that the copy must be decrypted, and so needs --identity. The command copies only
+        this backup's slot, because `latest` trusts everything that is copied into the primary target.
         """
         selection = self.source
         slot = f"{backup.taken:%Y-%m-%dT%H:%M:%SZ}"

@@ -62,7 +62,10 @@ class ManagerSelection(NamedTuple):
 
 
 def manager_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the options that select an API server. Without them, the command gets None."""
+    """Add --kubernetes, --kubeconfig and --context, as the one argument `manager`.
+
+    That argument is None if none of these options is given.
+    """
 
     @click.option(
         "--kubernetes", is_flag=True, envvar="BAO_BACKUP_KUBERNETES", help="Use the operator on Kubernetes."

@@ -28,7 +28,11 @@ class NotifyOptions(NamedTuple):
     page_url: str = ""
 
     def receivers(self, secrets: str | None = None, command: str = "backup") -> Receivers:
-        """Return the receivers. Without --notify-file, include those of the Secret under `secrets`."""
+        """Return the receivers that the options specify for `command`.
+
+        `secrets` is the folder of Secrets. Unless --notify-file is given, the receivers in its
+        `RECEIVERS_SECRET` subfolder are included.
+        """
         from bao_backup.adapters.notify.receivers import Receivers
         from bao_backup.core.notify.receivers import PING_RECEIVER, RECEIVERS_SECRET
 

@@ -117,7 +117,8 @@ def server_options(
 def select_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
     """Build the connection from options and variables, with absolute paths. It may have no addresses.
 
-    Raises ConfigurationError for a client certificate without its key, and for the server of `browse`.
+    Raises ConfigurationError for a client certificate without its key, and if BAO_ADDR is the
+    throwaway server of a `browse` shell.
     """
     variables = _ClientVariables(environment)
     if not options.addresses and variables.get("ADDR") == environment.get(BROWSING_VARIABLE):
@@ -278,7 +279,11 @@ def find_token_helper(environment: Mapping[str, str], home: Path) -> tuple[str, 
 
 
 def _read_token_helper_path(file: Path) -> str:
-    """Return the `token_helper` setting of a file, or "": other tools use files of the same name."""
+    """Return the `token_helper` setting of a client configuration file, or "" if it has none.
+
+    Unrecognised content is not an error, since other tools use files of the same name. Raises
+    ConfigurationError if the setting is not an absolute path.
+    """
     doing = f"read the token helper from {file}"
     if may_be_secret(file):
         return ""  # it may even be too long to stat

@@ -129,11 +129,14 @@ class SnapshotOpener:
 
     @contextmanager
     def open_all(self, *names: str, listing: bool = False) -> Iterator[tuple[OpenSnapshot, ...]]:
-        """Open several snapshots. Prompt for keys again only if the previous ones do not open the next.
+        """Open and unseal several snapshots. Within the context, a signal cancels the work.
 
-        Set `listing` if the caller prints data from a partial read: the snapshots are then verified in full.
-        This happens afterwards, to show what a damaged backup still has. If a failover is possible it happens
-        first, because the retry would repeat the output.
+        The user is prompted for more keys only if those entered so far do not open the next snapshot.
+
+        Set `listing` if the caller prints data after reading only a part of a snapshot. Each snapshot is then
+        also verified in full. Normally the verification follows the caller's block, so that the user sees
+        what a damaged backup still has. If another target has copies, it precedes the block, because a
+        failover would repeat the output.
         """
         with cancel_on_signals() as cancellation, create_reporter(quiet=self.quiet) as reporter:
             context = RunContext(SystemClock(), cancellation, reporter)
@@ -190,7 +193,10 @@ def find_snapshot(name: str, source: ClusterSelection) -> SelectedSnapshot:
 def _find_file(
     name: str, source: ClusterSelection, identities: tuple[object, ...]
 ) -> SelectedSnapshot | None:
-    """Return the local file `name`, or None. Raises ConfigurationError if there is no store either."""
+    """Return the local file `name` as a snapshot, or None if there is no such file.
+
+    Raises ConfigurationError if there is neither such a file nor a store in which to look for the name.
+    """
     if os.path.isfile(name):
         if has_store(source) and (is_id(name) or name == LATEST):
             print_message(f"warning: reading the file ./{name}, not a stored backup; for that, give its key")

@@ -74,12 +74,18 @@ def select_backups(
     failover: bool = True,
     allow_foreign: bool = True,
 ) -> SelectedBackups:
-    """Select one cluster's backups in the target, with the credentials of a task if there is one.
+    """Select one cluster's backups in one target.
 
-    With --target, one LIST checks that the cluster has backups. Otherwise the store gets no request yet.
-    With `allow_foreign`, `key` may name another tool's snapshot, and the target then needs no cluster.
-    If the document has several targets, the one with the backup `key` is selected; with `failover`, one
-    with a good copy of it. With `tiers`, listings show which backups are archived.
+    With --target, one LIST checks that the cluster has backups. Otherwise no request is sent yet, except to
+    search several targets for `key`.
+
+    Args:
+        source: the options that select the cluster and the target.
+        task: the task whose credentials to use, since a prune may have its own.
+        key: the backup that the command needs. Among several targets, the one that has it is selected.
+        tiers: whether listings show which backups are archived.
+        failover: whether to select a target with a good copy if the backup `key` is broken.
+        allow_foreign: whether `key` may name another tool's snapshot. The target then needs no cluster.
 
     Raises:
         ConfigurationError: the options contradict each other, or several clusters match.
@@ -123,7 +129,10 @@ def select_backups(
 
 
 def _is_in_cluster_folder(target: OpenTarget, stored: Stored) -> bool:
-    """Whether the object is one of our backups, which only looks foreign because the target is too deep."""
+    """Whether the object is a backup of ours in a target that points at its cluster's folder.
+
+    Such a target is too deep in the bucket, so its backups look like the snapshots of another tool.
+    """
     if parse_key(stored.key, stored.key.rpartition("/")[0]) is None:
         return False
     enclosing = find_enclosing_target(target)
@@ -165,11 +174,13 @@ def _select_target_with_backup(
     if copies is None:
         return replace(primary, lookup=lambda: lookup)
     _report_source_target(copies)
-    deciding = targets.wait_for(targets.authoritative) if key == LATEST else ()
+    authoritative_targets = targets.wait_for(targets.authoritative) if key == LATEST else ()
     return replace(
         select_in_target(source, primary, copies.current.target),
         resolved={key: copies.current.backup},
-        damaged=tuple(backup.key for target in deciding for backup in target.backups if backup.damaged),
+        damaged=tuple(
+            backup.key for target in authoritative_targets for backup in target.backups if backup.damaged
+        ),
         lookup=lambda: lookup,
     )
 
@@ -349,8 +360,8 @@ def nested_target_urls(target: OpenTarget, clusters: Sequence[ClusterBackups]) -
 
     def nested_target(cluster: ClusterBackups) -> Target:
         folder = cluster.backups[0].key.rpartition("/")[0]
-        written = infer_original_target(target, folder, cluster.backups)
-        return written or msgspec.structs.replace(target.target, path_prefix=cluster.path_prefix)
+        original_target = infer_original_target(target, folder, cluster.backups)
+        return original_target or msgspec.structs.replace(target.target, path_prefix=cluster.path_prefix)
 
     by_prefix = {
         cluster.path_prefix: cluster for cluster in clusters if cluster.path_prefix != target.path_prefix

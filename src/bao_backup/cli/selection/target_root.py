@@ -113,7 +113,11 @@ def _probe_target(source: ClusterSelection) -> tuple[ClusterSelection, Enclosing
 
 
 def _match_cluster(enclosing: EnclosingTarget, requested: str | None, *, writes: bool) -> str:
-    """Return the cluster in the folder that the options identify, or "" if they identify none."""
+    """Return the NAMESPACE/NAME of the cluster to use in the folder, or "" if none can be chosen.
+
+    `requested` is the value of --cluster. Without it, a cluster's folder selects that cluster. A namespace's
+    folder selects its only cluster, unless the command `writes` a backup.
+    """
     if requested:
         return next((name for name in enclosing.clusters if requested in {name, name.partition("/")[2]}), "")
     is_unambiguous = enclosing.is_cluster or (len(enclosing.clusters) == 1 and not writes)
@@ -127,5 +131,6 @@ def _describe_folder(enclosing: EnclosingTarget) -> str:
 
 
 def _format_options(enclosing: EnclosingTarget, cluster: str = "") -> str:
+    """Format the --target and --cluster options that select a cluster in the enclosing target."""
     name = cluster or (enclosing.clusters[0] if len(enclosing.clusters) == 1 else "NAMESPACE/NAME")
     return shlex.join(("--target", enclosing.url, "--cluster", name))

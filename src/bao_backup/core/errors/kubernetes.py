@@ -1,6 +1,6 @@
 """Errors of the Kubernetes API. Executors never need them.
 
-The tree in `__init__.py` shows them with all others.
+The whole error hierarchy is shown in `__init__.py`.
 """
 
 from __future__ import annotations

@@ -84,7 +84,7 @@ class OtherKeysError(RestoreError):
 
 
 class OtherSealError(OtherKeysError):
-    """The seal in the server's configuration does not open the backup: it would not start with that seal."""
+    """The server's configured seal does not open the backup, so the restored server would not start."""
 
     reason = "OtherSeal"
     default_hint = (
@@ -119,7 +119,7 @@ class RestoreSealedError(RestoreError):
 
 
 class AlreadyInitializedError(RestoreError):
-    """A server of the cluster is initialised, so a restore that initialises another could split it."""
+    """A server of the cluster is already initialised, so initialising another could split the cluster."""
 
     reason = "AlreadyInitialized"
     default_hint = (

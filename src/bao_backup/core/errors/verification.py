@@ -46,7 +46,7 @@ class DecryptedDiffersError(StoredDiffersError):
 
 
 class UntrustedBackupError(VerificationError):
-    """No trusted key signed the backup's receipt, so the backup does not count."""
+    """No trusted key signed the backup's receipt, so the backup does not count as a good one."""
 
     reason = "BackupNotTrusted"
     default_hint = "choose another backup; find out who else writes to the store"

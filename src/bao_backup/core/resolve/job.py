@@ -40,7 +40,7 @@ def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> R
 
     Args:
         document: a document with `spec.backup`.
-        run: the run.
+        run: the manager's decision to start this run, with the backup's key, slot and trigger.
         audience: the default audience of the token for OpenBao.
 
     Raises DocumentError, which names each field that does not work on Kubernetes.
@@ -66,7 +66,8 @@ def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> R
 def settings_for_check_job(document: OpenBaoCluster, *, audience: str, earlier: str = "") -> RunSettings:
     """Return the settings of a configuration check in a pod: those of a backup run, without a slot.
 
-    `earlier` is as in `StartRun`. Raises DocumentError, like `job_settings`.
+    `audience` is the default audience of the token for OpenBao. `earlier` names a backup that the target is
+    expected to have (see `StartRun.earlier`). Raises DocumentError, like `job_settings`.
     """
     slot = datetime.min.replace(tzinfo=UTC)
     run = StartRun(name="", key="", slot=slot, trigger=Trigger.MANUAL, earlier=earlier)
@@ -79,7 +80,11 @@ def settings_for_drill_job(document: OpenBaoCluster, settings: RunSettings) -> R
 
 
 def settings_for_copy_job(document: OpenBaoCluster, settings: RunSettings, source: str = "") -> RunSettings:
-    """Return the settings of a copy run, including its destination. `source` is as in `StartTask`."""
+    """Return the settings of a copy run in a pod, including its destination.
+
+    `source` names the fallback target to copy from, or is empty for the primary target. Raises DocumentError
+    if the document has no copy destination.
+    """
     settings = with_copies(settings, document, POD_SECRET_FILES)
     if settings.copies is None:
         problem = Problem("spec.backup.copy", "expected this field, which says where copies go")
@@ -91,7 +96,7 @@ def settings_for_copy_job(document: OpenBaoCluster, settings: RunSettings, sourc
 def job_problems(document: OpenBaoCluster) -> tuple[Problem, ...]:
     """Return the fields that are valid in the document, but do not work on Kubernetes.
 
-    Missing backups or a missing login are not reported here, but by the preflight checks.
+    A missing `spec.backup` or login is not reported here, but by the preflight checks.
     """
     backup = document.spec.backup
     if backup is None:
@@ -168,12 +173,17 @@ def _backup_spec_problems(backup: BackupSpec) -> Iterator[tuple[str, str]]:
 
 
 def _overrides_identity(target: Target, second: Target) -> bool:
-    """Whether the workload identity of `second` would override the one that `target` uses."""
+    """Whether the workload identity of `second` would override the one that `target` uses.
+
+    Both targets share one pod. Their identities clash if they give an annotation or a label different values.
+    They also clash if `target` logs in to the same provider with the pod's identity, and `second` adds
+    annotations or labels to that identity.
+    """
     identity = workload_identity_metadata(target)
     second_identity = workload_identity_metadata(second)
     inherits_pod_identity = target.provider is second.provider and not target.credentials_secret
-    adds_keys = not second_identity.keys() <= identity.keys()
-    return identities_conflict(identity, second_identity) or (inherits_pod_identity and adds_keys)
+    adds_metadata = not second_identity.keys() <= identity.keys()
+    return identities_conflict(identity, second_identity) or (inherits_pod_identity and adds_metadata)
 
 
 def workload_identity_metadata(target: Target) -> dict[str, str]:

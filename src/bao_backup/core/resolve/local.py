@@ -48,7 +48,7 @@ def settings_from_document(document: OpenBaoCluster, secrets: str) -> RunSetting
 
 
 class CopyRun(NamedTuple):
-    """The copy into one secondary target."""
+    """The settings and the schedule of the run that copies backups into one secondary target."""
 
     settings: RunSettings
     #: None: after every backup.

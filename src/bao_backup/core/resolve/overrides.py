@@ -34,9 +34,13 @@ _NO_RULES: Mapping[str, Any] = {
 def override_retention(
     policy: RetentionPolicy | None, spec: BackupSpec | None, overrides: Mapping[str, Any]
 ) -> RetentionPolicy | None:
-    """Return the policy with the overrides applied, or None if neither defines a policy.
+    """Return the retention policy with the options applied, or None if neither defines a policy.
 
-    The time zone, `min_keep`, `count_adopted` and the lock are kept unless explicitly overridden.
+    `policy` is the document's policy. If there is none, `spec` supplies the time zone and the object lock of
+    a new one. `overrides` maps fields of the policy to the values from the command line.
+
+    Overriding one rule, such as `keep_daily`, clears all other rules. The time zone, `min_keep`,
+    `count_adopted` and the lock are kept unless they are overridden themselves.
     """
     if policy is None:
         if overrides.keys() <= {"time_zone"}:

@@ -38,7 +38,7 @@ from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind
 SAFETY_CREDENTIALS_FOLDER = "/etc/bao/backup/safety-credentials"
 #: Contains one credentials folder for each secondary target.
 FALLBACKS_FOLDER = "/etc/bao/backup/fallbacks"
-#: The role that the existing operator creates with `selfInit.oidc`.
+#: The role that the OpenBao operator creates with `selfInit.oidc`.
 OIDC_RESTORE_ROLE = "openbao-operator-restore"
 
 #: The `spec.backup` fields a restore uses: where the backup is or the safety backup goes, where its Job
@@ -200,6 +200,7 @@ def _restore_spec_problems(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> 
 
 
 def _attribute_to_cluster(problem: Problem) -> Problem:
+    """Return the problem with a note that its field is in the cluster's document, not the restore's."""
     return Problem(problem.path, f"{problem.expected} (in the cluster's document)")
 
 
@@ -216,6 +217,7 @@ def _backup_choice(source: RestoreSourceSpec) -> BackupChoice:
 
 
 def _backup_location(target: Target, cluster: OpenBaoCluster, folder: str) -> BackupLocation:
+    """Return the location of the cluster's backups in the target. `folder` holds its credentials."""
     metadata = cluster.metadata
     return BackupLocation(
         target=target,
@@ -250,6 +252,10 @@ def parse_cluster_for_restore(document: Mapping[str, object], restore: OpenBaoRe
 def _parse_and_validate(
     document: Mapping[str, object], restore: OpenBaoRestore, *, with_copy: bool
 ) -> OpenBaoCluster:
+    """Parse the parts of the cluster document that the restore needs, and validate both documents.
+
+    `with_copy` also parses `spec.backup.copy`. Raises DocumentError.
+    """
     cluster = parse_cluster(_strip_unused_backup_fields(document, restore, with_copy=with_copy), strict=False)
     problems = restore_problems(restore, cluster)
     if problems:

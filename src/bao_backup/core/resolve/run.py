@@ -148,16 +148,19 @@ def with_verify_objective(settings: RunSettings, document: OpenBaoCluster) -> Ru
     backup = document.spec.backup
     if backup is None or backup.objectives is None or not backup.objectives.max_verify_age:
         return settings
-    goal = VerifyObjective(
+    objective = VerifyObjective(
         max_age=parse_duration(backup.objectives.max_verify_age),
         schedule=backup.scrub.schedule if backup.scrub else "",
         time_zone=backup.time_zone,
     )
-    return replace(settings, reading_goal=goal)
+    return replace(settings, reading_goal=objective)
 
 
 def with_copies(settings: RunSettings, document: OpenBaoCluster, files: SecretFiles) -> RunSettings:
-    """Set the document's last secondary target, if any, as the copy destination. Copies keep their keys."""
+    """Return the settings with the document's last secondary target, if any, as the copy destination.
+
+    A copy has the same object key as its original.
+    """
     backup = document.spec.backup
     if backup is None or not backup.secondaries:
         return settings
@@ -167,7 +170,11 @@ def with_copies(settings: RunSettings, document: OpenBaoCluster, files: SecretFi
 def with_copy_destination(
     settings: RunSettings, backup: BackupSpec, name: str, secret_folder: str
 ) -> RunSettings:
-    """Set the named target as the copy destination. Raises ConfigurationError."""
+    """Return the settings with the target `name` as the copy destination, and with its retention rules.
+
+    `secret_folder` holds the credentials of that target. Raises ConfigurationError if there is no such
+    target.
+    """
     destination = backup.for_target(name)
     credentials = CredentialFiles(folder=secret_folder if destination.target.credentials_secret else "")
     rules = SecondaryRules(
@@ -255,7 +262,11 @@ def ca_secret(document: OpenBaoCluster) -> CaSecret | None:
 
 
 def internal_deadline(external_seconds: int) -> float:
-    """Return the run's deadline in seconds: a minute before the external one, but at most 25% earlier."""
+    """Return the time limit that a run sets for itself, so that it can end before it is killed.
+
+    `external_seconds` is the document's `activeDeadlineSeconds`. The result is a minute shorter, or a quarter
+    shorter for limits below four minutes.
+    """
     return external_seconds - min(DEADLINE_MARGIN_SECONDS, external_seconds / 4)
 
 

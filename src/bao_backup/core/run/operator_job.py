@@ -127,6 +127,7 @@ class _EnvironmentReader:
         return value
 
     def validated_text(self, name: str, check: Callable[[str], object]) -> str:
+        """Return a variable's value, and record a problem if `check` raises ConfigurationError for it."""
         value = self.text(name)
         try:
             check(value)

@@ -90,7 +90,7 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     retention: RetentionOutcome | None = None
     #: Whether the keys that last opened a backup of this cluster open this one. None: unknown.
     keys: KeysProof | None = None
-    #: The newest backup that holds far less than the one before it, until somebody accepts that.
+    #: The newest backup with far less data than its predecessor, until a user accepts the loss.
     shrunk: str = ""
     #: A description of that loss, with the restore that probably caused it. Older releases omit it.
     loss: str = ""
@@ -151,7 +151,7 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 def may_have_missed_damage(result: Result, *, emptied: bool) -> bool:
-    """Whether the run may have passed only because it did not read the damaged backup.
+    """Whether a run may have succeeded only because it missed a backup that was found damaged earlier.
 
     Args:
         result: the result of a successful run.

@@ -49,7 +49,10 @@ def build_request(trigger: Trigger, unique_id: str) -> str:
 
 
 def is_gate_request(request: str) -> bool:
-    """Whether the request comes from a gate, and so expires when the gate exits."""
+    """Whether the request comes from a gate: the command that waits for a backup before an upgrade.
+
+    Such a request expires when the gate exits.
+    """
     return request.startswith(PRE_UPGRADE_KIND) and request.endswith(GATE_SUFFIX)
 
 
@@ -77,13 +80,15 @@ class RequestState(Enum):
 def track_request(
     request: str, run: Attempt | None, status: BackupStatus, annotation: str
 ) -> tuple[RequestState, Attempt | None]:
-    """Return the state of a request, and its run once that is known. Other runs never satisfy it.
+    """Return the state of an on-demand backup request, and the run that serves it once that is known.
+
+    Only the request's own run decides the state: a scheduled backup never satisfies a request.
 
     Args:
         request: the request to track.
-        run: its run, as the last call returned it.
-        status: the cluster's status now.
-        annotation: the request that the cluster has now; empty if there is none.
+        run: the run that the previous call of this function returned; None in the first call.
+        status: the cluster's current status.
+        annotation: the request that is now in the cluster's annotation; empty if there is none.
     """
     attempt = status.attempt
     last_success = status.last_successful_backup

@@ -18,7 +18,7 @@ from bao_backup.core.run.outcome import DRY_RUN_NOTICE, NOT_CHECKED_PREFIX, Outc
 from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.storage.settings import MAX_KEY_BYTES
 
-if TYPE_CHECKING:  # only restores load it
+if TYPE_CHECKING:  # only restores load these modules
     from bao_backup.core.restore.initialization import CompletedInit
     from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 
@@ -81,18 +81,18 @@ def build_backup_result(
 
 def build_restore_result(restore: CompletedRestore) -> Result:
     """Build the result of a successful restore. Size, digest and Raft position are the snapshot's."""
-    urgent_steps = 1 if restore.stale_standbys else 0
+    urgent_step_count = 1 if restore.stale_standbys else 0
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="RestoreSucceeded",
         message="; ".join(
             (
-                *restore.next_steps[:urgent_steps],
+                *restore.next_steps[:urgent_step_count],
                 f"{restore.key} is restored to {restore.namespace}/{restore.name}",
                 f"{restore.leader.address} {restore.evidence}",
                 # Skip steps with commands, which need several lines. Readers rebuild them from
                 # `stale_standbys`.
-                *(step for step in restore.next_steps[urgent_steps:] if "\n" not in step),
+                *(step for step in restore.next_steps[urgent_step_count:] if "\n" not in step),
             )
         ),
         exit_code=0,
@@ -190,7 +190,7 @@ def encode_result(result: Result) -> bytes:
         body = msgspec.json.encode(_truncate_result(result, limits))
         if len(body) <= MAX_RESULT_BYTES:
             return _encode_with_more_warnings(result, limits) or body
-    # Two keys of maximum length: keep the safety key, since the document has the other one.
+    # Both keys have the maximum length. Keep `safety_key`, since the restore's document has `key`.
     return msgspec.json.encode(_truncate_result(replace(result, key=""), _TRUNCATION_STEPS[-1]))
 
 
@@ -241,6 +241,11 @@ def _sanitize_strings(value: T) -> T:
 
 
 def _truncate_result(result: Result, limits: _Limits, more_warnings: int = 0) -> Result:
+    """Return the result with its texts and lists shortened to the limits.
+
+    Values that would be wrong if shortened, such as object keys, are dropped instead. `more_warnings` is the
+    number of warnings to keep in addition to `limits.list_items`.
+    """
     retention = result.retention
     if retention is not None:
         dropped = _truncate_list(retention.dropped, limits)
@@ -282,12 +287,18 @@ def _truncate_result(result: Result, limits: _Limits, more_warnings: int = 0) ->
 
 
 def _truncate_proof(keys: KeysProof | None, limits: _Limits) -> KeysProof | None:
-    """Remove the opened backup's key from the proof if the key is too long."""
+    """Return the proof of the unseal keys, without its `key` field if that exceeds the limit.
+
+    That field is the object key of the backup that the unseal keys opened.
+    """
     return replace(keys, key="") if keys is not None and _json_size(keys.key) > limits.item_bytes else keys
 
 
 def _truncate_standbys(stale: StaleStandbys | None, limits: _Limits) -> StaleStandbys | None:
-    """Keep the first standbys that fit. They get more space than the message, which is derived from them."""
+    """Shorten the list of stale standbys to the nodes that fit, and count the omitted nodes in `more`.
+
+    The list gets more space than the result's message, because the message can be rebuilt from the list.
+    """
     if stale is None:
         return None
     nodes = stale.nodes
@@ -312,9 +323,8 @@ def _truncate_list(lines: tuple[str, ...], limits: _Limits) -> tuple[str, ...]:
 
 def _truncate_text(text: str, max_bytes: int) -> str:
     """Truncate the text with an ellipsis, so that it takes at most `max_bytes` in JSON."""
-    text = (
-        text[: max_bytes + 1].encode(errors="replace").decode()
-    )  # a file's name may hold invalid characters
+    # The text may contain a file name with characters that UTF-8 cannot encode.
+    text = text[: max_bytes + 1].encode(errors="replace").decode()
     if _json_size(text) <= max_bytes:
         return text
     remaining = max_bytes - len("…".encode())

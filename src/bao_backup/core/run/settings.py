@@ -46,11 +46,11 @@ class SecondaryRules(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     """The retention and fallback settings of one of `secondaryTargets`, for a copy run."""
 
     name: str
-    #: None: it keeps everything.
+    #: The target's retention policy. None keeps all backups.
     policy: RetentionPolicy | None = None
     #: Whether the copy applies the policy. Otherwise runs with other credentials do.
     prunes: bool = False
-    #: Whether it may have backups that the primary target never had.
+    #: Whether the target is a fallback, and so may have backups that the primary target never had.
     fallback: bool = False
     #: For a fallback: the primary target's policy, if other runs apply it and so `retention` is empty.
     primary_policy: RetentionPolicy | None = None
@@ -98,7 +98,7 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     has_fallback: bool = False
     #: The name of `target` if it is a fallback: for a backup into it, and for copies of such backups.
     fallback: str = ""
-    #: A backup is marked if a mount lost more than this share of its entries. 100: never.
+    #: A backup is marked as shrunk if a mount lost more than this share of its entries. 100: never.
     inventory_drop_percent: int = DEFAULT_DROP_PERCENT
     deadline_seconds: float = DEFAULT_DEADLINE_SECONDS
     #: Seconds without progress after which uploads of killed runs are removed.

@@ -9,7 +9,8 @@ from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, SHRUNK_PREFIX, Resul
 def warnings_to_notify(result: Result, *, reports_holds: bool = True) -> tuple[str, ...]:
     """Return the result's warnings, except those that a separate finding already reports.
 
-    `reports_holds`: whether a loss or a fork in this result becomes a finding.
+    Notes about what was not checked are omitted too. `reports_holds` means that a shrunk or forked backup in
+    this result gets its own finding, so that the warnings about it are not needed.
     """
     already_reported = [failure.message for failure in result.failed_targets]
     if result.retention:

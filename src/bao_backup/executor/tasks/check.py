@@ -60,7 +60,8 @@ class PreparedCheck(NamedTuple):
     def build_flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
         """Build the check's flow. No request is sent yet.
 
-        `environment` holds the store's credentials if the location names no folder. None: this process's.
+        If the location names no credentials folder, the store's credentials are read from `environment`,
+        which defaults to that of this process.
         """
         bao = self.bao
         location = _probe_location(self.location)
@@ -90,9 +91,13 @@ def prepare_check(
     run: RunSettings | None = None,
     leader_wait: float = 0.0,
 ) -> PreparedCheck:
-    """Prepare a check of a cluster. `run` has the settings of its runs, where a document describes them.
+    """Prepare a check of the cluster `namespace/name`, its folder in a store, and optionally its server.
 
-    Raises ConfigurationError if the backups of these runs would not count.
+    `run` holds the settings of the cluster's backup runs, or None if there is no document. `leader_wait` is
+    the number of seconds to wait for a leader.
+
+    Raises ConfigurationError if the runs' keys cannot be loaded, or if the trusted keys exclude the signing
+    key.
     """
     signing_key, trusted = (None, ()) if run is None else load_run_keys(run, SystemClock().now())
     expiries = () if run is None else signing_key_expiries(run, signing_key)
@@ -131,7 +136,7 @@ class CheckOutcome(NamedTuple):
 
 
 def plan(prepared: PreparedCheck, context: RunContext) -> CheckFlow:
-    """Report who logs in to the store, and return the flow."""
+    """Report which identity is used to log in to the store, and return the check's flow."""
     with suppress(BaoBackupError):  # the check reports it
         if login := describe_store_login(prepared.location):
             context.reporter.report(f"store login: {login}")

@@ -72,9 +72,10 @@ class CopyRequest:
     fallbacks: Mapping[str, BackupLocation] = field(default_factory=dict)
     #: The environment, which may hold the fallbacks' credentials. None: that of the process.
     environment: Mapping[str, str] | None = None
-    #: How to repeat the request with a private key.
+    #: The hint that tells the user how to repeat the copy with a private key.
     identity_hint: str = "give the private key of a recipient"
-    #: Whether it follows a backup or a schedule. Then it warns only about the recipients of new copies.
+    #: Whether the copy is automatic: after a backup, or on a schedule. Such a copy warns only about the
+    #: recipients of new copies.
     routine: bool = False
 
     @property
@@ -84,7 +85,7 @@ class CopyRequest:
 
     @property
     def inventory_drop_percent(self) -> int:
-        """The share of its entries that a mount may lose without a mark."""
+        """The percentage of a mount's entries that may vanish before the backup is marked as shrunk."""
         settings = self.selected.settings
         return settings.inventory_drop_percent if settings else DEFAULT_DROP_PERCENT
 
@@ -116,7 +117,7 @@ class CopyPlan:
 
 
 class Holds(NamedTuple):
-    """The marks in a target, as in a run's result."""
+    """The `shrunk` and `forked` marks that put a target's retention on hold, as fields of `Result`."""
 
     shrunk: str = ""
     forked: str = ""
@@ -137,7 +138,7 @@ class CopyOutcome:
     #: The locations of the sources.
     sources: tuple[str, ...] = ()
     holds: Holds = field(default_factory=Holds)
-    #: Whether the first route led the other way, into the primary target.
+    #: Whether the first route copied in the reverse direction: from a fallback into the primary target.
     has_handover: bool = False
     #: How many backups in the destination are recorded as damaged, or lost. None: unknown.
     damaged: int | None = None
@@ -179,7 +180,11 @@ def check_same_prefix(selected: SelectedBackups, url: str) -> None:
 
 
 def plan(request: CopyRequest, context: RunContext) -> CopyPlan:
-    """List all targets. Raises ConfigurationError if source and destination are the same."""
+    """List the backups in the destination and in all sources, and return the plan of the copy.
+
+    Raises ConfigurationError if source and destination are the same, and IdentityError if backups from a
+    secondary target must be decrypted but there is no private key.
+    """
     selected = request.selected
     destination = request.destination
     same_folder = (
@@ -352,9 +357,10 @@ def _describe_success(outcome: CopyOutcome) -> str:
 def _list_main_source(
     request: CopyRequest, copies: Sequence[StoredBackup], context: RunContext
 ) -> CopySource:
-    """List the backups of the main source.
+    """List the backups of the main source. `copies` are the backups in the destination.
 
-    Raises StorageError if that fails, or if the source is empty although its mirror has good backups.
+    Raises StorageError if the listing fails. It also does so if the source is empty although the destination
+    has good copies from it, which suggests an unmounted or lost disk.
     """
     selected = request.selected
     backups = selected.backups(context.reporter)
@@ -388,14 +394,23 @@ def _list_fallbacks(
 
 
 def _destination_is_mirror(request: CopyRequest) -> bool:
-    """Whether the destination takes no backups of its own, so the source should have had them all."""
+    """Whether every backup in the destination is expected to have come from the main source.
+
+    That is not so if either target is a fallback: a fallback destination also takes backups directly, and a
+    fallback source has only some of the cluster's backups.
+    """
     return request.role is not SourceRole.FALLBACK and not (request.rules and request.rules.fallback)
 
 
 def _plan_handover(
     request: CopyRequest, source: CopySource, copies: Sequence[StoredBackup], now: datetime
 ) -> Route | None:
-    """Plan the copy of a fallback's own backups into the primary target. None if none are missing."""
+    """Plan the reverse copy, from a destination that is a fallback into the primary target.
+
+    A fallback takes backups while the primary target fails, and hands them over later. `source` is the
+    primary target, and `copies` are the backups in the destination. Return None if there is nothing to hand
+    over.
+    """
     rules = request.rules
     if request.role is not SourceRole.PRIMARY or rules is None or not rules.fallback:
         return None
@@ -417,7 +432,10 @@ def _plan_route(
     *,
     repairs_primary: bool = False,
 ) -> Route:
-    """Decide which backups to copy from one source to the destination."""
+    """Decide which backups to copy from one source to the destination.
+
+    `copies` are the backups that the destination already has, and `policy` is its retention policy.
+    """
     signed = bool(source.selected.trusted)
     if source.role is SourceRole.FALLBACK:
         backups = offered_by_fallback(source.backups, copies, signed=signed)
@@ -465,9 +483,10 @@ def _prune_destination(
 
 
 def _describe_anomalies(request: CopyRequest, sources: Sequence[CopySource], route: Route) -> Iterator[str]:
-    """Warn if the destination has a newer backup than the source, or if its encryption stops.
+    """Yield warnings about an unexpected state of the destination.
 
-    `route` is the route from the main source.
+    One is for a backup that is newer than all backups of the main source. The other is for unencrypted copies
+    that would follow encrypted ones. `route` is the route from the main source.
     """
     main_source, *fallbacks = sources
     copies = route.copies
@@ -502,10 +521,10 @@ def _describe_newer_copy(
     backups: Sequence[StoredBackup],
     copies: Sequence[StoredBackup],
 ) -> Iterator[str]:
-    """Warn if the destination has a newer backup than the source.
+    """Yield a warning if the destination's newest good copy is newer than all of the source's `backups`.
 
-    Retention never deletes the newest backup, so it either belongs to another cluster of the same name, or
-    somebody deleted it from the source.
+    Retention never deletes the newest backup. So that copy either belongs to another cluster of the same
+    name, or somebody deleted its original from the source.
     """
     source_keys = {plain_key(backup.key) for backup in backups}
     shared_copy = next((copy for copy in copies if copy.good and plain_key(copy.key) in source_keys), None)
@@ -520,7 +539,12 @@ def _describe_newer_copy(
 def _describe_gap(
     destination: OpenTarget, too_old: Sequence[StoredBackup], copies: Sequence[StoredBackup]
 ) -> Iterator[str]:
-    """Warn of backups that became too old while no copy ran. Older ones were pruned, or never wanted."""
+    """Yield a warning if backups taken after the destination's newest copy are now too old to be copied.
+
+    This happens if no copy ran for longer than `maxAge`. `too_old` are the uncopied backups that `maxAge` or
+    --since excludes. Those that predate the newest copy are ignored: their copies were pruned, or never
+    wanted.
+    """
     newest = next((copy.taken for copy in copies if copy.good), None)
     skipped = {plain_key(backup.key) for backup in too_old if newest is not None and backup.taken > newest}
     if skipped:
@@ -533,7 +557,10 @@ def _describe_gap(
 def _describe_destination_holds(
     destination: OpenTarget, copies: Sequence[StoredBackup], sources: Sequence[CopySource]
 ) -> Iterator[str]:
-    """Warn of the newest mark that only the destination has, since no backup run reports it."""
+    """Yield a warning for the newest copy that is marked as shrunk or forked only in the destination.
+
+    Such a mark puts the destination's retention on hold, and no backup run reports it.
+    """
     marked_in_sources = {
         plain_key(backup.key) for source in sources for backup in source.backups if backup.marked
     }

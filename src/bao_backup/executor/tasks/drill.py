@@ -47,7 +47,7 @@ class DrillRequest:
     #: None: the server stays sealed.
     keys: KeySource | None = None
     canaries: tuple[Canary, ...] = ()
-    #: Hides its progress while the user is prompted for keys.
+    #: The reporter whose progress line is hidden while the user is prompted for keys.
     terminal: ScopedReporter = field(default_factory=LogReporter)
 
 
@@ -60,7 +60,11 @@ def plan(request: DrillRequest, context: RunContext) -> SnapshotSource:
 
 
 def execute(request: DrillRequest, source: SnapshotSource, _context: RunContext) -> DrillResult:
-    """Run the drill. Only a pass and a DrillFailedError are verdicts, and only these are recorded."""
+    """Run the drill, and record its verdict next to the backup.
+
+    The verdict is either a pass or a DrillFailedError, which also marks the backup as damaged. Other errors
+    are not recorded as verdicts of the drill.
+    """
     stack = ExitStack()
     with translate_file_errors():
         scratch = stack.enter_context(tempfile.TemporaryFile(prefix="bao-backup-drill-"))  # noqa: SIM115

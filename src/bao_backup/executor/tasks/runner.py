@@ -123,7 +123,10 @@ def plan_task(
     result_file: Path | None,
     reporter: Reporter,
 ) -> PlanT:
-    """Return the plan for a dry run. Only a failure writes a result, so that the task never looks done."""
+    """Load the request and return the task's plan, for a dry run.
+
+    `result_file` is written only after a failure, so that a dry run is never mistaken for a completed task.
+    """
     clock = SystemClock()
     with cancel_on_signals() as cancellation, save_result_on_error(result_file, clock.now()):
         _, plan = _load_and_plan(kind, load, RunContext(clock, cancellation, reporter))

@@ -34,9 +34,9 @@ def plan(request: ScrubRequest, context: RunContext) -> ScrubPlan:
     backups = selected.backups(context.reporter)
     verifications = trusted_verification_times(selected.store, backups, selected.trusted, now)
     last_verified = find_last_verification(selected.store, backups, selected.trusted, now)
-    goal = selected.settings.reading_goal if selected.settings else None
-    must_verify_one = goal is not None and goal.needs_verification(
-        last_verified, now, _scrub_after_next(goal, now)
+    objective = selected.settings.reading_goal if selected.settings else None
+    must_verify_one = objective is not None and objective.needs_verification(
+        last_verified, now, _scrub_after_next(objective, now)
     )
     return replace(
         plan_scrub(backups, request.policy, now, verifications, at_least_one=must_verify_one),
@@ -45,6 +45,7 @@ def plan(request: ScrubRequest, context: RunContext) -> ScrubPlan:
 
 
 def _scrub_after_next(goal: VerifyObjective, now: datetime) -> datetime | None:
+    """Return the time of the second scheduled scrub after `now`, or None without a schedule."""
     if not goal.schedule:
         return None
     schedule = Schedule.parse(goal.schedule, goal.time_zone)

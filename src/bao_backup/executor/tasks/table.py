@@ -10,5 +10,5 @@ SCRUB = TaskKind("scrub", scrub.plan, scrub.execute, scrub.build_result)
 VERIFY = TaskKind("verify", verify.plan, verify.execute, verify.build_result)
 COPY = TaskKind("copy", copy.plan, copy.execute, copy.build_result)
 DRILL = TaskKind("drill", drill.plan, drill.execute, drill.build_result)
-# A batch that is abandoned leaves backups without receipts, so it gets most of a pod's grace period.
+# An abandoned batch of deletions leaves backups without receipts, so prune gets most of a pod's grace period.
 PRUNE = TaskKind("prune", prune.plan, prune.execute, prune.build_result, grace=50.0)

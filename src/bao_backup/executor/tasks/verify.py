@@ -80,9 +80,11 @@ def execute(request: VerifyRequest, flow: VerifyFlow, _context: RunContext) -> V
 
 
 def build_result(outcome: VerifyOutcome, started: datetime, finished: datetime) -> Result:
-    """Build the result for receivers. A failed backup takes precedence over an interruption.
+    """Build the result of the verification, for notifications.
 
-    So does a damaged backup that was skipped: verifying another one does not show that it is repaired.
+    A backup that was skipped because it is marked as damaged counts as failed: verifying other backups does
+    not show that it was repaired. If a backup failed and the run was also interrupted, the result reports the
+    failed backup.
     """
     message = f"{format_count(len(outcome.verdicts), 'backup')} read"
     verdicts = (*outcome.verdicts, *map(still_damaged_verdict, outcome.skipped_damaged))

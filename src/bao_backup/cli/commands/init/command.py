@@ -205,20 +205,24 @@ def _prompt_server(prompter: Prompter, options: ServerOptions) -> ConnectionSpec
 def _prompt_target(
     prompter: Prompter, option_value: str | None, files: NewFiles, secrets: Path
 ) -> dict[str, Any]:
-    """Prompt for the target, and return its fields. Keys that the user enters are added to `files`."""
-    keys: dict[str, str] = {}
+    """Prompt for the target, and return the fields of `spec.backup.target`.
+
+    `option_value` is the value of --target. Storage credentials that the user enters are added to `files`, as
+    a Secret in the folder `secrets`.
+    """
+    credentials: dict[str, str] = {}
 
     def validate(answer: str) -> str:
         url = target_url_from_input(answer, os.environ)
-        keys.clear()
+        credentials.clear()
         if prompter.interactive:
-            keys.update(
+            credentials.update(
                 {
                     name: prompter.read_secret(f"Store: {name}")
                     for name in missing_credential_names(url, os.environ)
                 }
             )
-        return probe_target(url, {**os.environ, **keys})
+        return probe_target(url, {**os.environ, **credentials})
 
     answer = prompter.read_until_valid(
         "Target, as s3://bucket/prefix or a folder", option_value, "--target", validate
@@ -226,10 +230,10 @@ def _prompt_target(
     url = target_url_from_input(answer, os.environ)
     environment_credentials = find_credentials(os.environ)
     target = target_fields(url, environment_credentials.pop("region", ""))
-    if keys:
+    if credentials:
         secret = f"{CLUSTER_NAME}-store"
         target["credentialsSecretRef"] = {"name": secret}
-        files.add_secret(secrets / secret, keys)
+        files.add_secret(secrets / secret, credentials)
     elif environment_credentials and not url.startswith("file:"):
         print_message(
             "the store's credentials were not saved: every command, including serve, needs them in its"
@@ -239,7 +243,10 @@ def _prompt_target(
 
 
 def _prompt_retention(prompter: Prompter, defaults: dict[str, int]) -> dict[str, int]:
-    """Prompt for the retention policy, and return its fields. Without any, no backup is deleted."""
+    """Prompt for the retention policy, and return the fields of `spec.backup.retention`.
+
+    If every answer is 0, the result is empty, which keeps all backups.
+    """
     retention = {}
     kept = []
     for rule in ("daily", "weekly", "monthly"):

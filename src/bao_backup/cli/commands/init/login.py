@@ -36,7 +36,11 @@ def login_secret_name(method: AuthMethod) -> str:
 
 
 class LoginPrompt:
-    """Tests login methods. `credentials` holds those of the last attempt, unless its Secret has them."""
+    """Obtains the credentials for a login method, and tests them against the server.
+
+    After `try_login`, `credentials` holds the values that must be saved in the method's Secret. It is empty
+    if they were read from that Secret.
+    """
 
     def __init__(
         self, prompter: Prompter, connection: ConnectionSpec, options: ServerOptions, secrets: Path
@@ -93,6 +97,7 @@ class LoginPrompt:
         return self._prompter.read_secret("Token for backups")
 
     def _log_in(self, method: AuthMethod, folder: Path) -> str:
+        """Log in with the credentials in `folder`, and return a description of the login."""
         auth = Auth(method=method, file=str(folder))
         bao = connect(ServerAccess(connection=self._connection, auth=auth, login_source="the login"))
         leader = bao.find_leader()

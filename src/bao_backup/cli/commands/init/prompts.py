@@ -110,10 +110,16 @@ class Prompter:
         as_default: bool = False,
         keep_default: bool = False,
     ) -> str:
-        """Prompt until `validate` accepts the answer, print its message, and return the answer.
+        """Prompt until `validate` accepts the answer, and return the answer.
 
-        With `as_default`, `option_value` is only the prompt's default. A rejected default is not offered
-        again, unless `keep_default` is set because the mistake may be in a follow-up answer.
+        Args:
+            question: the text of the prompt.
+            option_value: the answer from the command line, if any. It is tried before any prompt.
+            option: the name of that option, for the error if prompting is not possible.
+            validate: returns a status message to print, or raises BaoBackupError to reject the answer.
+            as_default: in interactive use, only offer `option_value` as the prompt's default.
+            keep_default: offer the default again after it was rejected, because the mistake may be in a
+                follow-up answer such as a password.
         """
         default = option_value if as_default and self.interactive else None
         while True:
