@@ -125,9 +125,8 @@ class LocalManager:
     def _validate_document(self, document: OpenBaoCluster) -> None:
         if document.spec.backup is None:
             return
-        connect_for_run(
-            settings_from_document(document, self._secrets)
-        )  # raises an error for invalid addresses
+        # Raises an error for invalid addresses.
+        connect_for_run(settings_from_document(document, self._secrets))
 
     def _build_run_environment(self, document: OpenBaoCluster, run: StartRun) -> Mapping[str, str]:
         settings = settings_from_document(document, self._secrets)
@@ -146,11 +145,12 @@ class LocalManager:
         )
 
     def _probe_health(self, document: OpenBaoCluster) -> Health:
+        """Check whether a backup can start, by looking for the cluster's leader. Errors mean not ready."""
         try:
             settings = settings_from_document(document, self._secrets)
-            self._probes[document.identity].call(
-                SMALL_FILE_TIMEOUT, partial(connect_for_run, settings)
-            ).find_leader()
+            connect = partial(connect_for_run, settings)
+            client = self._probes[document.identity].call(SMALL_FILE_TIMEOUT, connect)
+            client.find_leader()
         except TimeoutError as error:
             message = f"cannot read the Secrets in {self._secrets}: {error.strerror}; check their disk"
             return Health(ready=False, reason=ConfigurationError.reason, message=message)
@@ -176,7 +176,10 @@ class LocalManager:
         return SystemClock().monotonic() - self.loop.alive_at < LIVENESS_TIMEOUT
 
     def ready(self) -> bool:
-        """Whether it can start runs: it has loaded its documents, can save its state, and is not stopping."""
+        """Whether the manager can start runs.
+
+        It must have loaded its documents, be responsive, be able to save its state, and not be stopping.
+        """
         cannot_write = any(finding.code is Code.WRITES_REFUSED for finding in self.health.manager_findings())
         return self._started and self.alive() and not cannot_write and not self.runtime.stopping
 
@@ -236,7 +239,7 @@ class LocalManager:
             await asyncio.sleep(POLL_INTERVAL)
 
     def _reload_documents(self) -> None:
-        """Read the documents if any file changed. A problem affects only its own cluster."""
+        """Reload the documents if any file has changed. An invalid one does not affect other clusters."""
         changes = self._files.poll_changes()
         if changes is None:
             return
@@ -286,7 +289,7 @@ class LocalManager:
             await asyncio.sleep(0.1)
 
     async def _interrupt_repeatedly(self) -> None:
-        """Interrupt the runs every second: one that has just started may miss the first signal."""
+        """Interrupt the runs every second, because a run that has just started may miss the first signal."""
         while True:
             self.runtime.executors.interrupt_all()
             await asyncio.sleep(1.0)

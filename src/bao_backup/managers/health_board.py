@@ -56,7 +56,7 @@ class ClusterSource(Protocol):
         ...
 
     def findings(self) -> tuple[Finding, ...]:
-        """Return the findings about the place where the clusters are stored."""
+        """Return the findings about the source itself, such as failed listings or rejected writes."""
         ...
 
 
@@ -110,9 +110,10 @@ class HealthBoard:
         self._reported: dict[str, tuple[Finding, ...]] = {}
 
     def report(self, reporter: str, findings: Iterable[Finding]) -> None:
-        """Replace the manager findings of `reporter`. Never blocks.
+        """Set the current findings about the manager from one of its components. Never blocks.
 
-        A finding that was already reported keeps its `since`.
+        `reporter` names the component, such as "lease", whose previous findings are replaced. A finding that
+        was already reported keeps its `since`.
         """
         previous = self._reported.get(reporter, ())
         start_times = {(finding.code, finding.subject): finding.since for finding in previous}
@@ -188,13 +189,15 @@ class HealthBoard:
         self._source_failure_findings = ()
 
     def _record_source_failure(self, failure: Exception, now: datetime) -> None:
-        """Record that the source failed, and raise a finding once the grace period is over."""
+        """Record that reading the clusters failed. After `SOURCE_FAILURE_GRACE`, this becomes a finding."""
         since = self._source_failing_since or now
         self._source_failing_since = since
         if abs(now - since) >= SOURCE_FAILURE_GRACE:
-            unforeseen = InternalError.from_exception("read the manager's state", failure)
+            internal_error = InternalError.from_exception("read the manager's state", failure)
             self._source_failure_findings = (
-                writes_refused_finding(since, failure if isinstance(failure, BaoBackupError) else unforeseen),
+                writes_refused_finding(
+                    since, failure if isinstance(failure, BaoBackupError) else internal_error
+                ),
             )
 
     def _assess(self, uid: str, cluster: KnownCluster, version: object, now: datetime) -> _CachedAssessment:

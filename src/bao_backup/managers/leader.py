@@ -196,22 +196,25 @@ class OperatorLeader:
         Raises DataRestoredError if a new leader must list everything again.
         """
         never_stop = asyncio.Event()
-        lost_events = EventBackfill(self._runtime.cache, self._clock.now())
+        event_backfill = EventBackfill(self._runtime.cache, self._clock.now())
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._clusters.run(never_stop))
                 tasks.create_task(self._restores.run(never_stop))
                 tasks.create_task(self._check_runs())
                 tasks.create_task(self._detect_rollback())
-                tasks.create_task(lost_events.run(self._api, self._namespaces, partial(self._log_error, "")))
+                tasks.create_task(
+                    event_backfill.run(self._api, self._namespaces, partial(self._log_error, ""))
+                )
                 await self._watch(tasks)
         except ExceptionGroup as group:
             raise group.exceptions[0] from group
 
     async def _watch(self, tasks: asyncio.TaskGroup) -> None:
-        """Watch what was listed, and list again on request.
+        """Keep the cache current with watches, and list everything again whenever that is requested.
 
-        With new clusters, the watches begin after the first reconciliations: each written status is an event.
+        If some clusters have no status yet, the watches only start after the first reconciliations. Otherwise
+        each status that those write would come back as a watch event.
         """
         cache = self._runtime.cache
         if not all(cached.has_manager_status for cached in cache.clusters.values()):
@@ -231,11 +234,11 @@ class OperatorLeader:
 
     async def _check_runs(self) -> None:
         """Periodically start the waiting runs, and check for stuck ones."""
-        run_watch = StuckJobMonitor(self._api, self._runtime, self._clock)
+        stuck_job_monitor = StuckJobMonitor(self._api, self._runtime, self._clock)
         while True:
             try:
                 self._runtime.requeue_waiting()
-                await run_watch.check_runs()
+                await stuck_job_monitor.check_runs()
             except BaoBackupError as error:
                 self._log_error("", error)
             except Exception as error:  # noqa: BLE001 - one broken run must not end the manager

@@ -306,7 +306,11 @@ def _health_metrics(fleet: Fleet) -> Iterator[Metric]:
 def _finding_metric(
     name: str, labels: tuple[str, ...], findings: Iterable[tuple[tuple[str, ...], Finding]]
 ) -> Metric:
-    """Build a gauge with a series per finding. Each finding comes with its values for `labels`."""
+    """Build the gauge `name`, with one series of value 1 for each finding.
+
+    `findings` holds (label values, finding) pairs, whose values correspond to the label names in `labels`.
+    The finding's code, severity and subject are added as further labels.
+    """
     gauge = GaugeMetricFamily(name, FINDING_GAUGES[name], labels=labels + FINDING_LABELS)
     series = (
         (*label_values, finding.code, finding.severity, finding.subject) for label_values, finding in findings

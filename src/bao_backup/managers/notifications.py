@@ -54,8 +54,8 @@ class Notifications:
     def sending(self, store: LedgerStore, *, always_save: bool = False) -> Iterator[None]:
         """Send notifications in a background thread for the duration of the block.
 
-        Leaving the block does not wait, because the ledger keeps what is pending. With `always_save`, the
-        roster is saved even if there are no receivers.
+        Leaving the block does not wait for unsent messages, because the ledger in `store` records them. With
+        `always_save`, the roster of backed-up clusters is saved even if there are no receivers.
         """
         stop = threading.Event()
         create_dispatcher = partial(
@@ -70,7 +70,7 @@ class Notifications:
             stop.set()
 
     def _run(self, create_dispatcher: Callable[[], Dispatcher], stop: threading.Event) -> None:
-        """Run rounds until `stop` is set. An error that repeats is logged only once."""
+        """Send the due notifications periodically until `stop` is set. A repeated error is logged once."""
         delay = MIN_ROUND_DELAY
         last_error_message = ""
         while not stop.wait(min(max(delay, MIN_ROUND_DELAY), MAX_ROUND_DELAY)):
@@ -91,7 +91,11 @@ class Notifications:
                     self._write_log(failure.message, failure)
 
     def _step(self, create_dispatcher: Callable[[], Dispatcher], notifiers: Notifiers) -> None:
-        """Run one round: the leader's dispatcher if this manager leads, then the standby dispatcher."""
+        """Start sending the notifications that are currently due.
+
+        While this manager is the leader, the leader dispatcher sends all findings. The standby dispatcher
+        only sends findings about the manager that arose while it was not the leader, such as a denied Lease.
+        """
         fleet = self._health.fleet()
         if fleet.is_leader:
             # Each leadership term reloads the ledger, because another replica may have led meanwhile.

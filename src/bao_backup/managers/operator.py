@@ -109,9 +109,10 @@ class KubernetesManager:
     async def run(
         self, api_context: Callable[[KubernetesApi], AbstractContextManager[None]] = lambda _: nullcontext()
     ) -> None:
-        """Run until SIGTERM or SIGINT. Runs are Jobs, so they continue, and the next manager finds them.
+        """Manage the clusters until SIGTERM or SIGINT.
 
-        `api_context` creates a context manager that stays entered while the API client is open.
+        Backups and restores in progress are Jobs, so they continue afterwards, and the next manager finds
+        them. `api_context` creates a context manager that stays entered while the API client is open.
         """
         self._log.capture("kubernetes_asyncio", "aiohttp", "asyncio")
         for signum in (signal.SIGTERM, signal.SIGINT):

@@ -53,7 +53,10 @@ class KubernetesClusters:
         self._listed = listed
 
     def versions(self) -> Mapping[str, object]:
-        """Return the cached clusters by uid. Each serves as its own version."""
+        """Return the cache entry of each cluster by uid.
+
+        Comparing entries shows whether a cluster changed.
+        """
         return dict(self._runtime.cache.clusters)
 
     def read(self, uids: Iterable[str]) -> Iterator[tuple[str, KnownCluster]]:

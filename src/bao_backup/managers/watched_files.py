@@ -37,10 +37,9 @@ class DocumentSet(NamedTuple):
         return [document.content for document in self.documents]
 
     def locate(self, content: Mapping[str, Any], problems: Sequence[Problem]) -> list[Problem]:
-        """Add the file and line to each problem of one of `contents`."""
-        return next(document for document in self.documents if document.content is content).with_line_numbers(
-            problems
-        )
+        """Return the problems of the document `content`, with the file and line added to each."""
+        source = next(document for document in self.documents if document.content is content)
+        return source.with_line_numbers(problems)
 
 
 class WatchedFiles:

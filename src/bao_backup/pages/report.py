@@ -86,7 +86,11 @@ def format_page(
 
 
 def _build_tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequence[Sequence[str]]]]:
-    """Return each table as (title, columns, number of short columns, rows)."""
+    """Return the report's tables, each as (title, columns, number of short columns, rows).
+
+    The short columns come first, and are shown side by side. Each remaining column holds a long text, and
+    gets its own line below the row.
+    """
     checks = report.checks
     backup_rows = []
     for backup in report.backups:
@@ -94,16 +98,16 @@ def _build_tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequenc
         backup_rows.append((*leading_cells, backup.sha256, why))
     check_rows = [
         (
-            format_time(finding.time),
-            finding.kind,
-            format_check_result(finding),
-            finding.drill.server_version if finding.drill else "-",
-            finding.signed_by or "-",
+            format_time(check.time),
+            check.kind,
+            format_check_result(check),
+            check.drill.server_version if check.drill else "-",
+            check.signed_by or "-",
             backup.key,
-            finding.message,
+            check.message,
         )
-        for backup, finding in checks
-        if not (backup.deleted and finding.kind is AttestationKind.VERIFIED and finding.passed)
+        for backup, check in checks
+        if not (backup.deleted and check.kind is AttestationKind.VERIFIED and check.passed)
     ]
     return [
         ("Backups", _BACKUP_COLUMNS, _BACKUP_COLUMNS.index("Key"), backup_rows),

@@ -59,7 +59,10 @@ class Filter(NamedTuple):
     page: int = 1
 
     def link(self, **changes: str | int) -> str:
-        """Return the fleet's URL with this filter and `changes`. It is relative: a proxy may add a prefix."""
+        """Return the URL of the fleet page with this filter, and with the query parameters in `changes`.
+
+        The URL is relative, because a proxy may add a path prefix.
+        """
         query = {"q": self.text, "state": self.state} | changes
         return "./?" + urlencode({name: value for name, value in query.items() if value})
 
@@ -165,7 +168,11 @@ class _ClusterView(NamedTuple):
 
 
 def _headline(fleet: Fleet, counts: Counter[str]) -> str:
-    """Return a sentence on what needs attention. The manager's findings never hide critical clusters."""
+    """Return the fleet page's headline, such as "2 of 5 clusters are critical".
+
+    `counts` holds the number of clusters in each state. Problems of the manager are mentioned in addition to
+    those of the clusters, never instead of them.
+    """
     parts = []
     total = format_count(len(fleet.clusters), "cluster")
     manager_findings = [finding for finding in fleet.findings if finding.code is not Code.DOCUMENT_REMOVED]

@@ -93,9 +93,8 @@ class KumaPush:
             "msg": "OK" if is_up and not message.notices else first_line,
         }
         query = urlencode(dict(parse_qsl(parts.query)) | state)
-        self._endpoint.request(
-            "GET", parts._replace(query=query), "", {}, None
-        )  # older releases take no POST
+        # Older releases of Uptime Kuma do not accept POST.
+        self._endpoint.request("GET", parts._replace(query=query), "", {}, None)
 
 
 def _parse_signing_key(name: str, fragment: str) -> bytes:
@@ -127,8 +126,9 @@ class _Endpoint:
         body: bytes | None,
         limit: int = 0,
     ) -> bytes:
-        """Send a request, and return the response body, which is not read if `limit` is 0.
+        """Send a request to the URL `parts` with `path_suffix` appended, and return the response body.
 
+        `limit` is the maximum size of the response body in bytes. If it is 0, the body is not read.
         Credentials in the URL are sent as basic authentication. Raises NotificationError.
         """
         userinfo, _, host = parts.netloc.rpartition("@")

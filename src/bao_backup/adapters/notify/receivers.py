@@ -1,6 +1,6 @@
 """Reads the receivers from options, a file or a Secret's folder, and creates their notifiers.
 
-Incidents for paging services: each finding opens its own, which closes when the finding ends.
+With a paging service, each finding opens its own incident, which closes when the finding ends.
 """
 
 from __future__ import annotations
@@ -65,9 +65,10 @@ _MAX_FAILURES = 3
 def open_notifier(
     receiver: Receiver, timeout: float = TIMEOUT, command: str = "backup", page: str = ""
 ) -> Notifier:
-    """Create the notifier for a receiver's URL. Sends nothing. Raises ConfigurationError.
+    """Create the notifier for a receiver's URL, without sending anything. Raises ConfigurationError.
 
-    `command` and `page` are as for `Receivers`.
+    `command` is the command that a ping monitors, unless the receiver's name specifies one. `page` is the
+    address of the status page, which messages link to.
     """
     doing = f"read the receiver {receiver.name}"
     if not (_URL_PATTERN.fullmatch(receiver.url) and receiver.url.isprintable()):
@@ -189,7 +190,8 @@ class Receivers:
     def _read_path(self) -> list[str]:
         """Return the receiver lines in the file or folder. Raises ConfigurationError."""
         path = self._path
-        # Receivers that vanish may have been on a failed disk, and must be notified of that.
+        # Once the path has had receivers, losing them is an error. Its disk may have failed, and the previous
+        # receivers must be notified of that.
         optional = self._optional and not parse_receivers(self._path_lines)
         doing = f"read the receivers in {path}"
         hint = "check --notify-file, or the Secret"

@@ -181,7 +181,10 @@ def _instantiate_plugin(receiver: Receiver) -> Any:
 
 
 def _close_by_alias(service: Any, note: str) -> bool:
-    """Close an alert of Opsgenie or Jira. apprise closes only those that the same process opened."""
+    """Close an Opsgenie or Jira alert by its alias, and return whether the request succeeded.
+
+    This calls the service's API directly, because apprise only closes alerts that the same process opened.
+    """
     plugin = sys.modules[type(service).__module__]
     addresses = getattr(plugin, "JIRA_API_LOOKUP", None) or plugin.OPSGENIE_API_LOOKUP
     url = f"{addresses[service.region_name]}/{service.quote(service.alias, safe='')}/close"

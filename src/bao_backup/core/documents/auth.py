@@ -23,6 +23,7 @@ from bao_backup.core.values import Value
 
 
 def _format_methods(methods: tuple[AuthMethod, ...], conjunction: str = "or") -> str:
+    """Join method names for a message, such as "jwt, aws or gcp"."""
     return f"{', '.join(methods[:-1])} {conjunction} {methods[-1]}" if methods[1:] else methods[0]
 
 
@@ -156,7 +157,10 @@ class ServerAccess(Value, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
     @property
     def client_certificate(self) -> tuple[str, str]:
-        """The paths of the client certificate and its key. With method cert, the login's take precedence."""
+        """The paths of the TLS client certificate and of its private key.
+
+        With the auth method cert, they are in the folder `auth.file`. Otherwise they come from `connection`.
+        """
         if self.auth.method is AuthMethod.CERT:
             return f"{self.auth.file}/{CERTIFICATE_KEY}", f"{self.auth.file}/{PRIVATE_KEY}"
         return self.connection.client_cert_file, self.connection.client_key_file

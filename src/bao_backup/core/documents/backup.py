@@ -286,10 +286,10 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         return tuple(secondary.name for secondary in self.secondary_targets if secondary.fallback)
 
     def for_target(self, name: str) -> Self:
-        """Return a spec with the target `name` as its only target, and that target's retention and prune.
+        """Return a spec whose only target is the one called `name`, with its `retention` and `prune`.
 
-        Each target is self-contained, so any operation on the primary target also works on the result. Raises
-        ConfigurationError for an unknown name.
+        The chosen target becomes the primary target of the returned spec, so that code written for the
+        primary target works on any target. Raises ConfigurationError for an unknown name.
         """
         primary_only = replace(self, secondary_targets=(), copy=None)
         if name == PRIMARY:
@@ -319,7 +319,10 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
 
     @property
     def run_policy(self) -> RetentionPolicy | None:
-        """The retention policy that each backup run applies. None if there is none, or `prune` applies it."""
+        """The retention policy that each backup run applies after its upload.
+
+        None if no retention is configured, or if separate prune runs apply it.
+        """
         return self.policy if self.prune is None else None
 
     @property
@@ -330,7 +333,10 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
 
     @property
     def policy(self) -> RetentionPolicy | None:
-        """The retention policy from either of its fields. None: keep everything."""
+        """The policy from `retention` or its alias `retentionPolicy`.
+
+        None means that all backups are kept.
+        """
         retention = self.retention or self.retention_policy
         if retention is None:
             return None

@@ -22,7 +22,11 @@ _OTHER_STORE_HINT = (
 
 
 def matches_target(reference: str, prefix: str, target: Target) -> bool:
-    """Whether `reference` can mean the copy in `target` of a backup of the cluster at `prefix`."""
+    """Whether a user's reference to a backup can refer to a copy in `target`.
+
+    A URL or absolute path matches only if it points into the target's bucket or folder. Any other reference,
+    such as an ID, names no store and always matches. `prefix` is the key prefix of the cluster's backups.
+    """
     store = _parse_store(reference, prefix)
     if not store:
         return True
@@ -59,7 +63,10 @@ def other_store_error(reference: str, prefix: str, target: Target, hint: str = "
 
 
 def _parse_store(reference: str, prefix: str) -> str:
-    """Return the part of a backup's URL or absolute path before its key, or "" for other references."""
+    """Return the store that a backup's URL or absolute path names, or "" for other references.
+
+    For "s3://bucket/default/vault/x.snap" and the key prefix "default/vault", the store is "s3://bucket".
+    """
     folder = parse_backup_path(reference).rpartition("/")[0]
     store = folder.removesuffix(f"/{prefix}")
     return store if store != folder and ("://" in store or store.startswith("/")) else ""

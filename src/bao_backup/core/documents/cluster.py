@@ -3,7 +3,7 @@
 All fields are compatible with those of the existing OpenBao operator. Fields outside `spec.backup` are only
 read if they matter here. The structs are frozen, and never written back.
 
-Finds settings in a cluster's document that are valid, but probably mistakes.
+The parser also warns about settings that are valid, but probably mistakes.
 """
 
 from __future__ import annotations
@@ -306,7 +306,11 @@ def _suggest_field(part_type: type[DocumentPart], name: str) -> str:
 
 
 def find_short_max_ages(backup: BackupSpec) -> Iterator[Problem]:
-    """Yield a problem for each `maxAge` below its schedule's interval. "1m" is often meant as a month."""
+    """Yield a problem for each `maxAge` that is shorter than the interval of its schedule.
+
+    The usual cause is "1m", which means a minute and not a month. The `maxAge` of pre-upgrade backups is only
+    checked if it is written in minutes.
+    """
     name = "retention" if backup.retention else "retentionPolicy"
     retention = backup.retention or backup.retention_policy
     ages = []

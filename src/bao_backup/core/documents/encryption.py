@@ -135,7 +135,10 @@ def public_keys(entries: Iterable[str]) -> tuple[str, ...]:
 
 
 def _keys_in_entry(entry: str) -> Iterator[str]:
-    """Yield the entry's leading key, then all keys on its line if it has a comment."""
+    """Yield the public keys in one `recipients` entry, possibly with duplicates.
+
+    The entry starts with a key. If it is an SSH key, the comment that follows may contain more keys.
+    """
     first = first_key(entry)
     yield first
     if first != entry:
@@ -143,10 +146,11 @@ def _keys_in_entry(entry: str) -> Iterator[str]:
 
 
 def parse_recipients(texts: Iterable[str], source: str) -> tuple[str, ...]:
-    """Return the distinct keys in `texts`. Blank and comment lines are skipped, as in a recipients file.
+    """Return the distinct public keys in `texts`, each of which may have several lines.
 
-    `source` names the option, variable or argument in errors. Raises ConfigurationError if a text has no key
-    or contains anything that is not used, or if there are too many keys.
+    Blank and comment lines are skipped, as in a recipients file. `source` names the option, variable or
+    argument in errors. Raises ConfigurationError if a text has no key, if it contains anything other than
+    valid keys and comments, if a `#` comment after a key contains another key, or if there are too many keys.
     """
     keys: list[str] = []
     for text in texts:

@@ -117,7 +117,11 @@ def _truncate_paths(paths: Iterable[str]) -> tuple[str, ...]:
 def find_ignored_encryption(
     part_type: type[DocumentPart], content: Mapping[str, object], path: str = ""
 ) -> Iterator[Problem]:
-    """Yield a problem for each misplaced, misspelt or empty encryption setting, and for unused keys."""
+    """Yield a problem for each encryption setting in `content` that has no effect, at any depth.
+
+    Such a setting is misplaced, misspelt or empty, or is an unusable key in an SSH key's comment. `content`
+    is the raw form of a `part_type`, and `path` is its location in the document.
+    """
     parts = nested_part_types(part_type)
     item_types = list_item_types(part_type)
     for name, value in content.items():
@@ -147,7 +151,7 @@ def find_ignored_encryption(
 def _find_ignored_encryption_in_item(
     parent_type: type[DocumentPart], item_type: type[DocumentPart] | None, item: object, path: str
 ) -> Iterator[Problem]:
-    """Yield the encryption problems in one list item: a recipient, a nested part or a variable."""
+    """Yield the encryption problems in a list item: a recipient, nested part or environment variable."""
     if parent_type is EncryptionSpec and isinstance(item, str):
         if " " in item and (problem := parse_key_line(item).problem):
             yield Problem(path, f"a key in the comment of this SSH key is ignored: {problem}")

@@ -51,7 +51,11 @@ def template_problems(template: JobTemplate, targets: Sequence[UsedTarget]) -> I
 def without_unused_mounts(
     template: JobTemplate, used_targets: Sequence[Target], all_targets: Sequence[Target]
 ) -> JobTemplate:
-    """Return the template without the mounts, and their volumes, that only unused targets need."""
+    """Return the template without the mounts and volumes of file targets that this run does not use.
+
+    A mount is removed if it contains the folder of one of `all_targets`, but of none of `used_targets`.
+    Mounts that contain no target's folder are kept.
+    """
 
     def contains_any(mount: Mapping[str, Any], targets: Sequence[Target]) -> bool:
         return any(target.path and is_within(target.path, str(mount.get("mountPath"))) for target in targets)
@@ -68,9 +72,10 @@ def without_unused_mounts(
 
 
 def service_account_problems(template: JobTemplate, target: Target) -> Iterator[tuple[str, str]]:
-    """Yield a problem if the target has annotations for a ServiceAccount that the template supplies.
+    """Yield a problem if the target sets ServiceAccount annotations that would not be applied.
 
-    The path is relative to the target.
+    That is the case if the template names an existing ServiceAccount, which bao-backup does not modify. The
+    problem's field path is relative to the target.
     """
     identity = target.workload_identity
     if template.service_account_name and identity and identity.service_account_annotations:
@@ -81,6 +86,10 @@ def service_account_problems(template: JobTemplate, target: Target) -> Iterator[
 
 
 def _env_and_volume_problems(template: JobTemplate, *, with_role: bool) -> Iterator[tuple[str, str]]:
+    """Yield (field path, message) for each forbidden variable, volume or mount in the template.
+
+    `with_role` is whether a target has a `roleArn`, which also reserves the variables in `ROLE_VARIABLES`.
+    """
     for index, variable in enumerate(template.env):
         name = str(variable.get("name"))
         is_reserved = name.startswith(RESERVED_VARIABLE_PREFIXES) and name != VERBOSE_VARIABLE

@@ -33,7 +33,10 @@ def with_recipients(target: Target, origin: Target, configured: Iterable[Target]
 
 
 def _may_share_location(target: Target, other: Target) -> bool:
-    """Whether both may be the same bucket or folder. A URL may leave the endpoint to the environment."""
+    """Whether the two targets may be the same bucket or folder.
+
+    An empty endpoint or account matches any value, because a target URL may leave them to the environment.
+    """
     if target.provider is not other.provider:
         return False
     if not target.provider.facts.remote:

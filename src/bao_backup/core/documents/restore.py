@@ -270,7 +270,7 @@ def parse_restore(document: Mapping[str, object], *, strict: bool) -> OpenBaoRes
 
 
 def cluster_under_restore(document: Mapping[str, object]) -> str:
-    """Return the name of the cluster that a restore document overwrites, or "" if it can no longer run.
+    """Return the name of the cluster that a restore overwrites, or "" if the restore can no longer run.
 
     Also reads invalid documents and those of later versions, since another manager may execute them.
     """
@@ -288,7 +288,11 @@ def cluster_under_restore(document: Mapping[str, object]) -> str:
 
 
 def is_deleted_before_run(phase: RestorePhase, *, deleting: bool) -> bool:
-    """Whether the document was deleted before the restore had a run. A finalizer may keep the document."""
+    """Whether a restore's document was deleted before its run started.
+
+    `deleting` is whether the document has a deletion timestamp: a finalizer can keep a deleted document
+    visible.
+    """
     return deleting and phase in _PHASES_BEFORE_RUN
 
 
@@ -326,7 +330,10 @@ def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, reported_nam
 
 
 def _find_cluster_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, name: str = "") -> Target | None:
-    """Return the cluster's target `name`, which defaults to `source.targetName`, then to the primary."""
+    """Return the cluster's target called `name`, or None if the cluster has no such target.
+
+    An empty `name` selects the restore's `source.targetName` or, if that is empty too, the primary target.
+    """
     backup = cluster.spec.backup
     name = name or restore.spec.source.target_name or PRIMARY
     return backup.for_target(name).target if backup and name in backup.target_names else None

@@ -118,9 +118,10 @@ def find_recipient_conflicts(
 
 
 def _same_recipients(target: Target, other: Target) -> bool:
-    """Whether both have the same recipients, either with or without the keys inside SSH comments.
+    """Whether two targets encrypt to the same public keys.
 
-    A key in another key's comment must not invalidate a document.
+    The comment of an SSH key may contain further keys. Such a key must not make a document invalid, so the
+    targets match if their keys are equal either with or without the keys in comments.
     """
     return _leading_keys(target) == _leading_keys(other) or set(target.recipients) == set(other.recipients)
 

@@ -65,5 +65,5 @@ def with_slot(history: str, past: PastSlot) -> str:
     """Return the history with this slot appended. A retry replaces the slot's earlier entry."""
     prefix = f"{int(past.slot.timestamp())}:"
     entry = f"{prefix}{past.state}:{past.slots}:{max(past.size, 0)}:{max(past.duration // _MILLISECOND, 0)}"
-    others = [other for other in history.split() if not other.startswith(prefix)]
-    return " ".join([*others, entry][-MAX_HISTORY_SLOTS:])
+    other_entries = [other for other in history.split() if not other.startswith(prefix)]
+    return " ".join([*other_entries, entry][-MAX_HISTORY_SLOTS:])

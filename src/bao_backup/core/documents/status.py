@@ -110,7 +110,7 @@ class Attempt(StartRun, frozen=True, kw_only=True):
 
     @property
     def start_message(self) -> str:
-        """The message of the BackupStarted event. Keep it stable: a restarted manager searches for it."""
+        """The message of the BackupStarted event. A restarted manager searches for this exact text."""
         return f"{self.name}, into {self.key}"
 
 

@@ -263,7 +263,10 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         return self.object_lock.days if self.object_lock else 0
 
     def locked_until(self, uploaded: datetime) -> datetime:
-        """Return when the lock of an object expires, given its upload's start. Stores take whole seconds."""
+        """Return when the lock expires on an object whose upload started at `uploaded`.
+
+        The time is truncated, because stores accept only whole seconds.
+        """
         return uploaded.replace(microsecond=0) + timedelta(days=self.lock_days)
 
     @property

@@ -89,7 +89,10 @@ def format_target_url(target: Target) -> str:
 
 
 def _parse_target(document: Mapping[str, object]) -> Target:
-    """Parse a target with the document rules, whose messages never quote a value."""
+    """Validate the fields taken from a target URL, and build the target from them.
+
+    The rules are those of `spec.backup.target`. Their messages never quote a value, which may be secret.
+    """
     from bao_backup.core.documents.schema.parsing import DocumentReader  # noqa: PLC0415 - runs in Jobs read no URL
 
     reader = DocumentReader(strict_below=())

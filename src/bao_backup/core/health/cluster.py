@@ -109,7 +109,7 @@ def assess(
     first_seen = status.first_seen or known_since or now
     backup = document.spec.backup if document else None
     current = list(_document_findings(document, status, problems, first_seen))
-    timed: list[Finding] = []  # each applies from its `since`, which may be in the future
+    deadline_findings: list[Finding] = []  # each applies from its `since`, which may be in the future
     change_times: list[datetime] = []
     deadline = None
     schedule = effective_schedule(document, status)
@@ -120,18 +120,18 @@ def assess(
             expiry: no_expiry_warning_before(expiry, schedule, now) for expiry in status.expiries
         }
         expiring_soon = (expiry for expiry, recheck_at in recheck_times.items() if recheck_at is None)
-        timed.append(backup_overdue_finding(status, deadline))
-        timed += expiry_findings(expiring_soon, schedule, status.first_seen, now)
+        deadline_findings.append(backup_overdue_finding(status, deadline))
+        deadline_findings += expiry_findings(expiring_soon, schedule, status.first_seen, now)
         change_times += filter(None, recheck_times.values())
     if document is None or backup is not None:
         current += backup_findings(backup, status, first_seen)
     if backup is not None:
         maintenance = maintenance_findings(backup, status, objectives, first_seen)
         current += maintenance.failed
-        timed += maintenance.overdue
+        deadline_findings += maintenance.overdue
     # If two findings have the same code and subject, the later one wins.
-    due = {(finding.code, finding.subject): finding for finding in timed if finding.since <= now}
-    change_times += (finding.since for finding in timed if finding.since > now)
+    due = {(finding.code, finding.subject): finding for finding in deadline_findings if finding.since <= now}
+    change_times += (finding.since for finding in deadline_findings if finding.since > now)
     findings = map(_add_trigger_hint, (*current, *due.values()))
     return Assessment(worst_first(findings), min(change_times, default=None), deadline)
 
@@ -197,10 +197,11 @@ def backup_overdue_finding(status: BackupStatus, deadline: Deadline) -> Finding:
 
 
 def no_expiry_warning_before(expiry: Expiry, schedule: Schedule, now: datetime) -> datetime | None:
-    """Return a time before which the credential raises no finding, or None if it may raise one now.
+    """Return a time until which a credential needs no expiry warning, or None if it may need one now.
 
-    This is a fast path. Most credentials expire in months or years, and slots that far ahead are slow to
-    find, whereas the next two are cached.
+    This lets callers skip `expiry_findings`, which is slow for a credential that expires in months or years:
+    it searches for the slots just before the expiry. This function only needs the next two slots, which are
+    cached.
     """
     if expiry.renewed is not None or expiry.time - MIN_EXPIRY_NOTICE <= now:
         return None
@@ -211,7 +212,11 @@ def no_expiry_warning_before(expiry: Expiry, schedule: Schedule, now: datetime) 
 def expiry_findings(
     expiries: Iterable[Expiry], schedule: Schedule, first_seen: datetime | None, now: datetime
 ) -> Iterator[Finding]:
-    """Yield a warning and a critical finding for each expiring credential. Each applies from its `since`."""
+    """Yield two `CredentialExpiring` findings for each credential: a warning, then a critical one.
+
+    Each finding applies from its `since`, which may be in the future. The critical one begins at the last
+    slot before the expiry. `first_seen` is when the manager first saw the cluster's `spec.backup`.
+    """
     for expiry in expiries:
         warn_at = warning_start(expiry, schedule)
         if warn_at is None:
@@ -270,7 +275,7 @@ def backup_findings(
         elif condition.type == "RetentionEnforced" and (backup is None or backup.run_policy is not None):
             if condition.reason != "BackupsMissing":
                 yield build_finding(Code.RETENTION_FAILED, since, message)
-            elif all(loss.subject for loss in losses):  # an older executor reports no holdings
+            elif all(loss.subject for loss in losses):  # older executors report the loss only here
                 yield build_finding(Code.BACKUPS_MISSING, since, message)
 
 
@@ -312,7 +317,12 @@ def _backup_failing_findings(status: BackupStatus, first_seen: datetime) -> Iter
 
 
 def awaits_retry(finding: Finding, status: BackupStatus, now: datetime) -> bool:
-    """Whether the finding is a first failure that the slot's retry may still resolve in time."""
+    """Whether this is a first `BackupFailing` finding that an upcoming retry may still resolve.
+
+    Such a finding is not notified yet. It covers both a run that failed and a scheduled backup that could not
+    start. The wait lasts at most `RETRY_GRACE`. It lasts `RUNNING_GRACE` instead if a run is already in
+    progress, and the problem was a blocked start or concerned the cluster's leader.
+    """
     if finding.code is not Code.BACKUP_FAILING or status.consecutive_failures > 1:
         return False
     attempt = status.deferred or status.attempt
@@ -329,9 +339,9 @@ def awaits_retry(finding: Finding, status: BackupStatus, now: datetime) -> bool:
         next_slot = status.next_scheduled_backup
         is_scheduled = pending is not None and pending.trigger is Trigger.SCHEDULED
         retry_expected = is_scheduled and next_slot is not None and next_slot > since + INITIAL_RETRY_DELAY
-    is_outdated = not status.consecutive_failures or is_leader_problem(finding.reason)
+    cause_may_be_gone = not status.consecutive_failures or is_leader_problem(finding.reason)
     is_running = attempt is not None and attempt.under_way and status.waiting is None
-    grace = RUNNING_GRACE if is_running and is_outdated else RETRY_GRACE
+    grace = RUNNING_GRACE if is_running and cause_may_be_gone else RETRY_GRACE
     return retry_expected and abs(now - since) < grace
 
 
@@ -394,7 +404,11 @@ def _maintenance_remedy(
 
 
 def _uncopied_backup_time(status: BackupStatus, copy: MaintenanceStatus) -> datetime | None:
-    """Return the time of the last backup, or None if there is none or a later copy has succeeded."""
+    """Return the time of the last backup if it still has to be copied, or else None.
+
+    `copy` is the status of the copy task. The backup counts as copied if no copy run is active, and the last
+    one started after the backup and passed.
+    """
     succeeded = copy.active is None and copy.last is not None and copy.last.outcome == "Passed"
     if succeeded and copy.last_backup_count >= status.successful_backups:
         return None
@@ -404,6 +418,10 @@ def _uncopied_backup_time(status: BackupStatus, copy: MaintenanceStatus) -> date
 def _maintenance_overdue_finding(
     kind: MaintenanceKind, label: str, objective: Objective, *, scheduled: bool
 ) -> Finding:
+    """Build the finding, such as `ScrubOverdue`, that applies once the objective's deadline has passed.
+
+    `label` names the task in the message. `scheduled` is whether the document schedules the task at all.
+    """
     start, end = map(format_time, objective.deadline)
     message = f"no {label} has succeeded yet; the first one was expected by {end}"
     if objective.last:

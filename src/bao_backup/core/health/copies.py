@@ -116,7 +116,11 @@ def _copy_deadlines(
     max_age: timedelta,
     now: datetime,
 ) -> Iterator[tuple[StoredBackup, datetime]]:
-    """Yield each missing backup with the time by which its copy must be complete."""
+    """Yield each backup in `missing` with the time by which its copy must be complete.
+
+    That time is the expected start of the copy run, plus a grace period, plus the estimated transfer time.
+    `overdue_copies` describes the other arguments.
+    """
     schedule = rules.copy_schedule
     grace = MAX_GRACE
     if schedule is not None:
@@ -156,7 +160,12 @@ def _copies_stopped_since(
 
 
 def _stored_at(backup: StoredBackup, rules: CopyRules) -> datetime:
-    """Return when the backup was first stored. A rewrite by a repair or move gets no new grace period."""
+    """Estimate when the backup was first stored.
+
+    That is normally its modification time. But a repair or a move rewrites the object, and must not postpone
+    the deadline for its copy. So the estimate is capped at the latest time at which the backup run could have
+    finished.
+    """
     if backup.modified <= backup.taken + rules.timeout:
         return backup.modified
     return min(backup.modified, rules.backup_schedule.next_after(backup.taken) + rules.timeout)
@@ -171,7 +180,9 @@ def _cron_copy_start(
 ) -> datetime:
     """Return when `backup --config`, run from cron, would start copying a backup stored at `stored_at`.
 
-    That command copies with the first backup after the slot that follows the previous copy.
+    That command only copies after taking a backup, and only if a slot of the copy `schedule` has passed since
+    the previous copy. The next backup is expected within `max_age` of that slot. `backup_times` and
+    `copy_times` are the sorted modification times of the originals and of the copies.
     """
     earlier_copies = bisect_left(copy_times, stored_at)
     if not earlier_copies:
@@ -186,7 +197,11 @@ def _cron_copy_start(
 
 
 def _was_started_by_slot(copied_at: datetime, backup_times: Sequence[datetime], schedule: Schedule) -> bool:
-    """Whether a slot, rather than a backup, started this copy. Then the next copy needs no backup either."""
+    """Whether the copy written at `copied_at` was started by the copy schedule, and not by a backup.
+
+    That is assumed if it closely follows a slot, and no backup was stored around that time. Later copies are
+    then also expected at their slots, without waiting for a backup.
+    """
     slot = schedule.latest_between(copied_at - MAX_GRACE, copied_at)
     return slot is not None and not any(
         slot - MAX_GRACE <= backup_time <= copied_at for backup_time in backup_times
@@ -194,7 +209,11 @@ def _was_started_by_slot(copied_at: datetime, backup_times: Sequence[datetime], 
 
 
 def _build_skipped_predicate(copies: Sequence[StoredBackup], rules: CopyRules) -> Callable[[datetime], bool]:
-    """Return a predicate: do the copies show that a run skipped the backup taken at a given time?"""
+    """Return a function that takes a backup's time, and returns whether a copy run skipped that backup.
+
+    The function is meant for backups that have no copy. `copies` holds the target's good copies, newest
+    first.
+    """
     if not copies:
         return lambda _taken: False
     newest = copies[0].taken
@@ -210,7 +229,11 @@ def _build_skipped_predicate(copies: Sequence[StoredBackup], rules: CopyRules) -
 def _filter_by_window(
     due: Sequence[StoredBackup], copies: Sequence[StoredBackup], rules: CopyRules, now: datetime
 ) -> Sequence[StoredBackup]:
-    """Drop the due backups that are older than `maxAge`: the target may have deleted them by itself."""
+    """Return those of the `due` backups that are recent enough for `spec.backup.copy.maxAge`.
+
+    The target may have deleted older copies by its own policy. If no backup is recent enough, the newest one
+    is still returned, provided that a run should have copied it and no newer backup has a copy.
+    """
     window = rules.window
     schedule = rules.copy_schedule
     if window is None or schedule is None or not due:

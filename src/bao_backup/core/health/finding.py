@@ -192,7 +192,7 @@ class Finding(Value, frozen=True, kw_only=True):
 
     @property
     def critical(self) -> bool:
-        """Whether it is critical."""
+        """Whether the finding's severity is critical."""
         return self.severity is Severity.CRITICAL
 
 
@@ -256,7 +256,11 @@ def failure_finding(
     urgent: bool = False,
     subject: str = "",
 ) -> Finding:
-    """Build the finding for failed work. Damage and `urgent` work are critical, if the code allows it."""
+    """Build the finding for a failed run. `work` names the run in the message, such as "scrub".
+
+    The finding is critical if the run found a damaged backup or `urgent` is set, unless findings with this
+    `code` can only be warnings.
+    """
     damaged = is_damage(code, reason)
     critical = (damaged or urgent) and Severity.CRITICAL in CODES[code].severities
     found_by = f" (found by the {work})" if subject else ""
@@ -274,7 +278,11 @@ def failure_finding(
 
 
 def _damage_causes(message: str) -> Iterator[str]:
-    """Yield the backup that the message names, then a placeholder for each of its "N more failed"."""
+    """Yield one entry of `Finding.causes` for each damaged backup that a failure message reports.
+
+    The message names only the first backup, and may end with "; 2 more failed". The unnamed backups get the
+    placeholders "backup 2" and "backup 3", so that a higher count triggers a new notification.
+    """
     yield first_backup_name(message)
     match = re.search(r"; (\d{1,9}) more failed$", message)
     if match:

@@ -76,7 +76,8 @@ class Fleet(NamedTuple):
     clusters: tuple[ClusterHealth, ...] = ()
     #: About the manager itself, and about files that belong to no cluster. Worst first.
     findings: tuple[Finding, ...] = ()
-    #: False while the manager starts, or another replica leads. The absence of a finding then means nothing.
+    #: False while the manager starts, or another replica leads. The findings are then incomplete, so a
+    #: missing finding must not be treated as resolved.
     is_leader: bool = True
     #: The last notifications of this process, oldest first.
     deliveries: tuple[Delivery, ...] = ()
@@ -110,7 +111,11 @@ Roster = dict[str, RosterEntry]
 
 
 def update_roster(roster: Roster, fleet: Fleet) -> Roster:
-    """Return the roster updated from the fleet. A missing cluster stays until its finding expires."""
+    """Return the roster of backed-up clusters, updated to match the fleet.
+
+    A cluster that has disappeared is not dropped immediately. After `REMOVAL_GRACE` its entry is marked
+    `announced`, which raises `DocumentRemoved`. The entry is dropped `REMOVAL_FINDING_DURATION` later.
+    """
     now = fleet.at.replace(microsecond=0)
     updated = Roster()
     for cluster in fleet.clusters:
@@ -139,7 +144,11 @@ def removal_findings(roster: Roster, now: datetime) -> Iterator[tuple[str, Findi
 
 
 def _build_roster_entry(cluster: ClusterHealth, previous: RosterEntry | None) -> RosterEntry:
-    """Build a cluster's roster entry. An unusable document without receivers keeps the previous ones."""
+    """Build a cluster's roster entry: its receivers, and whether its backups are switched off.
+
+    If the document is invalid or has no `spec.backup`, and names no receivers, those of the `previous` entry
+    are kept.
+    """
     codes = {finding.code for finding in cluster.findings}
     unusable = not codes.isdisjoint({Code.INVALID_DOCUMENT, Code.NOT_CONFIGURED})
     notify = cluster.notify or (previous.notify if previous is not None and unusable else ())

@@ -178,11 +178,11 @@ class ObservedDeployment(NamedTuple):
         return f"{self.namespace}/{self.name}"
 
     def manages(self, namespace: str) -> bool:
-        """Whether it is configured for this namespace."""
+        """Whether this operator is configured to manage the namespace."""
         return not self.namespaces or namespace in self.namespaces
 
     def is_permitted(self, namespace: str) -> bool | None:
-        """Whether it may start runs in this namespace. None: unknown."""
+        """Whether this operator may start runs in the namespace, or None if that is unknown."""
         return self.permitted.get(namespace if self.namespaces else "")
 
 
@@ -249,9 +249,10 @@ def _namespaces_overlap(first: Sequence[str], second: Sequence[str]) -> bool:
 def _missing_role_findings(
     installation: Installation, now: datetime, helm_options: Sequence[str]
 ) -> Iterator[Finding]:
-    """Yield a finding for each Deployment without permissions in a namespace that no other one serves.
+    """Yield a finding for each operator Deployment that has no permissions in one of its namespaces.
 
-    The chart's Role is deleted with its namespace, and nothing recreates it.
+    A namespace in which another operator has permissions is not reported. The usual cause is that the chart's
+    Role was deleted with its namespace, since nothing recreates it.
     """
     for deployment in installation.deployments:
         denied = [
@@ -314,7 +315,10 @@ def _absent_manager_findings(
 
 
 def _describe_unchecked(installation: Installation, cluster: ClusterHealth, now: datetime) -> str:
-    """Describe what could not be checked about the cluster's manager, and why. Empty if it works."""
+    """Describe what could not be checked about the cluster's manager, and why.
+
+    Returns "" if the manager is known to be running and to have its permissions.
+    """
     namespace = cluster.namespace
     deployments = [manager for manager in installation.deployments if manager.manages(namespace)]
     if _is_manager_running(installation, cluster, now):

@@ -133,7 +133,11 @@ class Deadline(NamedTuple):
 
 
 def effective_schedule(document: OpenBaoCluster | None, status: BackupStatus) -> Schedule | None:
-    """Return the backup schedule: the document's, or without a valid one, the last that the manager used."""
+    """Return the backup schedule in effect, or None if there is none.
+
+    `document` is None if the cluster has no valid document. The schedule that the manager last saved in the
+    status applies then.
+    """
     if document is not None:
         return document.schedule if document.spec.backup is not None else None
     if status.schedule is not None:
@@ -143,13 +147,17 @@ def effective_schedule(document: OpenBaoCluster | None, status: BackupStatus) ->
 
 
 def backup_deadline(schedule: Schedule, status: BackupStatus, first_seen: datetime) -> Deadline:
-    """Derive the next backup's deadline from the schedule. Without a backup, it counts from `first_seen`."""
+    """Return the deadline of the next backup: the start of the next slot, plus a grace period.
+
+    The next slot is the first one after the last backup, or after `first_seen` if there has been no backup.
+    """
     start = status.last_backup_time or first_seen
     slot = schedule.next_after(start)
     period = schedule.next_after(slot) - slot
     observed = status.schedule
     if observed is not None and observed.since > slot and not status.consecutive_failures:
-        # The schedule was changed or resumed, so the slot never counted. That excuses one period at most.
+        # The schedule was changed or resumed after this slot, so no backup was due then. Postpone the
+        # deadline, but by one period at most.
         slot = min(schedule.next_after(observed.since), slot + period)
     grace = min(max(period, MIN_GRACE), MAX_GRACE) + 2 * _last_backup_duration(status)
     return Deadline(start, schedule.starts_at(slot) + grace)
@@ -271,7 +279,10 @@ def _last_passed_time(report: Report, kind: AttestationKind) -> datetime | None:
 
 
 def _gap_remarks(report: Report, objective: ObjectiveRow) -> Iterator[str]:
-    """Yield remarks on a past gap between backups, and on missing records. They do not affect the state."""
+    """Yield remarks on a past gap between backups that exceeded the objective, and on missing records.
+
+    The remarks are informational: they do not change the state of the report's verdict.
+    """
     point = report.recovery_point
     if point and objective.limit and point.end < report.until and point.end - point.start > objective.limit:
         gap = humanize_duration(point.end - point.start)

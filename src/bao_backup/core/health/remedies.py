@@ -67,7 +67,7 @@ _CAUSES_BY_EXIT_CODE = {
 
 
 def describe_cause(reason: str) -> str:
-    """Return a readable clause for a reason, or "" if there is none."""
+    """Describe a failure reason for users, such as "the store is full". Returns "" for an unknown one."""
     return _CAUSES.get(reason) or _CAUSES_BY_EXIT_CODE.get(error_type_for_reason(reason).exit_code, "")
 
 
@@ -79,7 +79,11 @@ def remedy_for_reason(reason: str) -> str:
 
 
 def canary_remedy(message: str) -> str:
-    """Return the hint from a failed canary's message, which names backup and path, or else the default."""
+    """Return the remedy for a drill whose canary secret failed its check.
+
+    The hint in the failure message is preferred, because it names the backup and the secret's path. If the
+    message has none, the generic hint is returned.
+    """
     hint = re.search(r"check the secret with bao-backup secrets get [^;].*", message)
     return hint[0] if hint else drill.CanaryError.default_hint
 
@@ -122,7 +126,11 @@ def damage_remedy(
 
 
 def _format_copy_command(name: str, sources: Sequence[str], destination: str, spec: BackupSpec | None) -> str:
-    """Format the command that copies one backup from the first source, and list the alternative sources."""
+    """Format the command that copies the backup `name` from `sources[0]` to the target `destination`.
+
+    The remaining source targets are appended as alternatives. `spec`, if known, determines which sources need
+    `--identity` to decrypt their copy.
+    """
     # One slot only: `latest` trusts everything that a copy brings into the primary target.
     parsed = parse_key(name, "")
     slot = f"{parsed.taken:%Y-%m-%dT%H:%M:%SZ}" if parsed else "TIME"

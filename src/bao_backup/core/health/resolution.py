@@ -77,7 +77,11 @@ def classify_absence(
 def _classify_target_absence(
     code: str, since: datetime, target: str, backup: BackupSpec, status: BackupStatus
 ) -> Absence | None:
-    """Classify the absence of a finding whose subject is a target. Returns None for other findings."""
+    """Return why a finding about one target has disappeared, or None if the general rules must decide.
+
+    This handles `BackupsMissing`, and the maintenance findings of secondary targets. `target` is the
+    finding's subject, which is empty for the primary target.
+    """
     if target and code in _MAINTENANCE_BY_CODE:
         return _classify_maintenance_absence(
             _MAINTENANCE_BY_CODE[code].for_target(target), code, since, backup, status
@@ -115,9 +119,8 @@ def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
     backed_up_since = last_backup_time is not None and last_backup_time >= since
     match code:
         case Code.BACKUP_FAILING:
-            return backed_up_since or _is_condition_true(
-                status, "BackupReady"
-            )  # the run's clock may be behind
+            # Also check the condition, because the run's clock may be behind.
+            return backed_up_since or _is_condition_true(status, "BackupReady")
         case Code.BACKUP_OVERDUE:
             return backed_up_since
         case Code.CHECK_FAILED:
@@ -129,7 +132,11 @@ def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
 
 
 def _is_maintenance_repaired(kind: MaintenanceKind, code: str, since: datetime, status: BackupStatus) -> bool:
-    """Whether the task has a recorded success, or its missed deadline has moved."""
+    """Whether a maintenance finding that was raised at `since`, and has disappeared, is resolved.
+
+    It is resolved if the status records a success of the task. An overdue finding is also resolved if it
+    disappeared because its deadline moved, and not because the status was lost.
+    """
     succeeded = (kind.get_status(status) or MaintenanceStatus()).last_success_time is not None
     # A status that is older than the finding was not lost, so the deadline has really moved.
     return succeeded or (code.endswith("Overdue") and (status.first_seen or since) < since)

@@ -53,7 +53,10 @@ def last_backup_state(status: BackupStatus) -> LastBackup:
 def summarize_state(
     status: BackupStatus, findings: Sequence[Finding], manager_findings: Sequence[Finding]
 ) -> str:
-    """Return the cluster's state in one word: the first that applies. "Ready" requires no findings."""
+    """Return the cluster's state in one word, such as "Running" or "Failing".
+
+    If several states apply, the first in the table below wins. If none applies, the cluster is "Ready".
+    """
     attempt = status.attempt
     waiting = status.waiting
     codes = {finding.code for finding in findings}
@@ -83,7 +86,7 @@ class TargetState(NamedTuple):
 
 
 def target_states(status: BackupStatus, findings: Sequence[Finding]) -> list[TargetState]:
-    """Return the state of each target, primary first. Empty if none of `secondaryTargets` is known."""
+    """Return the state of each target, primary first, or [] if the status names no `secondaryTargets`."""
     last_backups = filter(None, (status.last_primary_backup, status.last_successful_backup))
     backup_times = {backup.target or PRIMARY: backup.time for backup in last_backups}
     statuses = {PRIMARY: TargetStatus(name=PRIMARY, scrub=status.scrub, prune=status.prune)}

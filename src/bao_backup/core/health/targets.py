@@ -173,7 +173,10 @@ def assess_targets(
 def _select_trusted(
     listings: Mapping[str, ObservedTarget | BaoBackupError], spec: BackupSpec | None
 ) -> tuple[dict[str, ObservedTarget], BaoBackupError | None]:
-    """Return the primary and fallback targets that were listed, and the first error among the rest."""
+    """Return the listings of the trusted targets by name, and the first error from listing one of them.
+
+    The trusted targets are the primary target and the fallback targets.
+    """
     fallback_names = spec.fallback_names if spec else ()
     trusted: dict[str, ObservedTarget] = {}
     first_error: BaoBackupError | None = None
@@ -192,7 +195,11 @@ def _with_code(findings: Sequence[Finding], code: Code) -> list[Finding]:
 
 
 def _select_storage_findings(findings: Sequence[Finding], *, copies_only: bool) -> list[Finding]:
-    """Drop `BackupOverdue` from a target's findings and, with `copies_only`, those irrelevant to copies."""
+    """Return those of a target's findings that concern its stored backups: all but `BackupOverdue`.
+
+    With `copies_only`, for a target that only receives copies, just `ScrubFailed` and `EncryptionStopped` are
+    returned.
+    """
     if copies_only:
         return [finding for finding in findings if finding.code in _COPY_TARGET_CODES]
     return [finding for finding in findings if finding.code is not Code.BACKUP_OVERDUE]
@@ -248,14 +255,21 @@ def _missing_from_primary_findings(
 
 
 def _is_listed(backup: StoredBackup, targets: Sequence[ObservedTarget]) -> bool:
-    """Whether one of the targets has the backup in any state. A broken one has a finding of its own."""
+    """Whether one of the targets lists the backup, even as damaged or lost.
+
+    A damaged or lost backup is reported by a separate finding.
+    """
     return any(
         plain_key(listed.key) == plain_key(backup.key) for target in targets for listed in target.backups
     )
 
 
 def _attribute_to_target(name: str, finding: Finding, spec: BackupSpec | None) -> Finding:
-    """Return the finding with its target named, since the same backup may be intact in another target."""
+    """Return the finding with the target `name` added to its subject, message and remedy.
+
+    Users need to know the target, because the same backup may be intact in another one. The subject of the
+    primary target is empty.
+    """
     subject = "" if name == PRIMARY else name
     secondary_names = spec.target_names[1:] if spec else None
     if finding.remedy == damage_remedy(finding.message):
@@ -294,9 +308,10 @@ def _backups_to_copy(
 
 
 def _hold_findings(targets: Mapping[str, ObservedTarget]) -> Iterator[Finding]:
-    """Yield a finding for each target's newest `shrunk` and `forked` mark.
+    """Yield `InventoryDropped` and `ClusterForked` for backups that are marked `shrunk` or `forked`.
 
-    A mark that several targets share is reported only for the first.
+    Only the newest backup with each mark in a target is reported. If several targets have the same marked
+    backup, it is reported only for the first target.
     """
     reported: set[tuple[Code, str]] = set()
     for name, target in targets.items():

@@ -163,9 +163,11 @@ def update_ledger(
     Args:
         ledger: the previous ledger.
         current: all current findings.
-        receivers: all receivers' names. Entries of others are kept: their file may be briefly unreadable.
+        receivers: the names of the configured receivers. A receiver that is not listed keeps its ledger
+            entries, because the file that configures it may be unreadable only briefly.
         end_state: given a vanished finding's key and start, returns how it ended, or None to keep it open.
-        unsettled_codes: the codes whose absence means nothing yet.
+        unsettled_codes: findings with these codes stay open even if they are not in `current`, because a
+            restarted manager needs time to detect them again.
     """
     updated = {
         receiver: {
@@ -188,7 +190,10 @@ def update_ledger(
 
 
 def _update_entry(entry: LedgerEntry | None, key: FindingKey, finding: Finding) -> LedgerEntry:
-    """Return the entry for a current finding. One that has become critical is pending again."""
+    """Return a receiver's ledger entry for a current finding, creating it if `entry` is None.
+
+    If the finding has become critical, the entry is reset, so that the receiver is notified again.
+    """
     if entry is None or entry.told is None or (finding.critical and entry.severity != finding.severity):
         wording = WORDING_VERSION if key.code in _WORDING_DEPENDENT_CODES else 0
         entry = LedgerEntry(severity=finding.severity, since=finding.since, wording=wording)
@@ -200,9 +205,11 @@ def _update_entry(entry: LedgerEntry | None, key: FindingKey, finding: Finding) 
 
 
 def _migrate_wording(entry: LedgerEntry, finding: Finding) -> LedgerEntry:
-    """Adapt an entry of another release to this release's wording.
+    """Update a ledger entry that was written by a release whose messages were worded differently.
 
-    The reworded causes count as already sent, unless there are more of them than were sent.
+    Some findings derive their causes from message texts, so after an upgrade the same causes look new. To
+    avoid a repeated notification, the finding's current causes are recorded as sent, unless they outnumber
+    the causes that were really sent.
     """
     causes = _cause_checksums(finding)
     sent_causes = entry.causes or ()
@@ -221,7 +228,10 @@ def _cause_checksums(finding: Finding | Notice) -> tuple[int, ...]:
 
 
 def _receivers_for_finding(key: FindingKey, chosen: Collection[str], receivers: Collection[str]) -> list[str]:
-    """Return the receivers to notify. A receiver's own failure goes to the others instead."""
+    """Return the receivers to notify of a finding, given the ones `chosen` by the cluster's document.
+
+    A `ReceiverFailing` finding is never sent to the receiver that is failing.
+    """
     failing = key.subject if key.code == "ReceiverFailing" else None
     return select_receivers(chosen, [name for name in receivers if name != failing])
 
@@ -265,7 +275,10 @@ def build_notice(cluster: str, finding: Finding, state: NoticeState = NoticeStat
 def build_message(
     ledger: Ledger, receiver: str, notices: tuple[Notice, ...], source: str, now: datetime
 ) -> Message:
-    """Build one message with all notices. Its id changes only with its content, and for each reminder."""
+    """Build one message for a receiver, containing all the notices. `source` names the sender.
+
+    A retry of the message has the same id. Different notices, or a later reminder, get a new id.
+    """
     entries = ledger[receiver]
     content = msgspec.json.encode(
         [receiver, [(notice, entries[_finding_key(notice)].told) for notice in notices]]

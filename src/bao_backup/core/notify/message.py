@@ -172,7 +172,10 @@ class Notice(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     @property
     def cluster_label(self) -> str:
-        """The cluster's name, or a substitute. A run from cron may fail before it knows its cluster."""
+        """The name of the notice's cluster or, without one, "the manager" or "an unknown cluster".
+
+        The cluster is unknown if a run from cron failed before it could determine the name.
+        """
         is_from_run = self.code in {*FAILURE_CODE_BY_COMMAND.values(), Code.RUN_WARNING}
         return self.cluster or ("an unknown cluster" if is_from_run else "the manager")
 
@@ -266,13 +269,13 @@ class Message(Value, frozen=True, kw_only=True):
         for notice in self.notices[:max_notices]:
             yield from _notice_lines(notice, max_detail_length)
             yield ""
-        others: dict[str, list[str]] = {}
+        clusters_by_group: dict[str, list[str]] = {}
         for notice in self.notices[max_notices:]:
-            others.setdefault(f"{notice.label} {notice.code}", []).append(notice.cluster_label)
-        for group, names in others.items():
+            clusters_by_group.setdefault(f"{notice.label} {notice.code}", []).append(notice.cluster_label)
+        for group, names in clusters_by_group.items():
             more = f" and {len(names) - MAX_TEXT_FINDINGS} more" if len(names) > MAX_TEXT_FINDINGS else ""
             yield f"Also {group}: {', '.join(names[:MAX_TEXT_FINDINGS])}{more}."
-        if others:
+        if clusters_by_group:
             yield "bao-backup status shows all findings."
         if self.page:
             yield f"Status page: {self.page}"

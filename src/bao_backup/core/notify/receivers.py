@@ -96,15 +96,16 @@ def _parse_shell_assignments(line: str) -> list[Receiver]:
 def watched_command(receiver: Receiver, command: str = "backup") -> str:
     """Return the command that this receiver monitors as a dead man's ping, or "" if it is not a ping.
 
-    A ping is recognised by its URL or its name. `command` is the default if the name contains none.
+    A ping is recognised by its URL or its name. The name also selects the command: "ping-scrub" monitors
+    `scrub`. If the name contains no command, the argument `command` is returned.
     """
-    words = re.split(r"[-_.]", receiver.name.lower())
+    name_parts = re.split(r"[-_.]", receiver.name.lower())
     # A signed webhook, or a service, may have such a name by chance.
     is_plain_http = receiver.url.lower().startswith(("http://", "https://")) and "#" not in receiver.url
-    is_named_like_ping = words[0] in {PING_RECEIVER, "healthchecks"} and is_plain_http
+    is_named_like_ping = name_parts[0] in {PING_RECEIVER, "healthchecks"} and is_plain_http
     if not (is_named_like_ping or is_ping_name(receiver.name) or is_ping_url(receiver.url)):
         return ""
-    return next((word for word in words if word in FAILURE_CODE_BY_COMMAND), command)
+    return next((word for word in name_parts if word in FAILURE_CODE_BY_COMMAND), command)
 
 
 def is_ping_name(name: str) -> bool:

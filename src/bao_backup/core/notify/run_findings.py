@@ -106,7 +106,11 @@ def _backup_findings(run: RunReport) -> Iterator[Finding]:
 
 
 def _hold_findings(run: RunReport) -> Iterator[Finding]:
-    """Yield the fork and loss findings of each target. One shared with the source is reported once."""
+    """Yield the `ClusterForked` and `InventoryDropped` findings of each target of a backup run.
+
+    If the target that took the backup has such a finding, it is not repeated for the targets that received
+    copies.
+    """
     finished = run.result.finished
     source = run.target_results[run.backup_target]
     for name, result in run.target_results.items():

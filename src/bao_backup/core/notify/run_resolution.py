@@ -70,7 +70,11 @@ def _may_have_missed_damage(
 def backup_resolves_failure(
     run: RunReport, code: str, target: str, since: datetime, job_notes: JobNotes
 ) -> bool:
-    """Whether what a backup run observed in this target resolves another job's failure there."""
+    """Whether a backup run shows that another cron job's failure in `target` is resolved.
+
+    For example, the run may see in the store that a drill has passed since the drill job failed. `code` and
+    `since` are those of the failure's finding, and `job_notes` is the saved state of the job that failed.
+    """
     result = run.target_results.get(target)
     if result is None or not result.succeeded or result.damaged is None:
         return False
@@ -96,7 +100,11 @@ def backup_resolves_failure(
 
 
 def classify_absence_after_run(run: RunReport, code: str, subject: str, notes: JobNotes) -> Absence:
-    """Return why this run does not have a finding of the job's earlier runs. `notes` include this run."""
+    """Return why a finding that an earlier run of this cron job raised is absent from this run.
+
+    `code` and `subject` identify the finding. `notes` is the job's saved state, already updated from this
+    run.
+    """
     if code == Code.CREDENTIAL_EXPIRING:  # its subject is not a target
         return _repaired_if(_has_listed_target(run, run.selected_target))
     if subject and run.configured_targets is not None and subject not in run.configured_targets:
@@ -134,9 +142,8 @@ def _resolves_finding(run: RunReport, code: str, target: str, result: Result) ->
         case Code.PRIMARY_TARGET_FAILING:
             return True
         case Code.COPY_FAILED:
-            return (
-                target != run.backup_target
-            )  # a fallback that took a backup may still lack the earlier ones
+            # A fallback target that took this backup may still be missing the earlier ones.
+            return target != run.backup_target
         case Code.BACKUPS_MISSING:  # the job's notes have dropped the loss
             return result.holdings is not None
         case Code.CLUSTER_FORKED:

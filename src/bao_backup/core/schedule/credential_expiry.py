@@ -101,7 +101,11 @@ class Lifetimes(Value, frozen=True, kw_only=True):
 def build_expiry(
     subject: Credential, time: datetime | None, issued: datetime | None = None
 ) -> tuple[Expiry, ...]:
-    """Return a tuple of one expiry, or () if it never expires. Certificates use the year 9999 for that."""
+    """Return a credential's expiry as a one-item tuple, or () if the credential never expires.
+
+    It never expires if `time` is None or out of range: certificates use the year 9999 for "never". `issued`
+    is the start of its lifetime, if known.
+    """
     if time is None or not is_bounded((time, issued)):
         return ()
     return (Expiry(subject=subject.value, time=time.replace(microsecond=0), issued=issued),)
@@ -143,10 +147,14 @@ def is_warning_due(expiry: Expiry, schedule: Schedule | None, now: datetime) -> 
 def merge_expiries(
     previous: Iterable[Expiry], reported: Iterable[Expiry], finished: datetime
 ) -> tuple[Expiry, ...]:
-    """Return the expiries that a run reported, with rotation detected by comparison with `previous`.
+    """Return the expiries that a run reported, marking the credentials that are replaced automatically.
 
-    A short-lived credential that is new in this run raises no warning. If a later run sees the same one, the
-    warning returns, unless a program renews the credential: it would always be within the warning period.
+    A short-lived credential is always within the warning period, so it needs different rules. If it expires
+    later than it did in `previous`, it is marked `rotated` and causes no warning. If a later run still uses
+    the same credential, the mark is dropped. The credential is then marked `renewed` if it has an `issued`
+    time, and only has to last until the next slot.
+
+    `previous` holds the expiries saved in the status, and `finished` is when the run ended.
     """
     previous_by_subject = {expiry.subject: expiry for expiry in previous}
 

@@ -190,7 +190,10 @@ class Schedule(Value, frozen=True, kw_only=True):
         return slot
 
     def slot_deadline(self, slot: datetime, starting_deadline: timedelta | None = None) -> datetime:
-        """Return when the slot closes: at the next slot's start, or earlier by its `starting_deadline`."""
+        """Return the time after which a run can no longer start for this slot.
+
+        That is the start of the next slot, or `starting_deadline` after this slot's start if that is earlier.
+        """
         next_start = self.starts_at(self.next_after(slot))
         return (
             next_start
@@ -288,7 +291,11 @@ def _cached_gaps(cron: str, time_zone: str) -> deque[tuple[datetime, datetime]]:
 
 
 def _next_fixed_time_slot(cron: str, zone: tzinfo, moment: datetime) -> datetime | None:
-    """Return the next slot of an expression with a fixed hour and minute. See the module docstring."""
+    """Return the next slot after `moment` of an expression with a fixed hour and minute.
+
+    When the clocks change, a slot in a skipped hour moves to the end of that hour, and a slot in a repeated
+    hour occurs only the first time.
+    """
     for wall_time in CronSim(cron, _to_wall_time(moment, zone)):
         shifted = wall_time
         instants = _to_instants(wall_time, zone)
@@ -301,7 +308,10 @@ def _next_fixed_time_slot(cron: str, zone: tzinfo, moment: datetime) -> datetime
 
 
 def _next_wildcard_slot(cron: str, zone: tzinfo, moment: datetime) -> datetime | None:
-    """Return the next slot of an expression with a wildcard hour or minute. See the module docstring."""
+    """Return the next slot after `moment` of an expression with a wildcard hour or minute.
+
+    When the clocks change, a slot in a skipped hour is dropped, and a slot in a repeated hour occurs twice.
+    """
     earliest: datetime | None = None
     # When the clocks are set back, wall-clock times are repeated.
     samples = (moment - _MAX_CLOCK_SHIFT, moment, moment + _MAX_CLOCK_SHIFT)

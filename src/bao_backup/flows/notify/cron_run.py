@@ -53,11 +53,12 @@ _MAX_ATTEMPTS = 2
 class Job(NamedTuple):
     """One line of a crontab."""
 
-    #: Distinguishes its findings from those of other jobs while the cluster is unknown.
+    #: The subject of the job's findings while the cluster is unknown. It keeps them apart from the findings
+    #: of other jobs.
     name: str
     store: LedgerStore
-    #: Distinguishes them once the cluster is known, if the target has no name: the location of `copy --into
-    #: URL`.
+    #: The subject of the job's findings if the cluster is known, but the target has no name. It is the
+    #: location given to `copy --into URL`.
     subject: str = ""
     #: A checksum of the options that name its receivers, as in `JobNotes`.
     receivers: int = 0
@@ -117,7 +118,11 @@ class RunNotifications:
         chosen: tuple[str, ...],
         complete: CompleteCommands = leave_commands_unchanged,
     ) -> None:
-        """Send the final ping, and notify new, resolved and previously undelivered findings."""
+        """Send the final ping, and notify receivers of new, resolved and previously undelivered findings.
+
+        `cluster` is NAMESPACE/NAME, or empty if it is unknown. `chosen` holds the receivers that its document
+        names. `complete` adds options to the commands that the findings suggest.
+        """
         subject = self._job.subject if cluster else self._job.name
         primary_label = "the copy target" if self._command == "copy" else "the primary target"
         raised = (*run_findings(run), *loss_findings(self._update_notes(run).holdings, primary_label))
@@ -139,12 +144,17 @@ class RunNotifications:
             )
 
         if run.result.succeeded and (self._ledger.outages or self._ledger.store_error):
-            ping(self._send_pending(current))
+            outage_notices = self._send_pending(current)
+            ping(outage_notices)
         else:  # delivery cannot affect this ping, so it need not wait
             _run_concurrently((ping, partial(self._send_pending, current)))
 
     def resolve_other_jobs(self, run: RunReport, cluster: str, other_stores: Iterable[LedgerStore]) -> None:
-        """After a backup's `end`, resolve the failures of other jobs, which may run only weekly."""
+        """Resolve the failures of other cron jobs that this backup run shows to be fixed.
+
+        Those jobs may run only weekly, so they would report the fix late. `other_stores` holds their ledgers,
+        and only jobs with the same receivers are considered. Call this after `end`.
+        """
         if not self._receiver_names or self._ledger.job is None or not run.result.succeeded:
             return
         emptied = {entry.target for entry in self._ledger.job.holdings if entry.lost_at}
@@ -158,7 +168,11 @@ class RunNotifications:
     def _resolve_failures(
         self, ledger: SavedLedger, notes: JobNotes, run: RunReport, cluster: str, emptied: set[str]
     ) -> None:
-        """End the failures in another job's ledger that this backup resolves, and notify the receivers."""
+        """End the failures in another job's ledger that this backup resolves, and notify the receivers.
+
+        `notes` is that job's saved state. `emptied` names the targets that have lost their backups, whose
+        failures stay open.
+        """
 
         def is_resolved(key: FindingKey, entry: LedgerEntry) -> bool:
             comparable = key.cluster == cluster and key.subject not in emptied
@@ -221,7 +235,11 @@ class RunNotifications:
         ]
 
     def _send_pending(self, current: Mapping[FindingKey, OpenFinding]) -> tuple[Notice, ...]:
-        """Send the pending notices. Returns a notice that fails the ping if findings are undeliverable."""
+        """Send each receiver its pending notices, and record which receivers are failing.
+
+        If some findings have been undeliverable for too long, returns one notice about that outage, which the
+        caller sends with a failure ping. Otherwise returns ().
+        """
         ledger = self._ledger
         now = self._clock.now()
         if not self._receiver_names:
@@ -242,7 +260,10 @@ class RunNotifications:
     def _deliver(
         self, ledger: SavedLedger, pending: Mapping[str, tuple[Notice, ...]], now: datetime
     ) -> list[str]:
-        """Send all messages concurrently, and record them. Returns the receivers that accepted theirs."""
+        """Send each receiver its `pending` notices concurrently, and record the deliveries in `ledger`.
+
+        Returns the names of the receivers that accepted their message.
+        """
         accepted: list[str] = []
 
         def send_to(name: str) -> None:

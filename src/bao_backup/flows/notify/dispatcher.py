@@ -219,9 +219,11 @@ class Dispatcher:
         return NoticeState.RESOLVED if is_resolved else None
 
     def _build_recovery_probe(self, name: str, channel: _Channel, now: datetime) -> Message | None:
-        """Build a probe for a receiver that was reported as failing to others, or return None.
+        """Build a message that tests whether the failing receiver `name` works again.
 
-        The probe says that its `ReceiverFailing` finding is resolved, which is true if it arrives.
+        The message says that the receiver's `ReceiverFailing` finding is resolved, which is true if it
+        arrives. Returns None if the ledger has no such open finding, or if the receiver has accepted its last
+        message.
         """
         key = FindingKey("", Code.RECEIVER_FAILING, name)
         reports = (entries[key] for entries in self._ledger.entries.values() if key in entries)
@@ -244,7 +246,10 @@ class Dispatcher:
             self._synced_at = self._clock.monotonic()
 
     def _is_failing(self, name: str) -> bool:
-        """Whether the receiver is unusable, or its last delivery failed. An outage survives a restart."""
+        """Whether the receiver is unusable, or its last delivery failed.
+
+        After a restart, a receiver with a saved outage counts as failing until it accepts a message.
+        """
         channel = self._channels.get(name)
         return (
             channel is None or channel.failures > 0 or (name in self._ledger.outages and not channel.history)
@@ -256,7 +261,11 @@ class Dispatcher:
         pending: Mapping[str, Sequence[Notice]],
         now: datetime,
     ) -> tuple[Notice, ...]:
-        """Return the notices that fail the ping: ongoing critical findings, and undeliverable ones."""
+        """Return the notices to send with a failure ping, or () if the ping should report success.
+
+        The ping reports failure for ongoing critical findings, and for findings that cannot be delivered to
+        any receiver.
+        """
         critical = [
             build_notice(key.cluster, finding)
             for key, (finding, _) in current.items()
@@ -264,16 +273,20 @@ class Dispatcher:
         ]
         outages = self._ledger.outages
         if undelivered := undeliverable_notices(self._ledger.entries, pending, outages, now):
-            others = (
+            remaining_undelivered = (
                 notice
                 for notice in undelivered
                 if notice.severity != Severity.CRITICAL or notice.code in ONE_TIME_CODES
             )
-            return (*critical, build_notice("", outage_finding(undelivered, outages)), *others)
+            return (*critical, build_notice("", outage_finding(undelivered, outages)), *remaining_undelivered)
         return tuple(critical)
 
     def _send_ping_if_due(self, channel: _Channel, fleet: Fleet, notices: tuple[Notice, ...]) -> None:
-        """Send a start ping first, then success or failure at each interval, and whenever that changes."""
+        """Send the dead man's ping if `PING_INTERVAL` has passed, or if its result has changed.
+
+        The first ping reports the start. Later pings report failure if there are `notices`, and success
+        otherwise.
+        """
         kind = MessageKind.FAILURE if notices else MessageKind.SUCCESS
         if channel.last_kind is None and not channel.failures:
             kind = MessageKind.START
@@ -290,7 +303,10 @@ class Dispatcher:
         current: Mapping[FindingKey, OpenFinding],
         receivers: Notifiers,
     ) -> None:
-        """Send one summary per period, beginning with the period after it was configured."""
+        """Send the receiver `name` its daily or weekly summary, unless it already has this period's.
+
+        A newly configured receiver gets its first summary when the next period begins.
+        """
         period = channel.notifier.role.summary
         ledger = self._ledger
         start = period_start(period, fleet.at)
@@ -365,7 +381,7 @@ class Dispatcher:
             self._log(f"notified {name}: {message.title.removeprefix('bao-backup: ')}", None)
 
     def _record_delivery(self, name: str, message: Message, error: BaoBackupError | None) -> None:
-        """Add an attempt to `deliveries`. A failure replaces the receiver's preceding failure."""
+        """Add an attempt to `deliveries`. Of a receiver's consecutive failures, only the last is kept."""
         last = next((delivery for delivery in reversed(self._deliveries) if delivery.receiver == name), None)
         if error is not None and last is not None and last.error:
             self._deliveries.remove(last)

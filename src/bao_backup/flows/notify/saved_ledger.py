@@ -1,4 +1,7 @@
-"""The ledger with its store. A failing store blocks no message, since its failure may need reporting."""
+"""Loads and saves the notification ledger.
+
+Messages are still sent while the ledger's store is failing, because that failure may itself need reporting.
+"""
 
 from __future__ import annotations
 

@@ -205,7 +205,8 @@ def health_command(
 def _uses_manager(max_age: str | None, source: ClusterSelection) -> bool:
     """Whether to query the manager rather than the targets.
 
-    `--config` only counts on the command line, because its variable may be meant for other commands.
+    `--max-age` or `--config` selects the targets. `--config` only counts on the command line, because its
+    environment variable may be meant for other commands.
     """
     return max_age is None and not source.config_is_explicit
 
@@ -290,7 +291,10 @@ def _is_selected(full_name: str, source: ClusterSelection, namespaces: Sequence[
 
 
 def _reject_options(names: Sequence[str], why: str) -> None:
-    """Raise if any of these options is on the command line. Their variables may be for other commands."""
+    """Raise ConfigurationError with `why` if any of these options was given on the command line.
+
+    Options set through environment variables are tolerated, because those may be meant for other commands.
+    """
     get_source = click.get_current_context().get_parameter_source
     if any(get_source(name) is ParameterSource.COMMANDLINE for name in names):
         raise ConfigurationError(_USAGE, why, hint="see bao-backup health --help")
@@ -348,9 +352,11 @@ def _query_targets(
 def _add_retirement_hints(
     clusters: dict[str, _Cluster], listings: Mapping[str, tuple[Store, Sequence[StoredBackup]]]
 ) -> None:
-    """Add a hint on how to retire it to each overdue cluster that has a backup.
+    """Extend the `BackupOverdue` findings in `clusters` with a hint on how to retire the cluster.
 
-    If its cluster id is now backed up under another name, the hint includes that name.
+    A cluster whose backups have stopped may have been decommissioned or renamed. If its cluster id is now
+    backed up under another name, the hint includes that name. Clusters without a good backup get no hint.
+    `listings` holds the store and the backups of each cluster's primary target.
     """
     overdue_names = {
         name

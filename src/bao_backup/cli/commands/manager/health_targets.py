@@ -172,8 +172,8 @@ def _run_queries(
 ) -> dict[TargetKey, ListingResult]:
     """Run the queries concurrently, and return each one's result, error or timeout error.
 
-    Each store has its own threads, so one that hangs delays no other. A cluster's only target has no time
-    limit.
+    Each store has its own threads, so a store that hangs delays no other. `timeout` is in seconds, and does
+    not apply to clusters that have only one target.
     """
     results: dict[TargetKey, ListingResult] = {}
     queues: dict[tuple[bytes, bool], deque[TargetKey]] = {}

@@ -102,13 +102,13 @@ def fetch_restores(manager: ManagerSelection, namespaces: Sequence[str]) -> list
     return []
 
 
-def fetch_events(manager: ManagerSelection, known: CachedCluster, most: int) -> list[EventRow]:
+def fetch_events(manager: ManagerSelection, cluster: CachedCluster, limit: int) -> list[EventRow]:
     """List the cluster's newest `limit` events, oldest first."""
 
     async def query(api: KubernetesApi) -> list[EventRow]:
-        selector = f"involvedObject.uid={known.uid}"
-        bodies = [body async for body in api.list(EVENTS, known.namespace, fieldSelector=selector)]
-        return [_to_event_row(body) for body in sorted(bodies, key=_event_sort_key)[-most:]]
+        selector = f"involvedObject.uid={cluster.uid}"
+        bodies = [body async for body in api.list(EVENTS, cluster.namespace, fieldSelector=selector)]
+        return [_to_event_row(body) for body in sorted(bodies, key=_event_sort_key)[-limit:]]
 
     return with_api(manager, query)
 
@@ -116,8 +116,8 @@ def fetch_events(manager: ManagerSelection, known: CachedCluster, most: int) -> 
 def require_manager(manager: ManagerSelection, cluster: CachedCluster, doing: str) -> None:
     """Raise if the cluster's manager is uninstalled or has no Role, and warn about its other findings.
 
-    A manager that is merely down recovers by itself. In these two cases, the work would start whenever
-    someone repairs the installation, which may be hours later.
+    A manager that is merely down recovers by itself. One that is uninstalled or has no Role does not, so the
+    requested work would start whenever someone repairs the installation, which may be hours later.
     """
     now = datetime.now(UTC)
     fleet = with_api(manager, lambda api: read_fleet_for_cluster(api, cluster, now, manager.helm_options))
@@ -163,7 +163,11 @@ def trigger(
 
 
 class _BackupRequest:
-    """A request for a backup of one cluster. A gate keeps its request alive with a heartbeat."""
+    """A request for a backup of one cluster.
+
+    With `--class pre-upgrade --wait`, the command is an upgrade gate: it sends heartbeats, and its request is
+    cancelled when they stop.
+    """
 
     def __init__(
         self, api: KubernetesApi, cluster: CachedCluster, printer: RequestPrinter, manager: ManagerSelection
@@ -242,7 +246,11 @@ class _BackupRequest:
         return None
 
     async def _diagnose_once(self) -> str:
-        """Return why no manager reacts. Once a reaction is overdue, this is diagnosed and printed once."""
+        """Return the likely reason why no manager has started the requested backup.
+
+        For the first `MANAGER_REACTION_SECONDS`, this is a generic hint. After that the installation is
+        inspected once, and the diagnosis is printed and cached.
+        """
         if not self._diagnosis and time.monotonic() - self._requested_at > MANAGER_REACTION_SECONDS:
             self._diagnosis = await _diagnose_manager(self._api, self._cluster, self._manager.helm_options)
             print_message(f"no manager has started {self._request_id} yet: {self._diagnosis}")
@@ -258,7 +266,10 @@ class _BackupRequest:
             await asyncio.sleep(HEARTBEAT_INTERVAL)
 
     async def _end_gate(self, *, run_finished: bool) -> None:
-        """Signal that the gate has ended. If this fails, the manager notices the missing heartbeat."""
+        """Notify the manager that this command no longer waits for its pre-upgrade backup.
+
+        API errors are ignored, because the manager also notices that the heartbeats have stopped.
+        """
         with suppress(KubernetesError, TimeoutError):
             async with asyncio.timeout(GATE_CLEANUP_TIMEOUT):
                 await self._annotate(
@@ -270,6 +281,10 @@ class _BackupRequest:
                     await self._annotate({TRIGGER_ANNOTATION: None}, resourceVersion=cluster.resource_version)
 
     async def _annotate(self, annotations: Json, **conditions: str) -> None:
+        """Patch the cluster's annotations. A value of None removes the annotation.
+
+        `conditions` are metadata fields that must still match, such as `resourceVersion`.
+        """
         cluster = self._cluster
         patch = {"metadata": {"annotations": annotations, **conditions}}
         await self._api.patch(cluster.kind, cluster.namespace, cluster.name, patch)

@@ -225,7 +225,11 @@ def _print_tables(report: _Report, complete: RemedyCompleter) -> None:
 def _remedy_lines(
     findings: dict[tuple[str, str], tuple[Finding, ...]], complete: RemedyCompleter
 ) -> list[str]:
-    """Return the distinct remedy lines. Their commands name the cluster, unless many clusters need them."""
+    """Return the distinct remedy lines for the clusters' findings.
+
+    A remedy is repeated for each cluster that needs it, with that cluster's name in its commands. If more
+    than `MAX_REMEDY_LINES` clusters need it, it appears once, with the placeholder NAMESPACE/NAME.
+    """
     needed_by: dict[tuple[str, str], list[str]] = {}
     for key, cluster_findings in findings.items():
         for finding in cluster_findings:

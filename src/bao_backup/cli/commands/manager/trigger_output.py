@@ -40,7 +40,7 @@ class RequestPrinter:
             print_message(one_line(f"{request} is waiting: {waiting.reason}: {waiting.message}"))
 
     def print_running(self, request: str, run: str, state: str) -> None:
-        """Print the progress of a gate's run, once per state."""
+        """Print each new `state` of the run, but only if the command waits for a pre-upgrade backup."""
         if self.is_gate and state not in self._printed:
             self._printed.add(state)
             print_message(one_line(f"{request} is waiting for the run {run}: {state}"))

@@ -45,7 +45,10 @@ class DocumentReader:
     """Reads one document and collects its problems. Not reusable."""
 
     def __init__(self, *, strict_below: Iterable[str], namespace: object = "default") -> None:
-        """Reject unknown fields at and below the paths `strict_below`. `namespace` is the document's."""
+        """Create a reader for a document in `namespace`.
+
+        Unknown fields are errors at and below the paths in `strict_below`, such as "spec.backup".
+        """
         self._namespace = namespace
         #: Path -> problem. Only the first problem of each path is kept.
         self._problems: dict[str, Problem] = {}
@@ -105,7 +108,11 @@ class DocumentReader:
     def _check_field_names(
         self, part_type: type[DocumentPart], value: Mapping[Any, object], path: str
     ) -> None:
-        """Record a reference to another namespace and, below a strict path, each unknown field."""
+        """Record a problem for each field of the raw object `value` that is not allowed.
+
+        A reference to a Secret must not name another namespace. Unknown fields are only problems at or below
+        one of the `strict_below` paths.
+        """
         if part_type.is_local and "namespace" in value:
             if value["namespace"] not in (None, "", self._namespace):
                 self.add_problem(field_path(path, "namespace"), _EXPECTED_SAME_NAMESPACE)
@@ -133,7 +140,10 @@ class DocumentReader:
 
 
 def _suggest_encryption_field(part_type: type[DocumentPart], name: str) -> list[str]:
-    """Return the relative path of `recipients` if `name` looks like an encryption setting, or else []."""
+    """Suggest the correct field for an unknown field `name` that looks like an encryption setting.
+
+    Returns a list with the relative path of `recipients`, or an empty list if there is no suggestion.
+    """
     if not name.lower().startswith(("encrypt", "recipient")):
         return []
     parts = nested_part_types(part_type)
@@ -173,7 +183,7 @@ def _namespace_and_name(document: Mapping[str, object]) -> tuple[object, object]
 
 
 def field_path(path: str, name: str) -> str:
-    """Join a part's path and a field name. An empty `path` is the root; an empty `name`, the part itself."""
+    """Join a dotted path and a field name, as in "spec.backup". Either may be empty."""
     return f"{path}.{name}" if path and name else path or name
 
 
@@ -353,6 +363,10 @@ def _read_mapping(
 def _read_size(
     parse: ScalarParser, expected: str, reader: DocumentReader, value: object, path: str
 ) -> object:
+    """Read a size, written as a number of bytes or as a string such as "10MiB".
+
+    `parse` validates the number of bytes, and `expected` is the message for an invalid value.
+    """
     if isinstance(value, str) and not value.isdecimal():
         expected += ' bytes, or a size like "10MiB" or "10MB" in that range'
     return _read_scalar(parse, expected, reader, size_to_bytes(value), path)
@@ -361,6 +375,7 @@ def _read_size(
 def _read_scalar(
     parse: ScalarParser, expected: str, reader: DocumentReader, value: object, path: str
 ) -> object:
+    """Return `parse(value)`. If that fails, record the message `expected` for `path` and return None."""
     try:
         return parse(value)
     except (ValueError, msgspec.ValidationError):

@@ -79,7 +79,7 @@ class Contains(Condition, frozen=True):
     after: str
 
     def holds(self, part: Value) -> bool:
-        """Whether the field contains that substring."""
+        """Whether `field` contains `before`, the value of the field `other` and `after`, concatenated."""
         return f"{self.before}{value_at(part, self.other)}{self.after}" in str(value_at(part, self.field))
 
 

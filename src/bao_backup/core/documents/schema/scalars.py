@@ -119,7 +119,7 @@ def _datetime_parser(*, must_have_zone: bool) -> ScalarParser:
 
 
 def describe_type(type_info: inspect.Type) -> str:  # noqa: PLR0911 - one line for each kind
-    """Describe the expected values of this type, as text after "expected"."""
+    """Describe the valid values of this type for an error message, such as "an integer from 1 to 10"."""
     match type_info:
         case inspect.Metadata(type=inner):
             return describe_type(inner)
