@@ -225,7 +225,10 @@ class Catalogue:
     def prune(
         self, policy: RetentionPolicy, *, cluster_id: str = "", progress: OnProgress | None = None
     ) -> RetentionOutcome:
-        """Delete the backups that the policy drops. `cluster_id` chooses among clusters in one folder."""
+        """Delete the backups that the retention policy does not keep.
+
+        If the folder has backups of several clusters, `cluster_id` selects one of these clusters.
+        """
         return tasks.prune(self._select_backups(), policy, cluster_id, progress)
 
     def drill(
@@ -392,8 +395,9 @@ class Catalogue:
     def _restore_choice(self, key: str, context: RunContext) -> BackupChoice:
         """Resolve `key` to the backup that a restore should use.
 
-        With several targets, the lookup is left to the restore, so that its proposal includes the lookup's
-        warnings.
+        With one target, "latest" is rejected if it is ambiguous, because the cluster was replaced or its
+        history forked. With several targets, the lookup is left to the restore, so that its proposal includes
+        the lookup's warnings.
         """
         if not self._targets.other_sources or key in {OLDEST, RANDOM}:
             selected = self._select_backups()
@@ -401,8 +405,8 @@ class Catalogue:
             if key == LATEST:
                 backups = selected.backups()
                 replacement = find_replacement(self._store, backup, backups, self._trusted)
-                if doubt := replacement or find_fork(self._store, backup, backups):
-                    raise doubt.to_error(ApiHints())
+                if ambiguity := replacement or find_fork(self._store, backup, backups):
+                    raise ambiguity.to_error(ApiHints())
             return BackupChoice(key=backup.key)
         if key == LATEST:
             return BackupChoice(latest=True)
@@ -438,7 +442,11 @@ class Catalogue:
         ] = SelectedBackups.find_backup_or_foreign,
         warn: Callable[[str], None] | None = None,
     ) -> FailoverCopies:
-        """Find a backup and its copies in all targets. Falls back to `find_in_primary`."""
+        """Find the backup that `key` names, and its copies in all targets.
+
+        `find_in_primary` searches the primary target alone. It is used if there is no other target, if `key`
+        is "oldest" or "random", or if the search in all targets finds nothing.
+        """
         lookup = None if key in {OLDEST, RANDOM} else self._targets.lookup(self._trusted, context, warn)
         selected = self._select_backups()
         if lookup and (copies := lookup.find(key)):
@@ -470,7 +478,7 @@ def open_catalogue(
         encrypt_to: the age or SSH public keys that new backups and copies in this target are encrypted to.
         secondary_targets: the cluster's catalogues in targets with copies, by name. Operations that read a
             backup also search these, and fail over to a copy if the backup is damaged or lost here.
-        fallbacks: the names of those that are trusted like this target, and so decide what "latest" is.
+        fallbacks: names of secondary targets that are trusted like this one, and so decide what "latest" is.
 
     Raises BaoBackupError for a target or credentials that cannot work.
     """

@@ -26,7 +26,10 @@ from bao_backup.terminal.progress import LogReporter
 
 
 def build_key_check(unseal_keys: Path | None) -> CheckKeys | None:
-    """Return a function that checks the unseal keys in this file or folder against a backup, or None."""
+    """Return a function that checks the unseal keys in a file or folder against a backup.
+
+    Returns None if `unseal_keys` is None.
+    """
     if unseal_keys is None:
         return None
     locations = build_key_source(Keys(unseal_keys=unseal_keys)).unseal_keys
@@ -61,7 +64,7 @@ def restore_cluster(
     progress: OnProgress | None,
     ports: RestorePorts,
 ) -> CompletedRestore:
-    """Restore under the target's lock. See `Catalogue.restore`."""
+    """Restore a backup into the cluster `target`, under its restore lock. See `Catalogue.restore`."""
     locks = RestoreLocks(default_state_directory(), target)
     locks.check()
     with operation(progress) as context:

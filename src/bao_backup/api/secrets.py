@@ -211,7 +211,7 @@ class OpenBackup:
         enable: bool = False,
         allow_lost_restrictions: bool = False,
     ) -> RestorePlan:
-        """Restore secrets into a running server, like `secrets restore` with the options of these names.
+        """Restore secrets into a running server. The options are those of the command `secrets restore`.
 
         Nothing is written unless `confirm` returns True for the plan. Returns the plan once all of it is
         done, and raises BaoBackupError otherwise. Repeating the call then resumes the restore.
@@ -247,9 +247,9 @@ class OpenBackup:
         """Plan a restore, and yield it while the session with the server is open."""
         with (
             self._read_operation() as source,
-            closing(SecretsRestore(request, build_server_access(server))) as items,
+            closing(SecretsRestore(request, build_server_access(server))) as session,
         ):
-            yield items.plan(source, self._unsealed, binary, self._warn)
+            yield session.plan(source, self._unsealed, binary, self._warn)
 
     @contextmanager
     def _read_operation(self) -> Iterator[SnapshotSource]:
@@ -262,7 +262,7 @@ class OpenBackup:
                 yield source
 
     def _open(self, context: RunContext) -> None:
-        """Open the file, or the current copy of the backup."""
+        """Open and unseal the snapshot file, or the currently selected copy of the stored backup."""
         read_context = context._replace(identities=self._identities)
         if isinstance(self._backup, FailoverCopies):
             source = self._backup.open(lambda copy: copy.open(read_context), partial_read=True)
@@ -276,12 +276,16 @@ class OpenBackup:
         self._opened_copies = [copies.current for copies in self._copies]
 
     def _locate(self, source: SnapshotSource, path: str, *, values: bool = True) -> tuple[Mount, str]:
+        """Split a secret's path into its mount and its name there.
+
+        `values` says whether values will be read.
+        """
         mount, name = locate_mount(source, self._keyrings, "", path, self._warn)
         require_named_items(mount, values=values)
         return mount, name
 
     def _finish_read(self, source: SnapshotSource, gaps: Gaps) -> None:
-        """Warn of what a read skipped, and verify the backup. Raises if it is damaged."""
+        """Warn of the `gaps` that a read skipped, and verify the backup. Raises if the backup is damaged."""
         for warning in gaps.warnings:
             self._warn(f"{source.name}: {warning}")
         raise_if_damaged(source, gaps)

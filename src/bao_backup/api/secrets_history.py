@@ -54,7 +54,10 @@ def find_changes(
 
 
 def _with_floats(change: SecretChange) -> SecretChange:
-    """Convert the fractional numbers in a change's fields to floats. The command keeps them as written."""
+    """Return the change with the fractional numbers in its fields converted to floats.
+
+    The history keeps such numbers as they were written, because the command line prints them unchanged.
+    """
     if change.fields is msgspec.UNSET:
         return change
     return replace(change, fields=msgspec.json.decode(msgspec.json.encode(change.fields)))

@@ -95,6 +95,7 @@ def raft_address(address: str) -> str:
 
 
 def _is_data_key(key: bytes) -> bool:
+    """Whether the record holds real data, rather than padding that only enlarges the snapshot."""
     return not key.startswith(f"{MOUNT}/padding/".encode())
 
 
@@ -104,6 +105,7 @@ def _records_with_padding(state: dict[bytes, bytes], barrier: Barrier, padding: 
 
 
 def _padding_records(barrier: Barrier, padding: int) -> Iterator[Record]:
+    """Yield filler records that look encrypted, and enlarge the snapshot by about `padding` bytes."""
     header = barrier.seal(b"")[:HEADER_SIZE]
     # Random slices of one random block: they do not compress, and are cheap to make.
     block = random.Random(padding).randbytes(2 * PAD_SIZE + 1)  # noqa: S311 - filling, not a secret

@@ -95,7 +95,7 @@ def _issue_auth(cluster: DevelopmentCluster, name: str, metadata: dict[str, str]
 
 
 def _handle_restore(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Request) -> Response:
-    """Accept a complete snapshot. It is applied after the response."""
+    """Verify an uploaded snapshot, and apply it: in the background if `cluster.apply_seconds` is set."""
     with cluster.lock:
         cluster.submissions += 1
     magic = request.content.read(2)

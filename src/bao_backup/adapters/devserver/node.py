@@ -197,7 +197,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def _stream(self, archive: Iterator[bytes], term: int) -> None:
-        """Send an archive in chunks, at the server's rate, as long as this node leads."""
+        """Send an archive at the server's rate limit. Abort if the node stops leading in Raft term `term`."""
         self.send_response(200)
         for name, value in (
             ("Cache-Control", "no-store"),
@@ -219,7 +219,11 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(b"0\r\n\r\n")
 
     def _limit_rate(self, started: float, sent: int, term: int) -> None:
-        """Wait until this many bytes may be sent, the node stops leading, or the rate changes."""
+        """Sleep until the average speed of a transfer is within the server's rate limit.
+
+        `sent` is the number of bytes sent since the monotonic time `started`. Returns early if the limit is
+        lifted, or if the node is no longer the leader of Raft term `term`.
+        """
         owner = self.server.server
         while owner.rate and self.server.cluster.leads(self.server.node, term):
             delay = started + sent / owner.rate - time.monotonic()
@@ -250,10 +254,10 @@ def serve_development(
         print_line: prints a line.
         stop: stops the server.
         port: 0 for a free one.
-        padding: bytes that make snapshots larger.
+        padding: how many bytes of filler records to add to each snapshot.
         rate: the speed of snapshots, in bytes per second; 0: no limit.
-        certificate: PEM file; None for plain HTTP.
-        key: PEM file.
+        certificate: PEM file with the TLS certificate; None for plain HTTP.
+        key: PEM file with the certificate's private key.
     """
     cluster = DevelopmentCluster(padding=padding)
     server = DevelopmentServer(cluster, port=port, certificate=certificate, key=key)

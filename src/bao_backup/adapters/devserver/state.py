@@ -128,7 +128,10 @@ class DevelopmentCluster:
             return True
 
     def _unseal_foreign(self, node: DevelopmentNode, key: str) -> bool:
-        """Unseal with the key of a restored state. It becomes the cluster's key."""
+        """Unseal the node after a forced restore of a snapshot that has another unseal key.
+
+        If `key` decrypts the restored records, it becomes the cluster's unseal key. Otherwise returns False.
+        """
         try:
             barrier = Barrier(base64.b64decode(key, validate=True))
             content = open_records(barrier, self.foreign_records)
@@ -153,7 +156,10 @@ class DevelopmentCluster:
             self._elect(previous=previous)
 
     def _elect(self, previous: DevelopmentNode | None = None) -> None:
-        """Choose a leader if a majority of nodes is unsealed, as in Raft. A valid leader keeps the role."""
+        """Choose a leader if a majority of nodes is unsealed, as in Raft. A valid leader keeps the role.
+
+        `previous` is a leader that has just stepped down. It is only chosen again if no other node can lead.
+        """
         candidates = [node for node in self.nodes if self._may_lead(node)]
         if 2 * len(candidates) <= len(self.nodes):
             candidates = []

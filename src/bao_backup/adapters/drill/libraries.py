@@ -24,7 +24,10 @@ _LIBRARY_LINE = re.compile(r"^\s*(?:(\S+) => )?(/.*) \(0x[0-9a-f]+\)$", re.MULTI
 
 
 def copy_libraries(program: Executable, root: Path) -> None:
-    """Copy what a dynamically linked program needs. Raises DrillServerMissingError, OSError."""
+    """Copy a program's dynamic loader and shared libraries into `root`, its future root directory.
+
+    Does nothing for a static program. Raises DrillServerMissingError and OSError.
+    """
     loader = _read_loader(program.path)
     if loader is None:
         return

@@ -106,7 +106,11 @@ def launcher_environment() -> dict[str, str]:
 
 
 def find_executable(command: str) -> Executable:
-    """Return the executable that a command finally runs. Falls back to the command's own file."""
+    """Return the executable behind a command, which may be a wrapper script or a shim.
+
+    Runs `COMMAND status` against a temporary socket: the process that connects is the real program. If none
+    connects, returns the command's own file.
+    """
     name = f"bao-backup-{secrets.token_hex(8)}"
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(f"\0{name}")  # Go writes an abstract address with "@"

@@ -66,6 +66,7 @@ def _list_key_files(path: Path) -> list[Path]:
 
 
 def _parse_identity(name: str, text: str) -> Identity:
+    """Parse the text of the identity file `name` into its usable keys and its first few problems."""
     # A key that was pasted into YAML or a mail is indented.
     text = "\n".join(line.strip() for line in text.split("\n"))
     keys = []
@@ -77,7 +78,7 @@ def _parse_identity(name: str, text: str) -> Identity:
             keys.append(entry)
     if not keys and not unusable:
         unusable.append(("no private key was found", _FORMATS_HINT))
-    unusable.sort(key=lambda problem: problem[1] == _FORMATS_HINT)  # real keys first
+    unusable.sort(key=lambda problem: problem[1] == _FORMATS_HINT)  # problems with a specific hint first
     problems = tuple(problem for problem, _ in unusable[:_MAX_PROBLEMS])
     return Identity(name, tuple(keys), problems, unusable[0][1] if unusable else "")
 

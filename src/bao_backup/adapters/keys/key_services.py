@@ -38,7 +38,10 @@ _AZURE_LIMITS = {"connection_timeout": 10, "read_timeout": 30, "retry_total": 2}
 
 
 def open_aws(key_id: str, endpoint: str) -> Unwrap:
-    """Return an `Unwrap` for an AWS KMS key. The region comes from its ARN, else from the environment."""
+    """Return a function that decrypts a seal blob's data key with an AWS KMS key.
+
+    The region comes from the key's ARN, or else from the environment. An empty `endpoint` selects AWS's own.
+    """
     boto3 = _import_extra("boto3", "aws")
     errors = _import_extra("botocore.exceptions", "aws")
 
@@ -72,7 +75,7 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
 
 
 def open_google(key_id: str, endpoint: str) -> Unwrap:
-    """Return an `Unwrap` for a Google Cloud KMS key, using google-cloud-kms."""
+    """Return a function that decrypts a seal blob's data key with a Google Cloud KMS key."""
     kms = _import_extra("google.cloud.kms", "gcp")
     errors = _import_extra("google.api_core.exceptions", "gcp")
     auth_errors = _import_extra("google.auth.exceptions", "gcp")
@@ -109,7 +112,10 @@ def _google_status(response: Any) -> str:
 
 
 def open_azure(key_id: str, endpoint: str) -> Unwrap:
-    """Return an `Unwrap` for a key in Azure Key Vault or Managed HSM. `key_id` is the key's URL."""
+    """Return a function that decrypts a seal blob's data key with Azure Key Vault or Managed HSM.
+
+    `key_id` is the key's URL. It contains the service's address, so `endpoint` must be empty.
+    """
     doing = "open the backup's seal with Azure Key Vault"
     match = _AZURE_KEY_URL.fullmatch(key_id)
     if match is None:
@@ -162,6 +168,7 @@ def _decode_azure_key(stored: bytes) -> bytes:
 
 
 def _guard_requests() -> AbstractContextManager[object]:
+    """Return a context that applies bao-backup's network rules to a vendor library's HTTP requests."""
     from bao_backup.net.library_guard import enforce_network_rules  # noqa: PLC0415 - it loads requests
 
     return enforce_network_rules(_AZURE_LIMITS["read_timeout"])

@@ -64,10 +64,11 @@ class _Candidate(NamedTuple):
 def find_shares(
     source: bytes | Mapping[str, bytes], load_yaml: LoadYaml, *, allow_recovery: bool = False
 ) -> list[bytes | KeysUnusableError]:
-    """Return the shares in a file, or in a folder's files, given by name. Raises KeysUnusableError.
+    """Return the key shares in `source`: the content of a file, or a folder's contents by file name.
 
-    A malformed share is returned as its error, since the others may be enough. With `allow_recovery`,
-    recovery keys are returned if there are no unseal keys.
+    An error takes the place of each malformed share in the list, since the remaining shares may be enough.
+    With `allow_recovery`, recovery keys are returned if there are no unseal keys. Raises KeysUnusableError if
+    the input as a whole is unusable.
     """
     try:
         candidates = list(islice(_scan_value(source, "", load_yaml), MAX_KEYS + 1))
@@ -97,7 +98,10 @@ def find_shares(
 
 
 def _scan_value(value: object, name: str, load_yaml: LoadYaml) -> Iterator[_Candidate]:
-    """Yield the keys in a file's content, or in a JSON or YAML value. `name` is empty for the whole file."""
+    """Yield the keys in a file's content, or in a JSON or YAML value.
+
+    `name` is the field or folder entry that holds `value`. It is empty for the whole input.
+    """
     if isinstance(value, bytes):
         yield from _scan_bytes(value, name, load_yaml)
     elif isinstance(value, str):
@@ -166,7 +170,10 @@ def _is_recovery_label(label: str) -> bool:
 
 
 def _scan_bytes(raw: bytes, name: str, load_yaml: LoadYaml) -> Iterable[_Candidate]:
-    """Return the keys in a file's raw content. Raises KeysUnusableError if the file is encrypted."""
+    """Return the keys in a file's raw content. Raises KeysUnusableError if the file is encrypted.
+
+    `name` is the Secret field or folder entry that holds the content. It is empty for the whole input.
+    """
     if problem := detect_file_encryption(raw):
         raise KeysUnusableError(_DOING, f"{name or 'the file'} {problem.description}", hint=problem.hint)
     text = decode_text(raw, "replace")
@@ -176,7 +183,10 @@ def _scan_bytes(raw: bytes, name: str, load_yaml: LoadYaml) -> Iterable[_Candida
 
 
 def _scan_text(text: str, name: str, load_yaml: LoadYaml) -> Iterable[_Candidate]:
-    """Return the keys in a text, which may be YAML, JSON or plain lines."""
+    """Return the keys in a text, which may be YAML, JSON or plain lines.
+
+    `name` is the field or folder entry that holds the text. It is empty for the whole input.
+    """
     if name and text.lstrip().startswith("-----BEGIN ") and "MESSAGE" not in text:
         return []  # a certificate stored with the keys
     try:
@@ -217,8 +227,11 @@ def _json_documents(text: str) -> Iterator[object]:
 
 
 def _scan_lines(text: str, name: str) -> list[_Candidate]:
-    """Return the keys in plain text, line by line. Comments are ignored."""
-    # base64(1) breaks its output into lines.
+    """Return the keys in plain text, line by line. Comments are ignored.
+
+    `name` is the field or folder entry that holds the text. If it is empty, keys are located by line number.
+    """
+    # base64(1) breaks its output into lines, so all lines together may be one encrypted or encoded key.
     joined = "".join(text.split())
     lines = [_COMMENT.sub("", line).strip() for line in text.split("\n")]
     non_empty = [line for line in lines if line]
@@ -262,7 +275,12 @@ def _scan_line(line: str) -> list[bytes | KeyProblem]:
 
 
 def _should_contain_key(lines: list[str], index: int, name: str) -> bool:
-    """Whether a line without a valid key was meant to have one: it is a labelled value, or a fragment."""
+    """Whether `lines[index]`, in which no key was found, should be reported as a malformed key.
+
+    That is the case for a value after a label such as "Key 1:", and for a line that looks like a key
+    fragment. If the lines come from a field or folder entry, `name` is not empty, and only labelled values
+    count.
+    """
     line = lines[index]
     label = _NUMBERED_KEY_LABEL.search(line)
     if label and (value := line[label.end() :].strip()):

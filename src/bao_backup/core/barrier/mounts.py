@@ -148,7 +148,11 @@ class MountCollector:
         return path[len(namespace_prefix(path)) :].startswith((*_TABLES, *_AUTH_TABLES, _NAMESPACES))
 
     def add(self, path: bytes, plaintext: bytes) -> int:
-        """Parse a decrypted record that `wants` selected. Returns the number of entries it had to skip."""
+        """Add the mounts or the namespace in a decrypted record for which `wants` returned True.
+
+        Returns the number of skipped entries: Vault Enterprise's mounts in namespaces, or 1 if the record
+        cannot be parsed.
+        """
         prefix = namespace_prefix(path)
         name = path[len(prefix) :]
         plaintext = decompress(plaintext)
@@ -234,6 +238,7 @@ class MountCollector:
         }
 
     def _build_mount(self, prefix: bytes, entry: _Entry) -> Mount:
+        """Convert a mount table entry of the namespace whose storage folder is `prefix`."""
         versioned = str((entry.options or {}).get("version", "")) == "2"
         folder = prefix + b"logical/" + entry.uuid.encode() + b"/"
         if versioned:
@@ -255,7 +260,7 @@ class MountCollector:
 
 
 def decompress(value: bytes) -> bytes:
-    """Decompress a value. Returns it unchanged if it is not compressed, or with another algorithm."""
+    """Decompress a value that the server compressed with gzip. Any other value is returned unchanged."""
     if not value.startswith(_GZIP_CANARY):
         return value
     try:

@@ -63,7 +63,11 @@ class RecordOpener:
         self._opened += opened
 
     def finish(self) -> OpenedRecords:
-        """Return the counts of opened, plain, closed, unreadable and unchecked records."""
+        """Return the counts of opened, plain, closed, unreadable and unchecked records.
+
+        A namespace is closed if it has its own seal, whose keys were not provided. Its records cannot be
+        decrypted, but do not count as unreadable.
+        """
         closed = {prefix for prefix in self._sealable - self._keyrings.prefixes if self._closed[prefix]}
         closed_records = 0
         damaged = AreaCounters()
@@ -101,7 +105,11 @@ class RecordOpener:
             self._sealable.add(prefix)
 
     def _count_undecrypted(self, path: bytes, value: bytes) -> bool:
-        """Count a record that no keyring decrypts. If it is an open keyring itself, return True instead."""
+        """Count a record that no keyring decrypts, in the category that its form suggests.
+
+        Returns True if the caller should count the record as opened instead. That applies only to a stored
+        keyring that was already decrypted with the root key.
+        """
         prefix = namespace_prefix(path)
         name = path[len(prefix) :]
         if name == KEYRING_PATH and prefix in self._keyrings.prefixes:
@@ -129,7 +137,10 @@ class RecordOpener:
         counts[1] += size
 
     def _is_closed(self, prefix: bytes, closed: set[bytes]) -> bool:
-        """Whether a namespace or one of its parents is closed."""
+        """Whether the namespace at `prefix`, or one of its ancestors, is among the `closed` namespaces.
+
+        A namespace whose parent is unknown counts as closed if any namespace is closed.
+        """
         seen: set[bytes] = set()
         while prefix and prefix not in seen:
             if prefix in closed:
@@ -142,7 +153,10 @@ class RecordOpener:
 
 
 def _redact_path(prefix: bytes, name: bytes) -> str:
-    """Truncate a storage path before the name of a secret, a token or a lease, so that it can be shown."""
+    """Truncate a storage path before the name of a secret, a token or a lease, so that it can be shown.
+
+    `prefix` is the namespace's folder, and `name` is the rest of the path.
+    """
     area = _AREA_PREFIX_PATTERN.match(name)
     start = area.group()[:-1] if area else b"/".join(name.split(b"/")[:3])
     return printable((prefix + start[:_MAX_NAME_BYTES]).decode("ascii", "replace"))

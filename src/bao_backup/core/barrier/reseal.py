@@ -89,10 +89,11 @@ class ShamirSeal:
     def namespace_replacements(
         self, barrier: SealedBarrier, unsealed: bytes, keyring: Keyring, parent: Keyring
     ) -> Mapping[bytes, bytes | None]:
-        """Return the changes that install this seal in a sealable namespace.
+        """Return the changes that install this seal in a namespace that has its own seal.
 
-        The seal configuration is encrypted with the `parent` keyring. Each namespace needs its own
-        `ShamirSeal`, which seals nothing else.
+        `unsealed` is the decrypted blob of the namespace's old seal. The seal configuration is encrypted with
+        `parent`, the keyring of the parent namespace. Use a new `ShamirSeal` for each namespace, because its
+        nonces must not be reused.
         """
         prefix = barrier.prefix
         records = self.replacements(barrier, unsealed, keyring)

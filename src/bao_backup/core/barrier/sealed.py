@@ -41,7 +41,7 @@ class SealedBarrier(Value, frozen=True, kw_only=True):
 
     #: The folder of its namespace. Empty for the root namespace.
     prefix: bytes = b""
-    #: Plain text for the root namespace. That of others is encrypted by their parent's barrier.
+    #: Plain text for the root namespace. For any other namespace, it is encrypted by the parent's barrier.
     seal_config: bytes = b""
     #: The root key, encrypted by the seal. Its SHA-256 is the key generation.
     seal_blob: bytes = b""

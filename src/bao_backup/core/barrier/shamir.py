@@ -50,8 +50,8 @@ def split(secret: bytes, shares: int, threshold: int, random: bytes) -> list[byt
 
     Args:
         secret: the secret.
-        shares: their number, at most 255.
-        threshold: how many are needed.
+        shares: how many shares to create, at most 255.
+        threshold: how many shares are needed to restore the secret.
         random: secret random bytes. Use them only here: `(threshold - 1) * len(secret)` of them.
     """
     if not 1 <= threshold <= shares <= MAX_SHARES or len(random) != (threshold - 1) * len(secret):
@@ -106,10 +106,12 @@ def _invert(a: int) -> int:
 def find_seal_key(
     shares: Sequence[bytes], seal: Seal, opens: Callable[[bytes], bool], namespace: str = ""
 ) -> tuple[bytes, KeyCheck] | None:
-    """Search for shares that combine to a key that `opens` accepts, and check the others against it.
+    """Find a combination of `shares` that yields the seal key, and check every share against that key.
 
-    Returns the seal key and the result for each share, or None if no combination fits. Raises
-    KeysUnusableError if there are too few shares, or too many combinations.
+    `opens` tests whether a candidate key opens the seal. `namespace` only labels the result.
+
+    Returns the seal key and the positions of the right, wrong and repeated shares, or None if no combination
+    fits. Raises KeysUnusableError if there are too few shares, or too many combinations.
     """
     threshold = max(seal.threshold, 1)
     choices = _share_combinations(_usable_shares(shares, threshold), threshold)

@@ -46,9 +46,11 @@ def evaluate_identities(trials: Sequence[IdentityTrial], recipients: Sequence[st
 def _evaluate_identity(
     name: str, trial: IdentityTrial, recipients: Sequence[str], *, any_identity_fits: bool
 ) -> CheckLine:
-    """Return the line for one identity.
+    """Return the check line called `name`, which says what one age identity decrypts.
 
-    With `any_identity_fits`, some identity fits this target, so this one may be meant for other backups.
+    `recipients` are those of the checked target. An identity that matches none of them normally fails. But if
+    another identity fits the target (`any_identity_fits`), it is enough that this one decrypts a stored
+    backup, or belongs to another target.
     """
     stored_backup = f"the beginning of {trial.backup}" if trial.backup else ""
     problems = "".join(f"; {problem}" for problem in trial.problems)

@@ -67,7 +67,10 @@ def missing_crd_line(groups: Sequence[str]) -> CheckLine:
 
 
 def evaluate_admission_policies(policies: Sequence[ThirdPartyPolicy]) -> Iterator[CheckLine]:
-    """Yield a line for each policy. None fails: only the API server knows whether one rejects a write."""
+    """Yield a check line for each admission policy that applies to what the manager writes.
+
+    All lines pass, because only the API server knows whether a policy would reject a write.
+    """
     for policy in policies:
         message = f"{policy.name} applies to {', '.join(policy.resources)}"
         if policy.checks_permissions:

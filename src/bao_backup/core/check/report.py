@@ -143,6 +143,11 @@ def evaluate_store_clock(offset: timedelta) -> CheckLine:
 def _evaluate_clock(
     name: str, peer: str, offset: timedelta | None, build_error: Callable[[str], BaoBackupError]
 ) -> CheckLine:
+    """Return the check line called `name` for the clock skew between this machine and `peer`.
+
+    `peer` is "server" or "store", and `offset` is how far its clock is ahead. If the skew is too large,
+    `build_error` turns the message into the line's error.
+    """
     if offset is None:
         return skipped_line(name, f"the {peer} does not report its time")
     skew = abs(offset)

@@ -62,7 +62,7 @@ def evaluate_capabilities(capabilities: Capabilities, leader_check: LeaderCheck)
 
     Args:
         capabilities: the login's capabilities by path. None if it may not query them.
-        leader_check: the leader check of the snapshot that it has read.
+        leader_check: the leadership check of the test snapshot. Its warnings become remedies.
     """
     granted = (capabilities or {}).get(SNAPSHOT_PATH, frozenset({"read"}))
     if granted <= {"read"}:
@@ -81,7 +81,7 @@ def evaluate_seal(seal: Seal, keys: tuple[str, ...], *, is_complete: bool) -> Ch
     """Report which seal and key will be needed to open the backups.
 
     Args:
-        seal: the server's.
+        seal: the server's seal configuration.
         keys: the names of the seal's keys, as the snapshot has them.
         is_complete: whether the snapshot was read to its end, where the server uses the seal.
     """
@@ -126,7 +126,10 @@ def evaluate_nodes(
 
 
 def _node_remedy(node: Node, newest_index: int) -> str:
-    """Return the remedy for an unhealthy node, or "" for a healthy one."""
+    """Return the remedy for an unhealthy node, or "" for a healthy one.
+
+    `newest_index` is the highest Raft index that any node has applied.
+    """
     name = f"{node.address} ({node.ip})" if node.ip and node.ip not in node.address else node.address
     match node.state:
         case NodeState.ACTIVE | NodeState.STANDBY:

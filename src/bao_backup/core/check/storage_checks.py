@@ -73,6 +73,7 @@ def evaluate_store_facts(facts: StoreFacts, expected: StoreExpectations) -> tupl
 
 
 def _unknown_fact_line(name: str, setting: str, why: UnknownFact) -> CheckLine:
+    """Return the check line for a store setting that could not be read."""
     if why is UnknownFact.NOT_PERMITTED:
         return not_permitted_line(
             name,
@@ -144,6 +145,7 @@ def _evaluate_lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
 
 
 def _evaluate_lifecycle(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+    """Report whether the store's lifecycle rules delete or archive backups earlier than retention would."""
     name = "lifecycle"
     if isinstance(facts.lifecycle, UnknownFact):
         return _unknown_fact_line(name, "the lifecycle rules", facts.lifecycle)

@@ -33,7 +33,8 @@ class ServerProgram(Release, frozen=True, kw_only=True):
 def detect_release(inventory: Inventory, receipt_version: str = "") -> Release:
     """Return the release of the server that created a backup.
 
-    The higher of the two versions counts, since older releases of OpenBao write "2.0.0" into their data.
+    Both the backup's data and its receipt may name a server version. The higher one counts, since older
+    releases of OpenBao write "2.0.0" into their data.
     """
     version = max(receipt_version.removeprefix("v"), inventory.server_version, key=version_sort_key)
     return Release(product=backup_product(inventory, version), version=version)
@@ -50,7 +51,11 @@ def can_load(server_version: str, backup_version: str) -> bool:
 
 
 def can_drill(server: Release, backup: Release, *, explicit: bool) -> bool:
-    """Whether the server may drill the backup. The other product may only if the user chose it explicitly."""
+    """Whether a server of this release may be used to drill the backup.
+
+    A server of the other product, such as OpenBao for a Vault backup, qualifies only if it is `explicit`: the
+    user chose its binary.
+    """
     return explicit if server.is_other_product(backup) else can_load(server.version, backup.version)
 
 

@@ -49,7 +49,12 @@ _MOUNT_PREFIXES = (b"logical/", b"auth/")
 
 
 class AreaCounters:
-    """Counts of entries and bytes by area, and by the parts of areas."""
+    """Counts of entries and bytes by area, and by the parts of areas.
+
+    An area is a top-level section of the storage, such as `sys/policy` or `logical/<uuid>`. A part lies
+    inside an area: a mount in a namespace, or a group of a mount's entries, such as the `values` of a KV 2
+    engine.
+    """
 
     def __init__(self) -> None:
         self._area_names: set[str] = set()
@@ -88,7 +93,12 @@ class AreaCounters:
         return self._get_counter(area), b""
 
     def _classify_key(self, key: bytes, start: int, end: int) -> tuple[str, bytes]:
-        """Call `MountKeys.classify` for the mount whose prefix is `key[start:end]`."""
+        """Return the group of `key` within its mount, and the prefix of the keys that share this group.
+
+        `key[:start]` is the namespace's folder, and `key[start:end]` is the mount's folder. The group is ""
+        if that folder is not a mount, or if there are too many areas or counters to count the mount
+        separately.
+        """
         if not (
             key.startswith(_MOUNT_PREFIXES, start)
             and self._has_parts
@@ -106,7 +116,11 @@ class AreaCounters:
         return len(self._area_names) < MAX_AREAS or "/".join(mount.split("/")[:2]) in self._area_names
 
     def _get_counter(self, prefix: bytes, mount: bytes = b"", group: str = "") -> list[int]:
-        """Return the counter of an area, mount and group. Beyond the limits, return a coarser one."""
+        """Return the counter [entries, bytes] for a group of a mount in the area at `prefix`.
+
+        Once there are `MAX_AREAS` areas, new areas share the counter of the area "other". Once there are
+        `MAX_COUNTERS` counters, new mounts and groups share the counter of their area.
+        """
         name = prefix[:-1].decode("ascii") or OTHER
         if name not in self._area_names and len(self._area_names) >= MAX_AREAS:
             name = OTHER

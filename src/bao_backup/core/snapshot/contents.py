@@ -68,8 +68,9 @@ class Inventory(Value, frozen=True, kw_only=True):
     entries: int
     size: int
     areas: tuple[Area, ...] = ()
-    #: Counts inside the areas: mounts in namespaces, and mounts' `values`, `names` and `passing` entries.
-    #: None: not counted, by an earlier version or because there are too many.
+    #: Counts inside the areas: mounts in namespaces, and mounts' `values`, `names` and `passing` (transient)
+    #: entries. None if there were too many parts, or if the version that wrote the inventory did not count
+    #: them.
     parts: tuple[Area, ...] | None = None
     #: The guessed kinds of mounts, such as "pki", by the names of their areas or parts. None: as for `parts`.
     kinds: dict[str, str] | None = None

@@ -110,6 +110,10 @@ class EntryReader:
         return entries
 
     def _buffer_partial(self, partial: bytes, expected_size: int) -> None:
+        """Keep an incomplete record for the next `feed`.
+
+        `expected_size` is its full size, or 0 if unknown.
+        """
         if expected_size > MAX_ENTRY_BYTES:
             raise ArchiveError(
                 READING_ARCHIVE, f"state.bin has a record of more than {MAX_ENTRY_BYTES >> 20} MiB"
@@ -142,6 +146,7 @@ class SpanReader(EntryReader):
         self.spans: list[Span] = []
 
     def _read(self, data: bytes, position: int) -> list[Entry]:
+        """Add the complete records from `position` on to `spans`, and buffer an incomplete last one."""
         span_start = last_start = position
         expected_size = 0
         end = len(data)

@@ -97,12 +97,12 @@ class InventoryReader:
 
     @property
     def key_generation(self) -> str:
-        """The key generation, available as soon as its record was read."""
+        """The SHA-256 of the seal blob, which identifies the unseal keys. Empty until the blob is read."""
         return self._key_generation
 
     @property
     def seal_keys(self) -> tuple[str, ...]:
-        """The seal keys, available together with the key generation."""
+        """The names of an automatic seal's keys. Empty until the seal blob is read."""
         return self._seal_keys
 
     def feed(self, data: bytes) -> None:
@@ -249,9 +249,11 @@ class InventoryReader:
         self._bytes_to_skip = max(position - end, 0)
 
     def _inspect_record(self, key: bytes, value: bytes, size: int) -> tuple[list[int], bytes]:
-        """Collect what this record reveals about seal, version and product. Return its counter and prefix.
+        """Collect what a record reveals about the seal, the server version and the product.
 
-        Raises IndexError if `value` is needed, but incomplete.
+        Returns the counter of the record's area, and the prefix of the keys that share this counter. `size`
+        is the full size of the value, of which `value` may be only the beginning. Raises IndexError if the
+        rest is needed.
         """
         if key == SEAL_CONFIG_KEY and size <= MAX_SEAL_CONFIG_BYTES:
             if len(value) < size:

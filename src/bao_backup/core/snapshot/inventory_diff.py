@@ -103,10 +103,11 @@ def part_changes(before: Inventory, after: Inventory) -> tuple[AreaChange, ...]:
 
 
 def lost_areas(before: Inventory, after: Inventory, percent: int) -> tuple[AreaChange, ...]:
-    """Return the mounts, namespaces, policies and KV 2 values that lost over `percent` of their entries.
+    """Return the mounts, namespaces, policies and KV 2 values that lost too many entries.
 
-    Transient entries count only if they disappeared with their mount or role. The result is empty if either
-    inventory is incomplete.
+    `percent` is the percentage of its entries in `before` that an area may lose. Transient entries, which
+    expire by themselves, count only if they disappeared with their mount or role. The result is empty if
+    either inventory is incomplete.
     """
     if not (before.complete and after.complete):
         return ()
@@ -114,29 +115,35 @@ def lost_areas(before: Inventory, after: Inventory, percent: int) -> tuple[AreaC
         expiring = _mounts_with_expiry(after)
         changes = [change for change in area_changes(before, after) if change.name not in expiring]
         return _select_losses((*changes, *_estimate_lost_values(before, after)), after, percent)
-    old = _lasting_areas_before(before, after)
-    new = _lasting_areas(after)
+    old_areas = _lasting_areas_before(before, after)
+    new_areas = _lasting_areas(after)
     old_totals = _areas_and_parts(before)
     new_totals = _areas_and_parts(after)
-    for name, area in old.items():
+    for name, area in old_areas.items():
         if name not in new_totals:
             include_transient = not _is_empty_cubbyhole(name, before, after)
         else:
-            fewer_roles = (after.kinds or {}).get(name) == APPROLE and new[name].entries < area.entries
+            fewer_roles = (after.kinds or {}).get(name) == APPROLE and new_areas[name].entries < area.entries
             include_transient = fewer_roles or after.kinds is None
         if include_transient and not _is_namespace(name):  # a namespace's total includes tokens and leases
-            old[name] = old_totals[name]
+            old_areas[name] = old_totals[name]
             if name in new_totals:
-                new[name] = new_totals[name]
-    return _select_losses(_with_kinds(_diff_areas(old.values(), new.values()), before, after), after, percent)
+                new_areas[name] = new_totals[name]
+    return _select_losses(
+        _with_kinds(_diff_areas(old_areas.values(), new_areas.values()), before, after), after, percent
+    )
 
 
 def update_peaks(
     peaks: Iterable[Peak], before: Inventory, key: str, after: Inventory, now: datetime
 ) -> tuple[Peak, ...]:
-    """Update `peaks` with the losses from `before` to `after`, and return those that `after` is below.
+    """Return the peaks to store with a new backup, whose inventory is `after`.
 
-    `before` and `peaks` belong to the previous backup, which is stored under `key`.
+    A peak is the number of entries that an area had before it began to shrink. Peaks reveal a loss that is
+    spread over several backups. A peak is dropped when its area has recovered, or has not shrunk for
+    `PEAK_TTL`.
+
+    `peaks`, `before` and `key` are the peaks, the inventory and the object key of the previous backup.
     """
     if before.parts is None or after.parts is None or not (before.complete and after.complete):
         return ()
@@ -165,7 +172,11 @@ def update_peaks(
 
 
 def losses_since_peaks(peaks: Iterable[Peak], after: Inventory, percent: int) -> tuple[AreaChange, ...]:
-    """Return the areas that lost more than `percent` of their peak, over any number of backups."""
+    """Return the areas that lost too many entries since their peak, over any number of backups.
+
+    `percent` is the percentage of the entries at its peak that an area may lose. `after` is the current
+    inventory.
+    """
     peak_areas = {peak.name: Area(name=peak.name, entries=peak.entries, size=peak.size) for peak in peaks}
     current_areas = [area for area in _lasting_areas(after).values() if area.name in peak_areas]
     return _select_losses(_with_kinds(_diff_areas(peak_areas.values(), current_areas), after), after, percent)
@@ -205,8 +216,13 @@ def _diff_areas(before: Iterable[Area], after: Iterable[Area]) -> tuple[AreaChan
 
 
 def _select_losses(changes: Iterable[AreaChange], after: Inventory, percent: int) -> tuple[AreaChange, ...]:
-    """Return the outermost changes of lasting areas that count as a loss."""
-    # Areas beyond the limit are counted as "other", so their absence is not a loss.
+    """Return the changes in which an area with user data lost more than `percent` of its entries.
+
+    A loss inside another returned area is left out, such as that of a mount in a deleted namespace. `after`
+    is the newer inventory.
+    """
+    # Areas beyond `MAX_AREAS` are counted as "other", so their absence is not a loss. They sort after the
+    # last named area, and "~" sorts after every name.
     names = [area.name for area in after.areas if area.name != OTHER]
     upper_bound = f"{max(names)}/~" if len(after.areas) > MAX_AREAS else "~"
     return outermost_changes(
@@ -244,8 +260,9 @@ def _lasting_areas(inventory: Inventory) -> dict[str, Area]:
 def _lasting_areas_before(before: Inventory, after: Inventory) -> dict[str, Area]:
     """Return the lasting areas of `before`, adjusted to be comparable with those of `after`.
 
-    An inventory without kinds recognises few transient entries, so entries that may be transient are
-    subtracted.
+    An adjustment is only needed if `after` has mount kinds and `before` does not. Then `before` counted many
+    transient entries as lasting. Those entries are estimated and subtracted, so that their expiry does not
+    look like a loss.
     """
     old = _lasting_areas(before)
     if before.kinds is not None or after.kinds is None:
@@ -283,7 +300,11 @@ def _mounts_with_expiry(inventory: Inventory) -> set[str]:
 
 
 def _is_empty_cubbyhole(name: str, before: Inventory, after: Inventory) -> bool:
-    """Whether a vanished area was a cubbyhole, which has no entries while no token uses it."""
+    """Whether the area `name`, which is in `before` but not in `after`, is just an empty cubbyhole.
+
+    A cubbyhole has no entries while no token uses it, so its absence is not a loss. Returns False if its
+    whole namespace is gone.
+    """
     namespace_prefix = name.rpartition("logical/")[0]
     if namespace_prefix and namespace_prefix[:-1] not in {area.name for area in after.areas}:
         return False
@@ -301,9 +322,10 @@ def _is_empty_cubbyhole(name: str, before: Inventory, after: Inventory) -> bool:
 
 
 def _estimate_lost_values(before: Inventory, after: Inventory) -> Iterator[AreaChange]:
-    """Yield a lower bound of the values that each KV 2 engine lost since an inventory without parts.
+    """Estimate how many values each KV 2 engine lost, when `before` has no separate count of values.
 
-    Deleting a secret removes its name and its values, so at least half of the lost entries were values.
+    The estimate is a lower bound. Deleting a secret removes its name and its values, so at least half of the
+    engine's lost entries were values.
     """
     parts = {part.name: part for part in after.parts or ()}
     for change in area_changes(before, after):

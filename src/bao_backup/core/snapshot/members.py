@@ -166,7 +166,8 @@ def parse_sums(body: bytes) -> dict[str, str]:
         match = SUMS_LINE.fullmatch(line)
         if not match:
             raise ArchiveError(READING_ARCHIVE, "SHA256SUMS has a malformed line")
-        digest, name = match[1].decode(), match[2].decode()
+        digest = match[1].decode()
+        name = match[2].decode()
         if name in sums:
             raise ArchiveError(READING_ARCHIVE, f"SHA256SUMS lists {name} twice")
         sums[name] = digest

@@ -105,9 +105,11 @@ class MountKeys:
         self._random_folders = 0
 
     def classify(self, key: bytes, start: int) -> tuple[str, bytes]:
-        """Record a key, and return its group and the prefix of the keys that share this group.
+        """Record a storage key, and return its group and the prefix of the keys that share this group.
 
-        `start` is the position in `key` where the mount's prefix ends.
+        A group is a set of entries that are counted together, such as the "values" of KV 2. It is "" for a
+        key outside all groups. The prefix is empty if no other key is known to share the group. `start` is
+        the position in `key` where the mount's prefix ends.
         """
         if self._inspected >= _MAX_INSPECTED_NAMES and not self._is_auth:
             return "", key[:start]
@@ -155,7 +157,11 @@ class MountKeys:
         return next((kind for kind, matches in candidates.items() if matches), "")
 
     def may_be_cubbyhole(self, token_count: int) -> bool:
-        """Whether the mount has only token folders, mostly with random ids, and at most `token_count`."""
+        """Whether the mount looks like a cubbyhole, which has one folder for each token that uses it.
+
+        All its folders must be named like ids, and most of the ids must look random. There must be no more
+        such folders than `token_count`, the number of tokens in the namespace.
+        """
         only_ids = self._seen <= {":cubbyhole", ":digest"}
         return (
             only_ids and 2 * self._random_folders > self._token_folders and self._token_folders <= token_count

@@ -63,7 +63,7 @@ class ArchiveReader:
     Args:
         on_key: receives each key and the size of its value. Only for `inspect --keys`.
         on_state: receives each piece of `state.bin`, to compare records.
-        counted: whether to build the inventory. Without it, `Contents.inventory` is empty and incomplete.
+        with_inventory: whether to build the inventory. If false, `Contents.inventory` is empty.
         digest: computes the SHA-256 of the whole object, for example in another thread.
 
     Attributes:
@@ -99,12 +99,12 @@ class ArchiveReader:
 
     @property
     def key_generation(self) -> str:
-        """The key generation of the inventory, available as soon as its record has been read."""
+        """The SHA-256 of the seal blob, which identifies the unseal keys. Empty until the blob is read."""
         return self._members.inventory.key_generation
 
     @property
     def seal_keys(self) -> tuple[str, ...]:
-        """The seal keys of the inventory. They are available together with the key generation."""
+        """The names of an automatic seal's keys. Empty until the seal blob is read."""
         return self._members.inventory.seal_keys
 
     @property
@@ -150,6 +150,7 @@ class ArchiveReader:
         return "before the end of its gzip stream" if self._tar.ended else self._tar.location
 
     def _feed(self, chunk: bytes, step: int) -> Iterator[None]:
+        """Hash a chunk, and decompress it `step` bytes at a time. The first bytes select the decompressor."""
         self.size += len(chunk)
         self._digest.update(chunk)
         earlier_bytes = self._first_bytes
@@ -171,6 +172,7 @@ class ArchiveReader:
             )
 
     def _decompress(self, compressed: memoryview | bytes, limit: int) -> Iterator[None]:
+        """Decompress into the tar reader, and yield after each output of at most `limit` bytes."""
         has_more_output = True
         while has_more_output:
             try:

@@ -116,11 +116,13 @@ class RecordComparison(Value, frozen=True, kw_only=True):
 
     @property
     def origin(self) -> DataOrigin:
-        """The origin of the server's data, based on the records alone.
+        """Whether the server has the backup's data or its pre-restore data, judged by the records alone.
 
-        One witness rules out the other side. If the pre-restore data is ruled out, or differs more than the
-        backup does, a few changes are attributed to clients. Without the pre-restore data, all records must
-        be equal.
+        A witness is an encrypted record that exists in only one of these two. If the server has a witness of
+        one, it cannot have the data of the other.
+
+        A few differences from the backup are attributed to clients, provided that the pre-restore data is
+        ruled out or differs even more. If the pre-restore data was not compared, no difference is tolerated.
         """
         if self.before_witnesses_held:
             return DataOrigin.UNKNOWN if self.backup_witnesses_held else DataOrigin.BEFORE
@@ -134,14 +136,15 @@ class RecordComparison(Value, frozen=True, kw_only=True):
 
     @property
     def is_related(self) -> bool:
-        """Whether the server's data comes from the backup's cluster, and has most of the backup's keys."""
+        """Whether the server's data is from the backup's cluster, and has most of its storage keys."""
         return self.backup_encrypted_held > 0 and 2 * self.backup_lost < self.backup
 
     @property
     def has_many_changes(self) -> bool:
-        """Whether more than a few records were overwritten, or deleted without a replacement.
+        """Whether more of the backup's records were overwritten or deleted than clients would explain.
 
-        A versioned secret drops its oldest record for each new one.
+        Each added record cancels out one deleted record, because a versioned secret drops its oldest version
+        for each new one.
         """
         added = self.backup_differences - self.backup_missing
         return self.backup_missing - min(self.backup_lost, added) > max(MAX_CLIENT_CHANGES, self.backup // 10)
@@ -275,7 +278,12 @@ class _Tally:
 
 
 def _count_witness(counts: list[int], record: Record | None, *, held: bool) -> None:
-    """Add an encrypted record to `counts`, which is [witnesses, witnesses that the server has]."""
+    """Count `record` as a witness if it is encrypted.
+
+    The caller passes a record that differs between the backup and the pre-restore data. `held` says whether
+    the server has this record. `counts` is [all witnesses, witnesses that the server has], and is updated in
+    place.
+    """
     if record is not None and record.encrypted:
         counts[0] += 1
         counts[1] += held

@@ -107,32 +107,34 @@ def _detect(data: bytes, depth: int) -> Wrapping | None:
     if members := list(_tar_members(data)):
         return _detect_in_tar(members, depth, is_complete=data.endswith(2 * ZERO_BLOCK))
     if _ZIP_ENTRY.match(data):
-        return Wrapping(
-            (Layer("zip", f"unzip -p /dev/stdin {_find_zip_member(data)}".rstrip(), streams=False),)
-        )
+        command = f"unzip -p /dev/stdin {_find_zip_member(data)}".rstrip()
+        return Wrapping((Layer("zip", command, streams=False),))
     if _BASE64.fullmatch(data):
         text = data.translate(None, b"\r\n=")
         inside = _detect(binascii.a2b_base64(text[: len(text) // 4 * 4]), depth - 1)
-        inside = _add_outer_layer(Layer("base64", "base64 -d"), inside)
-        return (
-            _add_outer_layer(Layer("Windows line endings", "tr -d '\\r'"), inside)
-            if b"\r" in data
-            else inside
-        )
+        wrapping = _add_outer_layer(Layer("base64", "base64 -d"), inside)
+        if b"\r" in data:
+            wrapping = _add_outer_layer(Layer("Windows line endings", "tr -d '\\r'"), wrapping)
+        return wrapping
     return next(
         (Wrapping((layer,)) for magic, layer in _OPAQUE_FORMATS if re.match(magic, data, re.DOTALL)), None
     )
 
 
 def _add_outer_layer(layer: Layer, inside: Wrapping | None) -> Wrapping | None:
+    """Return the wrapping `inside` with `layer` around it, or None if `inside` was not recognised.
+
+    If the command of the next layer cannot read a pipe, only `layer` is returned.
+    """
     if inside is None:
         return None
     if inside.layers and not inside.layers[0].streams:
-        return Wrapping((layer,))  # the unpacked file shows the next step
+        return Wrapping((layer,))  # the inner layers are detected once the user has unpacked this one
     return inside._replace(layers=(layer, *inside.layers))
 
 
 def _detect_in_gzip(data: bytes, depth: int) -> Wrapping | None:
+    """Detect the wrapping of gzip data. A snapshot's own gzip does not count as a layer."""
     inner = bytearray()
     gzip = zlib.decompressobj(GZIP_WBITS)
     with suppress(zlib.error):  # the output before the damage still shows the format
@@ -147,6 +149,11 @@ def _detect_in_gzip(data: bytes, depth: int) -> Wrapping | None:
 
 
 def _detect_in_tar(members: list[Member], depth: int, *, is_complete: bool) -> Wrapping:
+    """Detect how a tar wraps a snapshot: as the snapshot's own files, or inside one of its `members`.
+
+    `is_complete` says whether `members` are all files of the tar, so that no snapshot can follow them. At
+    most `depth` layers are detected.
+    """
     if _has_snapshot_order(members):
         return Wrapping((Layer("tar without gzip", "gzip -c"),), _is_consul(members))
     for name, body in members:

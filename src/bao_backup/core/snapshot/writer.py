@@ -40,14 +40,14 @@ def build_archive(
 
     Args:
         records: iterated twice (once for the size), so never a plain iterator.
-        index: of the last Raft log entry.
-        term: of that entry.
+        index: the index of the last Raft log entry.
+        term: the term of that entry.
         servers: the Raft configuration.
         sealed: the body of `SHA256SUMS.sealed`, which a real server's seal encrypts, or a function that makes
             it from the body of `SHA256SUMS`.
-        configuration_index: of the entry with the Raft configuration.
-        mtime: of the members, in seconds since 1970.
-        level: of gzip; 0 stores without compressing.
+        configuration_index: the index of the log entry with the Raft configuration.
+        mtime: the modification time of the tar members, in seconds since 1970.
+        level: the gzip compression level; 0 stores without compressing.
     """
     compressor = zlib.compressobj(level, zlib.DEFLATED, 31)
     tar = build_tar(records, index, term, servers, sealed, mtime, configuration_index)

@@ -54,16 +54,20 @@ class ShareProvider:
     def open_seal(
         self, seal: Seal, blobs: Sequence[SealBlob], *, reprompt: bool = True
     ) -> tuple[SealKey, KeyCheck] | None:
-        """Return the seal key and the result for each provided key, or None if they do not open the seal.
+        """Find the key of a Shamir seal from the provided shares, prompting for shares if necessary.
 
-        With `reprompt`, the user is prompted again if the keys typed for another backup do not open this one.
-        Raises KeysUnusableError.
+        Returns the seal key and which shares were right or wrong, or None if the shares do not open the seal.
+
+        Files are read on the first call only. Later calls first try the shares that were typed for an earlier
+        backup. If those fail and `reprompt` is set, the user is prompted again. Raises KeysUnusableError.
         """
         should_prompt = (
             PROMPT_OR_STDIN in self._locations and is_terminal() and (reprompt or not self._typed_shares)
         )
         if self._file_shares is None:
-            locations = [place for place in self._locations if place != PROMPT_OR_STDIN or not should_prompt]
+            locations = [
+                location for location in self._locations if location != PROMPT_OR_STDIN or not should_prompt
+            ]
             self._file_shares = [
                 share for location in locations for share in read_shares_or_errors(_read_location(location))
             ]
@@ -78,9 +82,10 @@ class ShareProvider:
     def _find_seal_key(
         self, provided: Sequence[bytes | KeysUnusableError], seal: Seal, blobs: Sequence[SealBlob]
     ) -> tuple[SealKey, KeyCheck] | None:
-        """Search the provided shares for the seal key, and remember the quorum.
+        """Search the provided shares for the seal key, and keep enough valid shares in `quorum`.
 
-        If the other shares suffice, a malformed one only counts as wrong. Otherwise its error is raised.
+        A malformed share is represented by its error. That error is raised only if the remaining shares do
+        not open the seal.
         """
 
         def opens(key: bytes) -> bool:
@@ -101,7 +106,10 @@ class ShareProvider:
         return LocalSealKey([key], self._aes), check
 
     def _prompt_for_shares(self, first: int, threshold: int) -> list[bytes]:
-        """Prompt for the keys numbered `first` to `threshold`, but for at least one."""
+        """Prompt for the shares that are still needed to reach `threshold`, but for at least one.
+
+        `first` is the number shown in the first prompt: 3 if files have provided two shares.
+        """
         last = max(first, threshold)
         namespace_suffix = f" of the namespace {self._namespace[:-1]}" if self._namespace else ""
         typed: list[bytes] = []

@@ -89,10 +89,10 @@ class KeySource:
         warn: Callable[[str], None] | None = None,
         opener: Callable[[SnapshotSource], Unsealed] | None = None,
     ) -> list[Unsealed]:
-        """Open the backups, and warn of wrong keys. Also makes this process's memory unreadable to others.
+        """Unseal the backups, and warn of wrong keys.
 
         Warnings go to `warn`, or are printed. Pass an `opener` from `create_opener` to reuse keys that it has
-        already read.
+        already read. Creating an opener also makes this process's memory unreadable to other processes.
 
         Raises KeysUnusableError, SealUnsupportedError, ExtraMissingError, and the errors of
         `flows.barrier.unseal`.
@@ -110,8 +110,9 @@ class KeySource:
     ) -> Callable[[SnapshotSource], Unsealed]:
         """Return a function that unseals a backup, and reads the keys only once for all its calls.
 
-        It raises the errors of `unseal_all`. With `reprompt`, the user is prompted for other keys if the
-        typed ones do not open a backup.
+        With `reprompt`, the user is prompted for other keys if the typed ones do not open a backup. Damage
+        can look like wrong keys, so the function verifies a backup before it reports that the keys failed. It
+        raises the errors of `unseal_all`.
         """
         keep_memory_private()
         keep_freed_memory(MAX_REUSED_BLOCK_BYTES)
@@ -131,9 +132,8 @@ class KeySource:
             def find_key(shares: ShareProvider, barrier: SealedBarrier) -> SealKey | None:
                 tried_blobs.append(barrier.seal_blob)
                 if shares is root_shares and not self.unseal_keys:
-                    return _combine_auto_seal_keys(
-                        auto_seal_keys(_require_supported_seal(barrier).type), checks, barrier
-                    )
+                    seal_type = _require_supported_seal(barrier).type
+                    return _combine_auto_seal_keys(auto_seal_keys(seal_type), checks, barrier)
                 return _find_shamir_key(shares, checks, barrier, reprompt=reprompt)
 
             finders = {path: partial(find_key, shares) for path, shares in namespace_shares.items()}
@@ -189,7 +189,10 @@ class KeySource:
 def _combine_auto_seal_keys(
     keys: Sequence[SealKey], checks: list[KeyCheck], barrier: SealedBarrier
 ) -> SealKey:
-    """Return a key that tries all `keys`. If there are several, append their results to `checks`."""
+    """Return a seal key that tries each of `keys` in turn.
+
+    If there are several keys, also append to `checks` which of them open `barrier`.
+    """
     if len(keys) > 1:
         checks.append(summarize_auto_seal_keys([key.decrypt(barrier.blobs) is not None for key in keys]))
     return AnySealKey([key.decrypt for key in keys])
@@ -198,7 +201,10 @@ def _combine_auto_seal_keys(
 def _find_shamir_key(
     shares: ShareProvider, checks: list[KeyCheck], barrier: SealedBarrier, *, reprompt: bool
 ) -> SealKey | None:
-    """Return the key of a Shamir seal, and append the shares' results to `checks`. None for wrong shares."""
+    """Return the key of the barrier's Shamir seal, or None if the shares do not open it.
+
+    On success, also append to `checks` which shares were right or wrong.
+    """
     seal = _require_supported_seal(barrier)
     _require_seal_type(seal.type, SHAMIR, "--namespace-keys" if barrier.prefix else "--unseal-keys")
     result = shares.open_seal(seal, barrier.blobs, reprompt=reprompt)

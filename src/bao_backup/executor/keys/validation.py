@@ -20,7 +20,7 @@ def require_key_files(locations: Sequence[str]) -> None:
     """Fail early if a key file is missing, before a large backup is verified."""
     for location in locations:
         if location != PROMPT_OR_STDIN and not os.path.exists(location):
-            read_key_files(Path(location))
+            read_key_files(Path(location))  # raises the appropriate error
 
 
 def check_unseal_keys(

@@ -99,6 +99,7 @@ def read_matching_batches(
 
 
 def _parse_span(source: SnapshotSource, span: Span) -> list[Entry]:
+    """Parse a span's records. If that fails, verify the backup to tell damage from an unknown format."""
     try:
         return span.entries()
     except ArchiveError as error:
@@ -107,10 +108,11 @@ def _parse_span(source: SnapshotSource, span: Span) -> list[Entry]:
 
 
 def confirm_damage(source: SnapshotSource, records: Mapping[bytes, bytes], why: str) -> BaoBackupError:
-    """Reread the backup after `records` failed authentication in an unverified read, and return the error.
+    """Read the whole backup to confirm that `records` are damaged, and return the error to raise.
 
-    The backup is marked as damaged only if the full read yields the same records. Raises the errors of
-    `read_chunks`.
+    `records` holds the stored values, by path, that failed authentication in a partial and so unverified
+    read. `why` describes that failure. The backup is marked as damaged only if the full read yields the same
+    values. Raises the errors of `read_chunks`.
     """
     doing = f"open {source.name}"
     source.context.reporter.report(f"{why}: reading all of {source.name} to confirm")
@@ -121,6 +123,6 @@ def confirm_damage(source: SnapshotSource, records: Mapping[bytes, bytes], why: 
 
 
 def raise_if_damaged(source: SnapshotSource, gaps: Gaps) -> None:
-    """Raise the error of `confirm_damage` if a record failed its authentication."""
+    """If `gaps` has a record that failed authentication, reread the backup and raise an error."""
     if gaps.damaged is not None:
         raise confirm_damage(source, dict([gaps.damaged]), "a record fails authentication")

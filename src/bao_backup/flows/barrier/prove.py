@@ -58,18 +58,22 @@ def raise_if_unreadable(source: SnapshotSource, records: OpenedRecords) -> None:
 
 
 def check_origin(source: SnapshotSource, stream: RecordStream, unsealed: Unsealed) -> None:
-    """Compare the archive's checksums with those that the cluster sealed. Anyone can forge the plain ones.
+    """Verify that the cluster created the archive, by comparing its checksums with the sealed ones.
 
-    Marks the backup as damaged and raises ArchiveForgedError if they differ. Raises KeysUnusableError if they
-    were sealed with a different key than the root key, and that key was not provided.
+    Anyone can forge the plain checksums, but sealing them needs the seal key. `stream` must have been read to
+    its end.
+
+    Marks the backup as damaged and raises ArchiveForgedError if the checksums differ. Raises
+    KeysUnusableError if the checksums and the root key were sealed with different keys, and the key for the
+    checksums was not provided.
     """
     doing = f"verify {source.stored.key} against its sealed checksums"
     blobs = read_seal_blobs(stream.sealed_sums)
     plaintext = unsealed.seal_key.decrypt(blobs)
     sums_key_ids = {blob.key_id for blob in blobs if blob.key_id}
-    other_ids = sums_key_ids - {blob.key_id for blob in unsealed.barrier.blobs}
-    if plaintext is None and other_ids:
-        key_names = ", ".join(sorted(other_ids))
+    other_key_ids = sums_key_ids - {blob.key_id for blob in unsealed.barrier.blobs}
+    if plaintext is None and other_key_ids:
+        key_names = ", ".join(sorted(other_key_ids))
         why = f"not checked: the checksums are sealed with the key {key_names}, which was not provided"
         hint = (
             "repeat the option with that key; if the cluster never had that key, somebody else made the "
@@ -96,9 +100,10 @@ def _describe_sums_mismatch(plaintext: bytes, contents: Contents) -> str:
 
 
 def _clear_damage(source: SnapshotSource, records: OpenedRecords) -> None:
-    """Clear a "damaged" mark that this result disproves.
+    """Remove the backup's "damaged" mark if decrypting its records has disproved the damage.
 
-    A mark for unreadable records stays if a namespace was closed, since the damage may be in there.
+    A mark for unreadable records stays if the keys of a sealed namespace were not provided, since the damage
+    may be in that namespace.
     """
     if records.unreadable:
         return

@@ -84,12 +84,13 @@ def reseal(
     seal: ShamirSeal,
     overrides: Mapping[bytes, bytes | None] = MappingProxyType({}),
 ) -> ResealedArchive:
-    """Verify the backup, and return its copy with the new seal. The copy reads the backup twice more.
+    """Verify the backup, and return a copy with the new seal, which is built on demand.
 
-    `overrides` maps a storage path to its value in the copy, or None to leave the record out.
+    Building the copy reads the backup twice more. `overrides` maps a storage path to its value in the copy,
+    or to None to leave the record out. Records of unknown format are copied unchanged.
 
     Raises ArchiveForgedError or RecordsUnreadableError, since a copy would hide these problems, and
-    SealUnsupportedError if the copy would still need the former seal. Unknown records are copied unchanged.
+    SealUnsupportedError if the copy would still need the former seal.
     """
     proven = prove_all_readable(source, unsealed)
     if proven.records.seal_wrapped:
@@ -164,10 +165,11 @@ def store_copy(
     prove_copy: Callable[[SnapshotSource], ProvenBackup],
     signing_key: SigningKey | None = None,
 ) -> Receipt:
-    """Store a resealed copy below `prefix`, in its own class, and verify it there.
+    """Store a resealed copy below `prefix` as a break-glass backup, verify it, and return its receipt.
 
-    The receipt is written last, so that a copy that cannot be opened never counts. Such a copy is deleted. An
-    attestation next to the copy names the original.
+    The copy gets the time and id of `backup`, the original, and an attestation that names the original.
+    `prove_copy` must open the copy with the new keys. If that fails, the copy is deleted. The receipt is
+    written last, so that an unverified copy never counts as a backup.
     """
     store = writer.store
     context = writer.context
@@ -212,10 +214,10 @@ def _verify_stored_copy(
     sent: Contents,
     prove_copy: Callable[[SnapshotSource], ProvenBackup],
 ) -> ProvenBackup:
-    """Verify that the new keys open the stored copy.
+    """Verify that the new unseal keys open the stored copy. `sent` describes the uploaded archive.
 
-    If no age identity can decrypt it, open a rebuilt copy instead, and check that the store has the bytes
-    that were sent.
+    If the copy is encrypted with age and no provided identity decrypts it, the copy is built again and opened
+    locally. The stored object is then only compared with the bytes that were sent.
     """
     store = writer.store
     context = writer.context

@@ -66,10 +66,14 @@ def unseal(
     aes: AesGcm,
     namespaces: Mapping[str, FindSealKey] = MappingProxyType({}),
 ) -> Unsealed:
-    """Open the root namespace's barrier, and those of sealable `namespaces`, by their paths.
+    """Open the barrier of the root namespace, and the barriers of namespaces with their own seal.
 
-    A namespace that the backup does not have is skipped: see `check_namespaces`. Raises KeysRefusedError
-    for wrong keys, SealUnsupportedError, and the errors of `confirm_damage` for a damaged keyring.
+    `find_seal_key` provides the key for the root namespace. `namespaces` maps the path of each other
+    namespace to such a function. A namespace that the backup does not have is skipped; callers detect that
+    with `check_namespaces`.
+
+    Raises KeysRefusedError for wrong keys, SealUnsupportedError, and the errors of `confirm_damage` for a
+    damaged keyring.
     """
     barrier = read_barrier(source)
     seal_key, keyring = _unseal_barrier(source, barrier, find_seal_key, aes, "its root key")

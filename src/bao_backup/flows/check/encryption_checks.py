@@ -51,7 +51,7 @@ _HEAD_BYTES = MAX_HEADER_BYTES + 65 * 1024
 
 
 def evaluate_recipients(recipients: Sequence[str], backups: Sequence[StoredBackup]) -> Iterator[CheckLine]:
-    """Report whether new backups are encrypted, and whether stored ones differ in that.
+    """Report whether new backups will be encrypted, and point out a mismatch with the stored backups.
 
     `backups` are newest first. Yields nothing for a target that does not use encryption.
     """
@@ -82,7 +82,12 @@ def check_identities(
     listing: StoreListing,
     context: RunContext,
 ) -> Iterator[CheckLine]:
-    """Test the context's identities, and yield their lines. `other_targets` maps names to recipients."""
+    """Test what each age identity in `context` can decrypt, and yield the resulting check lines.
+
+    Each identity is tested against this target's `recipients`, and against the beginning of the newest and
+    the oldest encrypted backup. `other_targets` has the recipients of the cluster's other targets, by target
+    name.
+    """
     keys = _newest_and_oldest_encrypted(listing)
     if not recipients and not keys:
         yield skipped_line("identity", "this target has no recipients, and no encrypted backup was found")
@@ -116,10 +121,11 @@ def check_identities(
 def _add_newest_backup_failure(
     lines: list[CheckLine], store: Store, key: str, context: RunContext
 ) -> list[CheckLine]:
-    """Return the lines, with a failure for the newest backup, which no identity decrypted.
+    """Return the identities' check `lines`, with a failure because none decrypted the newest backup.
 
-    A restore of `latest` would fail, so the check does, too. The error comes from the regular reader, which
-    distinguishes damage from a wrong key.
+    A restore of `latest` would fail, so the check does, too. The backup at `key` is read again with the
+    regular reader, whose error distinguishes damage from a wrong key. With several identities, the failure is
+    an additional line. With only one, it replaces that identity's line, unless that line has already failed.
     """
     try:
         with closing(read_chunks(open_source(store, store.head(key), context))) as chunks:
@@ -153,9 +159,9 @@ def check_drill_identities(
 
 
 def _newest_and_oldest_encrypted(listing: StoreListing) -> list[str]:
-    """Return the keys of the newest and the oldest good, encrypted backup that is not archived.
+    """Return the object keys of the newest and the oldest good, encrypted backup that is not archived.
 
-    After a key rotation, the previous identity opens the oldest.
+    The oldest backup is included to test an identity from before a key rotation.
     """
     backups = listing[1] if listing else ()
     keys = [

@@ -68,12 +68,12 @@ class CheckFlow:
     """Runs one configuration check.
 
     Args:
-        order: what to check.
+        request: what to check.
         connect: connects to the server. Raises BaoBackupError. None: no server is configured.
         open_store: opens the store. Raises BaoBackupError.
-        open_copies: the same for the secondary target, which copies go to. None: there is none.
+        open_copies: opens the store of the secondary target, which copies go to. None: there is none.
         context: the context of the run.
-        try_isolation: isolates as a drill does. Raises BaoBackupError. None: no drill runs here.
+        probe_isolation: tests the isolation of drills. Raises BaoBackupError. None: no drill runs here.
         drill_identities: reads the identities of the drills. Raises BaoBackupError. None: they have none.
         trusted: the keys that the document trusts.
     """
@@ -131,7 +131,10 @@ class CheckFlow:
         return self.report
 
     def _check_unmanaged(self) -> None:
-        """Warn of backups that a change of the document left behind. Without any, there is no line."""
+        """Warn of stored backups that are no longer managed, because the cluster's document changed.
+
+        Adds no line if there are no such backups.
+        """
         if self._store.listing is None:
             return
         self._context.cancellation.raise_if_cancelled()
@@ -156,7 +159,10 @@ class CheckFlow:
                 self._lines.add(line)
 
     def _check_drill_identities(self) -> None:
-        """Check the identities that the document gives to drills. A manager's drills never get --identity."""
+        """If the primary target uses encryption, check that scheduled drills can decrypt its backups.
+
+        Only the identities in the cluster's document count, since a manager's drills never get --identity.
+        """
         request = self._request
         listing = self._store.listing
         read_identities = self._drill_identities

@@ -131,7 +131,10 @@ class ServerCheck:
             self._lines.add(self._revoke(bao, leader))
 
     def _check_snapshot_and_seal(self, bao: Bao, leader: Leader) -> None:
-        """Start a snapshot: only that shows that the login, the policy and the seal work."""
+        """Read the beginning of a snapshot, and add the check lines "snapshot" and "seal".
+
+        Only a real snapshot shows that the login, the policy and the seal work.
+        """
         samples: list[SnapshotSample] = []
 
         def check_snapshot() -> CheckLine:
@@ -178,9 +181,9 @@ class ServerCheck:
             raise diagnose_truncation(error, bao, leader) from error
 
     def _revoke(self, bao: Bao, leader: Leader) -> CheckLine:
-        """Revoke the token. If the leader was lost meanwhile, find the new one once."""
+        """Revoke the login token. The leader is looked up again first, since it may have changed."""
         try:
-            with suppress(LeaderError):  # the earlier leader may still accept it
+            with suppress(LeaderError):  # the earlier leader may still accept the request
                 leader = bao.find_leader()
             bao.revoke(leader)
         except BaoBackupError as error:

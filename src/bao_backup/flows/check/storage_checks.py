@@ -104,6 +104,7 @@ class StoreCheck:
                 self._clean_up(opened[0])
 
     def _run_remaining_checks(self, store: Store, *, wrote: bool) -> None:
+        """Run all checks that follow the write check. `wrote` says whether the probe object was written."""
         if wrote:
             self._lines.attempt("createOnly", lambda: self._check_create_only(store))
             self._lines.attempt("stream", lambda: self._check_stream(store))
@@ -126,6 +127,10 @@ class StoreCheck:
         self._check_facts(store)
 
     def _check_facts(self, store: Store) -> None:
+        """Read the store's settings, such as versioning and object lock, and add a check line for each.
+
+        If the settings cannot be read, the first of these lines fails, and the rest are skipped.
+        """
         lines: list[CheckLine] = []
 
         def read_facts() -> CheckLine:
@@ -154,7 +159,10 @@ class StoreCheck:
         return passed_line("write", f"wrote a test object to {store.location}/{self._expected.prefix}")
 
     def _check_create_only(self, store: Store) -> CheckLine:
-        """Write the probe again. A store that overwrites it can be used, with a warning."""
+        """Check that the store refuses to overwrite the existing probe object.
+
+        A store that overwrites it is still usable, so the line passes with a note.
+        """
         if not enforces_conditional_create(store, self._probe_key):
             return passed_line(
                 "createOnly",
@@ -199,7 +207,11 @@ class StoreCheck:
         return passed_line("read", "the content matches the upload")
 
     def _check_list(self, store: Store, *, wrote: bool) -> CheckLine:
-        """List the backups, and fail if any are lost. Also keeps the listing, and deletes stale probes."""
+        """List the backups, and raise an error if any are lost.
+
+        If the probe object was written (`wrote`), it must appear in the listing. Also saves the listing for
+        later checks, and deletes the probe objects of interrupted checks.
+        """
         prefix = self._expected.prefix
         objects = list(store.list(prefix))
         if wrote and self._probe_key not in {stored.key for stored in objects}:
@@ -241,7 +253,11 @@ class StoreCheck:
             store.head(f"{self._probe_key}-missing")
 
     def _delete_stale_probes(self, store: Store, objects: list[Stored]) -> int:
-        """Delete the probes of killed checks, and return how many. Their age is by the store's clock."""
+        """Delete the probe objects that interrupted checks left behind, and return how many were deleted.
+
+        A probe's age is measured against the timestamp of this check's own probe, so that clock skew does not
+        matter.
+        """
         store_now = next((stored.modified for stored in objects if stored.key == self._probe_key), None)
         if store_now is None:
             return 0
@@ -285,7 +301,7 @@ class StoreCheck:
         return passed_line("delete", "removed the test objects")
 
     def _clean_up(self, store: Store) -> None:
-        """Delete remaining probes. A later check removes those that stay."""
+        """Try to delete this check's remaining probe objects. If that fails, a later check removes them."""
         for key in self._cleanup_keys:
             with suppress(StorageError):
                 store.delete(key)

@@ -154,9 +154,11 @@ class Drill:
     def _restore_or_diagnose(
         self, contents: Contents, restore: Callable[[ScratchServer], T], *, missing_feature: str = ""
     ) -> T:
-        """Run `restore` on a new server. If it fails, rule out causes other than the backup, and retry.
+        """Call `restore` with a new server, and try once more if the backup may have caused a failure.
 
-        `missing_feature` names something that the backup may need, and that a drill's server does not have.
+        If anything but the backup could explain the first failure, raises DrillInconclusiveError instead of
+        retrying. `missing_feature` is one such explanation: something that the backup may need, and that a
+        drill's server does not have.
         """
         self.contents = contents
         receipt = self._source.receipt
@@ -170,6 +172,7 @@ class Drill:
             failure = error
         self._rule_out_other_causes(failure, missing_feature=missing_feature)
         self._context.reporter.report("the server works without the backup: retrying with the backup")
+        # This warning only reaches the result if the second attempt succeeds.
         self._warnings.append(f"the first attempt failed, but the second succeeded: {failure.why}")
         self._steps = earlier_steps
         self.level = None
@@ -208,6 +211,7 @@ class Drill:
             server.unseal(key)
 
     def _attempt(self, restore: Callable[[ScratchServer], T]) -> T:
+        """Start a new, empty server, call `restore` with it, and delete the server afterwards."""
         with self._new_server() as server:
             with self._step(f"start an empty server of version {self._server_release.version}", waits=True):
                 server.start_empty()
@@ -289,7 +293,7 @@ class Drill:
 
 
 def _locate_canary(canary: Canary, survey: Survey, backup: str) -> LocatedCanary:
-    """Find the engine of a canary, before a server is started. Raises SecretNotInBackupError."""
+    """Find the mount of a canary secret in the backup. Raises SecretNotInBackupError."""
     doing = f"find the canary {canary.path}"
     path = canary.path.strip("/")
     namespace = max((prefix for prefix in survey.tables.namespaces if path.startswith(prefix)), key=len)

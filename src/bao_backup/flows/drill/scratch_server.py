@@ -63,7 +63,7 @@ class ScratchServer:
             try:
                 self._setup.unseal(self._initial_key)
             except DrillFailedError:
-                return
+                return  # the initial key is rejected, so the backup was applied
             raise DrillFailedError(
                 "load the backup into the drill's server", "the server did not apply the backup"
             )
@@ -92,7 +92,11 @@ class ScratchServer:
             return b"".join(stream)
 
     def compare(self, copy: SnapshotCopy) -> RecordComparison:
-        """Compare the server's records with those that it loaded."""
+        """Compare the server's current records with those of `copy`, which it has loaded.
+
+        Lasting records are those that only a user deletes. Raises DrillInconclusiveError if the server lost
+        any of them, or changed more than half.
+        """
         with self._supervise(), closing(self._setup.snapshot()) as stream:
             comparison = compare_records(read_records(stream), read_records(copy.chunks()))
         # A loss is only inconclusive: the backup has the records, and the server may drop them on purpose.
@@ -150,6 +154,10 @@ class ScratchServer:
             raise error_type(error.doing, why, details=log) from error
 
     def _wait_for(self, doing: str, state: NodeState) -> None:
+        """Poll until the server is in `state`. Raises DrillInconclusiveError if it fails or times out.
+
+        `doing` completes the error message, as in "wait for the drill's server to become active".
+        """
         clock = self._context.clock
         deadline = clock.monotonic() + STATE_TIMEOUT
         while (current_state := self._setup.state()) is not state:

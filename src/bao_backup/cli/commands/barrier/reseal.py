@@ -140,7 +140,10 @@ def _validate_options(
 
 
 def _reject_file_encryption(source: ClusterSelection) -> None:
-    """Raise ConfigurationError for --encrypt-to with --file. Only warn if its environment variable is set."""
+    """Raise ConfigurationError if --encrypt-to is given, since --file cannot encrypt its output.
+
+    If the recipients come from the environment variable instead of the option, only print a warning.
+    """
     hint = "use --into file:///FOLDER, or encrypt the file with age"
     if source.recipients:
         raise ConfigurationError("use --encrypt-to", "--file writes an unencrypted snapshot", hint=hint)
