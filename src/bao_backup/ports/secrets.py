@@ -31,7 +31,7 @@ class Destination(Protocol):
     def compare(self, item: Item) -> Comparison:
         """Compare `item` with the server's item of that name.
 
-        Two equal results mean that it did not change.
+        If two calls return equal results, the server's item did not change between them.
         """
         ...
 
@@ -79,7 +79,10 @@ class TemporarySetting(Protocol):
         ...
 
     def plan(self, writes: int) -> Iterator[str]:
-        """Decide whether to use it for this many covered writes. Yields warnings, and writes nothing."""
+        """Decide whether the restore will enable the setting, and yield warnings for the plan.
+
+        `writes` is the number of planned writes below `path_prefix`. Nothing is written yet.
+        """
         ...
 
     def prepare(self) -> None:
@@ -95,5 +98,8 @@ class TemporarySetting(Protocol):
         ...
 
     def leftover_warning(self, why: str) -> str:
-        """Return a warning, with the remedy, if the setting is still enabled. Otherwise return ""."""
+        """Return a warning that the setting is still enabled, with the remedy, or "" if it is not.
+
+        `why` is the reason that the setting was not reverted.
+        """
         ...

@@ -103,11 +103,16 @@ def _require_token_file(options: ServerOptions) -> None:
 
 
 def _share_a_server(addresses: Iterable[str], others: Iterable[str]) -> bool:
+    """Return whether the two lists of addresses have a server in common."""
     servers = {parse_address(address).canonical for address in others}
     return any(parse_address(address).canonical in servers for address in addresses)
 
 
 def _reject_shell_namespace(namespace: str) -> None:
+    """Raise ConfigurationError if the namespace was taken from BAO_NAMESPACE or VAULT_NAMESPACE.
+
+    Call this when the shell is not configured for the selected server, so that its namespace does not apply.
+    """
     source = click.get_current_context().get_parameter_source("namespace")
     if namespace and source is ParameterSource.ENVIRONMENT:
         why = f"your shell selects the namespace {namespace}, but BAO_ADDR is not a server of the document"

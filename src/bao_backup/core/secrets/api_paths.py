@@ -47,7 +47,11 @@ def find_item_prefix(mount: Mount, path: bytes) -> str | None:
 
 
 def record_api_path(mount: Mount, prefix: str, path: bytes, plaintext: bytes) -> str:
-    """Return the API path of a decrypted record. `prefix` comes from `find_item_prefix`."""
+    """Return the API path of a record, relative to its mount, such as "keys/app" for "policy/app".
+
+    `path` is the record's storage path, and `prefix` is the result of `find_item_prefix` for that path. An
+    issuer is stored under its ID, so its name, if it has one, is read from `plaintext`.
+    """
     name = (parse_json_object(plaintext) or {}).get("name") if prefix == _ISSUER_FOLDER else None
     api_prefix = item_prefixes(mount)[prefix]
     if name and isinstance(name, str):

@@ -41,9 +41,13 @@ class Area(NamedTuple):
 
 
 def _parse_entities(plaintext: bytes) -> Iterable[Member]:
-    """Yield the entities in a bucket.
+    """Yield one member for each entity in a bucket, which is a record that holds many entities.
 
-    Protobuf: Entity {1: aliases, 3: name, 4: metadata, 6: last update, 8: policies, 10: MFA, 11: disabled}.
+    An entity counts as created by a login if it has a generated name, at most one alias, and no field that an
+    administrator would have set.
+
+    Protobuf: Entity {1: aliases, 3: name, 4: metadata, 6: last update, 8: policies, 10: MFA, 11: disabled},
+    Alias {12: custom metadata}.
     """
     for entity in read_bucket(plaintext):
         aliases = [read_message(alias) for alias in entity.get(1, []) if isinstance(alias, bytes)]
@@ -101,7 +105,10 @@ def read_bucket(plaintext: bytes) -> list[Fields]:
 
 
 def _serialize_without(fields: Fields, *excluded: int) -> bytes:
-    """Serialize all fields except the `excluded` numbers. They are sorted, since Go's map order is random."""
+    """Serialize a protobuf message for comparison, without the fields whose numbers are in `excluded`.
+
+    Fields and repeated values are sorted, because Go writes the entries of a map in random order.
+    """
     kept = {number: sorted(map(repr, values)) for number, values in fields.items() if number not in excluded}
     return repr(sorted(kept.items())).encode()
 
@@ -195,7 +202,11 @@ BUILT_IN_RECORDS = (
 
 
 def area_in_mount(mount: Mount, name: str) -> Area | None:
-    """Return the area of a non-item record, given its storage path relative to the mount's `folder`."""
+    """Return the area that a record of a mount belongs to, or None if changes to the record are ignored.
+
+    `name` is the record's storage path, relative to `mount.folder`. Use this only for records that are not
+    compared individually, as secrets and roles are.
+    """
     if mount.is_kv:
         return _CONFIG if name == "config" else None
     tables = _AUTH_METHOD_AREAS if mount.path.startswith("auth/") else _ENGINE_AREAS
@@ -207,7 +218,10 @@ def area_in_mount(mount: Mount, name: str) -> Area | None:
 
 
 def area_in_namespace(name: str) -> Area | None:
-    """Return the area of a record outside all mounts, given its storage path relative to the namespace."""
+    """Return the area of a record outside all mounts, or None if changes to the record are ignored.
+
+    `name` is the record's storage path, relative to its namespace. Unknown records are grouped by folder.
+    """
     for prefix, area in _NAMESPACE_AREAS.items():
         if name.startswith(prefix):
             return area

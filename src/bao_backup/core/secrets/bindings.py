@@ -98,7 +98,12 @@ class Bindings:
 
 
 def plan_bindings(method: RestoredAuthMethod, stored: StoredIdentities, server: LiveIdentities) -> Bindings:
-    """Decide which aliases and MFA rules are rebound, and which restrictions are lost."""
+    """Decide which aliases and MFA rules to bind to an auth method's new accessor.
+
+    The result also lists the restrictions that logins would lose. A restriction is lost if its alias or MFA
+    rule cannot be rebound, if its group or policy was deleted, or if a policy template contains the old
+    accessor.
+    """
     bindings = Bindings(unchecked_reason=server.aliases_error or server.mfa_rules_error)
     later_accessors = _later_accessors(method, stored, server)
     finder = _RestrictionFinder(method, stored, server, later_accessors)
@@ -142,7 +147,10 @@ def plan_bindings(method: RestoredAuthMethod, stored: StoredIdentities, server: 
 
 
 def deleted_restricting_policies(policies: Collection[str], server: LiveDirectory) -> list[str]:
-    """Return the `policies` that are missing on the server and that restricted the remaining ones."""
+    """Return those `policies` that the server no longer has, and whose loss gives a token more access.
+
+    An example is a deleted policy that denied a path which one of the remaining `policies` grants.
+    """
     deleted = sorted(filter(server.is_policy_missing, policies))
     if not deleted:
         return []
@@ -169,10 +177,11 @@ def binding_warnings(method: RestoredAuthMethod, bindings: Bindings) -> Iterator
 def _later_accessors(
     method: RestoredAuthMethod, stored: StoredIdentities, server: LiveIdentities
 ) -> set[str]:
-    """Return the accessors of methods of this type that were enabled after the backup and then disabled.
+    """Return the accessors that `method` may have had between the backup and now.
 
-    Any of them may have been this method. The server forgets their paths and whom they trusted, so their
-    aliases and rules are not rebound.
+    These belong to auth methods of the same type that were enabled after the backup and then disabled. The
+    server forgets a disabled method's path and which users it trusted, so the aliases and MFA rules of these
+    accessors are not rebound.
     """
     disabled = {alias.accessor for alias in server.aliases or () if not alias.method}
     if server.enabled_accessors is not None:
@@ -255,21 +264,22 @@ def _match_mfa_rules(
         return accessor in rule.accessors or method.type in rule.types
 
     current = {rule.name: rule for rule in server.mfa_rules or ()}
-    # Binding one disabled method drops the others from a rule, so the backup's rule counts, too.
+    # Rebinding a rule to one auth method removes the accessors of all other disabled methods from the rule.
+    # So the backup's version of the rule is checked as well as the server's.
     rules = {
         rule.name: rule
         for rule in (*stored.mfa_rules, *current.values())
         if applies(rule, method.old_accessor)
     }
     backup_names = {rule.name for rule in stored.mfa_rules}
-    replaced = any(
+    covered_by_new_rule = any(
         applies(rule, method.accessor) for name, rule in current.items() if name not in backup_names
     )
     for name, rule in rules.items():
         if server.mfa_rules is None:
             yield rule, server.mfa_rules_error
         elif name not in current:
-            if not replaced:
+            if not covered_by_new_rule:
                 yield rule, "the rule no longer exists on the server"
         elif not applies(current[name], method.accessor):
             yield current[name], method.mismatch or server.denial_reason(rule)
@@ -365,7 +375,12 @@ class _RestrictionFinder:
         return sorted(self._policies_restricting_by(marker, {*backed_up, *self._method.policies}))
 
     def _templated_policies(self, alias: Alias, identities: Sequence[Identity]) -> list[str]:
-        """Return the roles' policies whose restricting templates resolve differently for a new entity."""
+        """Return the policies whose templated restrictions would change if the alias were not rebound.
+
+        A login would then get a new entity, without the old name, metadata and groups, so templates such as
+        `{{identity.entity.name}}` would resolve differently. Only the policies of the restored roles are
+        checked. `identities` holds the alias's entity or group, followed by its parent groups.
+        """
         entity = identities[0] if identities and not alias.is_group_alias else None
         attributes = {
             "identity.entity.name": entity and not entity.name.startswith("entity_"),
@@ -411,6 +426,7 @@ class _RestrictionFinder:
                 yield name
 
     def _restricts(self, policy: str) -> bool:
+        """Return whether the named policy denies or limits anything that the restored roles may grant."""
         if policy not in self._restricts_cache:
             self._restricts_cache[policy] = any(restricting_rules(self._rules(policy), self._granted_rules))
         return self._restricts_cache[policy]

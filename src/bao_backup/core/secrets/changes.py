@@ -151,7 +151,12 @@ def find_change(old: SecretState | None, new: SecretState) -> tuple[ChangeKind, 
 
 
 def find_newer_version(old: SecretState, new: SecretState, metadata: SecretMetadata | None) -> int:
-    """Return the version with a lost secret's last value if only the backup of `new` has it, else 0."""
+    """Return the version that holds the last value of a deleted or destroyed secret, if `old` predates it.
+
+    `old` and `new` are the secret's states in two successive backups, and `metadata` comes from the newer
+    backup. For example, if version 3 was written and deleted between the backups, the result is 3. It is 0 if
+    the newer backup has no newer value, or if the secret is neither deleted nor destroyed.
+    """
     if new.state == DELETED:
         return (new.version or 0) if new.value != old.value else 0
     versions = metadata.versions if metadata else ()
@@ -167,7 +172,9 @@ def find_newer_version(old: SecretState, new: SecretState, metadata: SecretMetad
 def choose_restore_source(state: SecretState, last_backup: str, last_with_value: str | None) -> str | None:
     """Return the key of the backup to restore a secret from, or None if no backup has a value.
 
-    `last_backup` is the newest backup with this state. `last_with_value` has an earlier value.
+    `last_backup` is the key of the newest backup in which the secret has `state`. For a secret that is no
+    longer readable, `last_with_value` is preferred: the key of the backup with its last value. A deleted
+    version can also be restored from `last_backup`, because the engine keeps its value.
     """
     if state.state == PRESENT:
         return last_backup

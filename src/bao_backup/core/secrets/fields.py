@@ -52,10 +52,13 @@ def differing_fields(
 def split_hidden_fields(
     backup: Mapping[str, Any], server: Mapping[str, Any], hidden: Collection[str]
 ) -> tuple[dict[str, Any], list[str]]:
-    """Return the backup's comparable fields, and the sorted names of the set fields that are hidden.
+    """Split the backup's fields into those that can be compared and those that the server does not return.
 
-    A server may omit any `hidden` field from its response. If the field is a map, it may omit single keys
-    instead.
+    `hidden` names the fields that a server may omit from its response, such as a password. If such a field is
+    a map, the server may omit single keys instead.
+
+    Return the comparable fields, and the sorted names of the omitted fields that have a value in the backup.
+    An omitted key of a map is named "field.key".
     """
     visible = dict(backup)
     omitted = []
@@ -95,7 +98,11 @@ def decode_record(record: bytes | Mapping[str, Any], struct_type: type[T]) -> T:
 
 
 def unknown_format_item(name: str, error: Exception | None = None) -> Item:
-    """Return an unreadable item for a record that cannot be parsed. Only an UnknownFieldsError is quoted."""
+    """Return an item that is marked as unreadable, for a record that cannot be parsed.
+
+    If `error` is an UnknownFieldsError, its message becomes the item's reason, since it contains no values.
+    Any other error gives a generic reason.
+    """
     why = str(error) if isinstance(error, UnknownFieldsError) else "its record has an unknown format"
     return Item(name, absent_reason=why, unreadable=True)
 

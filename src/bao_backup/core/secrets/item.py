@@ -65,14 +65,15 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     implicit: bool = False
     #: Whether it was requested individually, by name.
     requested_by_name: bool = False
-    #: Whether `guards` applies. If not, it holds back only the items that need it.
+    #: Whether `guards` applies. If not, a failure holds back only the items that list this one in `needs`.
     blocks: bool = True
     #: The server paths of its dependencies, from earlier stages. If one is not restored, this item is held
     #: back. A path that ends in a slash stands for all items below it.
     needs: tuple[str, ...] = ()
     #: A warning about the whole restore if this item is written. The plan shows each distinct text once.
     plan_warning: str = ""
-    #: Why a write would grant more than the backup did. Then it is left out, unless the server has it.
+    #: Why writing the item would grant more access than existed at the time of the backup. If set, the item
+    #: is compared with the server, but never written.
     withheld: str = ""
     #: A message naming its unsupported fields. It is written without them, and never counts as unchanged.
     unknown: str = ""

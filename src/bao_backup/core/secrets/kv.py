@@ -235,9 +235,10 @@ def read_name_key(plaintext: bytes) -> bytes | None:
 
 
 def metadata_path(aes: AesGcm, key: bytes, folder: bytes, name: str) -> bytes:
-    """Return the storage path of a secret's metadata in the engine at `folder`.
+    """Return the storage path of the metadata of the secret `name`, in the engine stored at `folder`.
 
-    The path is also a prefix of the paths of all secrets below `name`.
+    KV version 2 encrypts each segment of the name deterministically, so the path can be computed from `key`,
+    which comes from `read_name_key`. The path is also a prefix of the paths of all secrets below `name`.
     """
     context = folder.split(b"/")[-2] + b"/" + METADATA[:-1]
     parts = []

@@ -70,7 +70,7 @@ class ServerMetadata(msgspec.Struct):
 
     @property
     def deletion(self) -> str:
-        """Whether the current version is destroyed, or as of when it is deleted, as text. Else empty."""
+        """The deletion state of the current version: "destroyed", "deleted as of TIME", or ""."""
         if self._current.destroyed:
             return "destroyed"
         return f"deleted as of {self._current.deletion_time}" if self._current.deletion_time else ""
@@ -110,10 +110,12 @@ def compare_secret(
     *,
     overwrite: bool,
 ) -> Comparison:
-    """Compare an item with the server's secret, and work out what a write would change.
+    """Compare an item with the server's KV version 2 secret, and work out what a write would change.
 
-    User-defined metadata is replaced only with `overwrite`. `engine` is None if the engine's settings are
-    unknown.
+    `metadata` is None if the server has no such secret. `current` says whether the server's current version
+    has the item's value. `engine` is None if the engine's settings are unknown.
+
+    User-defined metadata is replaced only with `overwrite`. `plan_writes` turns the result into requests.
     """
     server = metadata or ServerMetadata(0, metadata_cas_required=False)
     backup_settings = dict(item.settings)
@@ -179,9 +181,9 @@ def unstored_metadata(item: Item, planned: Comparison, metadata: ServerMetadata)
 
 
 def evicted_versions(server: ServerMetadata, engine: EngineConfig | None) -> list[int]:
-    """Return the recoverable versions that writing one more version would destroy.
+    """Return the recoverable versions that writing one more version would destroy, due to `max_versions`.
 
-    If `engine` is None, assume the worst case.
+    If the engine's settings are unknown (`engine` is None), assume the lowest possible limit.
     """
     # Servers take the higher of the two limits.
     limit = max(server.max_versions, engine.max_versions if engine else 1) or _DEFAULT_MAX_VERSIONS
@@ -189,7 +191,11 @@ def evicted_versions(server: ServerMetadata, engine: EngineConfig | None) -> lis
 
 
 def describe_lifetime(item: Item, seconds: int) -> str:
-    """Describe how the restored value's lifetime (`seconds`, 0 for none) differs from the backup's."""
+    """Return a warning that says when a restored value will be deleted, and when the original was to be.
+
+    `seconds` is the lifetime that the server gives the restored value, or 0 for no limit. Return "" if
+    neither value has a deletion time.
+    """
     if not (seconds or item.deletion_time):
         return ""
     deletion = f"is deleted {seconds} s after the write" if seconds else "has no deletion time"
@@ -197,7 +203,11 @@ def describe_lifetime(item: Item, seconds: int) -> str:
 
 
 def _describe_version(server: ServerMetadata, current: ValueMatch, *, lost: bool) -> str:
-    """Describe the server's current version. `lost` means that it is the backup's own, but gone."""
+    """Return a note on why the server's current version does not provide the backup's value.
+
+    `lost` means that the current version is the same one as in the backup, but has since been deleted or
+    destroyed. Return "" if the secret has no version on the server.
+    """
     number = server.current_version
     if not number:
         return ""
@@ -210,6 +220,7 @@ def _describe_version(server: ServerMetadata, current: ValueMatch, *, lost: bool
 
 
 def _describe_evicted(server: ServerMetadata, engine: EngineConfig | None) -> str:
+    """Return a warning that names the old versions which one more write would destroy, or ""."""
     numbers = evicted_versions(server, engine)
     if not numbers:
         return ""
@@ -243,7 +254,8 @@ def _join_notes(notes: Sequence[str]) -> str:
 def _is_unfinished(item: Item, server: ServerMetadata, current: ValueMatch) -> bool:
     """Return whether the server's secret has no version yet, or looks like an interrupted restore.
 
-    That is the case if it was recreated with the backup's value and has not been modified since.
+    An interrupted restore leaves a secret that was recreated with the backup's value, as version 1, and whose
+    metadata has not been written since.
     """
     recreated = server.current_version == 1 and server.current_created_time != item.created
     return not server.current_version or (

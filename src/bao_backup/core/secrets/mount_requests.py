@@ -61,7 +61,10 @@ def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
 
 
 def ttl_warnings(mount: Mount, path: str, config: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a warning for each TTL of `mount` that differs in the `config` of the server's mount."""
+    """Yield a warning for each lease TTL that differs between the backup's mount and the server's.
+
+    `mount` comes from the backup. `path` and `config` are the path and the tuning of the mount on the server.
+    """
     for name, value in mount.lifetimes:
         seconds = value // _NANOSECONDS_PER_SECOND
         if seconds != config.get(name, seconds):

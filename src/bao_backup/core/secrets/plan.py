@@ -107,10 +107,11 @@ class Step(Value, frozen=True, kw_only=True, omit_defaults=False):
 def decide_action(
     item: Item, comparison: Comparison | None, *, overwrite: bool, force: bool = False
 ) -> Action:
-    """Return the action for an item. `comparison` is None for an absent item, which is not looked up.
+    """Decide whether an item is created, overwritten or skipped.
 
-    `force` also overwrites an item that cannot be compared, but only if it was requested by name. In bulk,
-    that might undo a rotation.
+    `comparison` is None if the item has an `absent_reason`, because such an item is not looked up on the
+    server. `overwrite` replaces an item that differs. `force` also replaces an item that cannot be compared,
+    but only if it was requested by name: in a bulk restore, that might undo the rotation of a password.
     """
     action = _base_action(item, comparison, overwrite=overwrite, force=force)
     return Action.LEFT_OUT if item.withheld and action.writes else action
@@ -146,7 +147,11 @@ class Failures:
         self._guards: dict[str, tuple[int, str]] = {}
 
     def add(self, item: Item, path: str, cause: str = "") -> None:
-        """Record that an item was not restored. If it was held back, `cause` is the path of its blocker."""
+        """Record that an item was not restored, so that the items that depend on it are held back.
+
+        `path` is the item's path on the server. If the item was itself held back, `cause` is the path of the
+        failed item that blocked it.
+        """
         cause = cause or path
         folders = (path[: end + 1] for end, character in enumerate(path) if character == "/")
         for needed in (path, *folders):

@@ -117,7 +117,7 @@ def parse_rules(policy: str) -> list[Rule]:
 
 
 def restricting_rules(rules: Collection[Rule], others: Collection[Rule]) -> Iterator[Rule]:
-    """Yield the rules that deny or limit something that `others` may allow.
+    """Yield those `rules` that deny or limit something that `other_rules` may allow.
 
     Only the most specific path applies to a request, so a narrow grant also shadows a wider one.
     """
@@ -132,7 +132,7 @@ def restricting_rules(rules: Collection[Rule], others: Collection[Rule]) -> Iter
 
 
 def restricts_grants(rules: Collection[Rule], others: Collection[Rule]) -> bool:
-    """Return whether any of the `restricting_rules` overlaps a path that `others` grant."""
+    """Return whether `rules` deny or limit access to a path that `other_rules` grant."""
     granted = [_path_segments(other.path) for other in others if other.capabilities]
     return any(
         _patterns_overlap(_path_segments(rule.path), path)
@@ -143,9 +143,8 @@ def restricts_grants(rules: Collection[Rule], others: Collection[Rule]) -> bool:
 
 def _shadows(narrow: str, wide: str) -> bool:
     """Return whether the path `narrow` overlaps `wide` and takes priority over it."""
-    return _patterns_overlap(_path_segments(narrow), _path_segments(wide)) and _priority(narrow) > _priority(
-        wide
-    )
+    overlaps = _patterns_overlap(_path_segments(narrow), _path_segments(wide))
+    return overlaps and _priority(narrow) > _priority(wide)
 
 
 def _priority(path: str) -> tuple[int, bool, int, int]:

@@ -65,7 +65,11 @@ def auth_folder(mount: Mount, name: str) -> str:
 
 
 def select_role(mount: Mount, name: str, *, recursive: bool) -> str:
-    """Return the role that a path selects in its `auth_folder`, or "" for all. Raises ConfigurationError."""
+    """Return the name of the role that a path in an auth method selects, such as "web" for "role/web".
+
+    `name` is the path, relative to the auth method. Return "" if it selects a whole folder of roles. Raise
+    ConfigurationError if the path cannot be restored, or does not agree with `recursive`.
+    """
     doing = f"restore {mount.full_path}{name}"
     folder = auth_folder(mount, name)
     if not folder:
@@ -96,9 +100,10 @@ def select_role(mount: Mount, name: str, *, recursive: bool) -> str:
 
 
 def resolve_role_location(mount: Mount, role: str, into: str, namespace: str) -> RestoreLocation:
-    """Like `resolve_location`, for roles. Raises ConfigurationError.
+    """Return the location to restore a role to, or all roles if `role` is empty. Raises ConfigurationError.
 
-    The location's namespace is the one that contains the auth method.
+    `into` and `namespace` are as for `resolve_location`. The location's namespace is the one that contains
+    the auth method.
     """
     folder = ROLE_FOLDERS[canonical_auth_type(mount.type)]
     location = resolve_location(mount, folder + role, recursive=not role, into=into, namespace=namespace)
@@ -111,7 +116,10 @@ def resolve_role_location(mount: Mount, role: str, into: str, namespace: str) ->
 
 
 def without_role_id(item: Item, original: str) -> Item:
-    """Drop the role ID from a copy of an AppRole whose original still exists: roles cannot share one."""
+    """Return an AppRole without its role ID, for a restore under a new name.
+
+    Two roles cannot share a role ID. `original` is the path of the role on the server that still uses it.
+    """
     data = {name: value for name, value in item.data.items() if name != ROLE_ID}
     return Item(item.name, data, note=f"its role id is not restored, because {original} uses it")
 

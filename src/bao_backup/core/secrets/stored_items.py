@@ -44,10 +44,10 @@ def version_item(
             f"{format_count(other_versions, 'other version')} not restored: see secrets get --version"
         )
     created = state.created_time if state else ""
-    ends = state.deletion_time if state else ""
+    deletion_time = state.deletion_time if state else ""
     # An unknown field may be bookkeeping that every secret has, so it must not block restoring the values.
     unknown = str(UnknownFieldsError(metadata.unknown)) if metadata and metadata.unknown else ""
-    return Item(name, fields, settings, created, ends, note="; ".join(notes), unknown=unknown)
+    return Item(name, fields, settings, created, deletion_time, note="; ".join(notes), unknown=unknown)
 
 
 def parse_engine_config(plaintext: bytes) -> dict[str, Any] | None:

@@ -18,7 +18,11 @@ def _normalized_segments(path: str) -> list[str]:
 
 
 def similar_name(stored: str, wanted: str) -> str:
-    """Return `stored`, or one of its folders with a trailing slash, if it resembles `wanted`. Else ""."""
+    """Return the path to suggest if the user may have meant the secret `stored` by `wanted`, or "".
+
+    Case, extra slashes and a leading "data/" or "metadata/" in `wanted` are ignored. If `wanted` matches a
+    parent folder of `stored`, return that folder with a trailing slash.
+    """
     parts = _normalized_segments(wanted)
     stored_parts = _normalized_segments(stored)
     spellings = [parts, parts[1:]] if parts and parts[0] in _API_FOLDERS else [parts]
@@ -31,7 +35,11 @@ def similar_name(stored: str, wanted: str) -> str:
 
 
 def similar_mounts(mounts: Iterable[Mount], path: str) -> list[str]:
-    """Return the mounts that would contain `path` with another case or namespace, or without v1/."""
+    """Return the full paths of the mounts that the user may have meant by `path`.
+
+    A mount matches if its path occurs anywhere in `path`, ignoring case. That also covers a wrong namespace
+    and a leading "v1/".
+    """
     normalized = f"/{'/'.join(_normalized_segments(path))}/"
     return [mount.full_path for mount in mounts if f"/{mount.path.casefold()}" in normalized]
 

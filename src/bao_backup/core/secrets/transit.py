@@ -85,10 +85,14 @@ class KeyRecord(msgspec.Struct):
 
     @property
     def product(self) -> str:
-        """The product that wrote it. After a migration in place, OpenBao's storage has records of both."""
+        """The product that wrote this record: OpenBao or Vault.
+
+        After an in-place migration from Vault, OpenBao's storage contains records of both products.
+        """
         if self.soft_deleted is not None:
             return OPENBAO
-        # OpenBao's first versions had no such field. Only an HMAC key has a size.
+        # OpenBao's first versions did not store `soft_deleted`. But only an HMAC key has a size, and HMAC is
+        # type 10 in OpenBao and type 11 in Vault.
         return OPENBAO if (self.type, bool(self.key_size)) in ((10, True), (11, False)) else VAULT
 
     @property

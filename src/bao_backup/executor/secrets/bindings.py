@@ -120,10 +120,11 @@ class BindingPlanner:
     def add_auth_method(
         self, mount: Mount, roles: Sequence[Item] = (), target: Mount | None = None
     ) -> list[Item]:
-        """Add the items that refer to an auth method's old accessor. Return `roles`, which depend on them.
+        """Plan to rebind an auth method's aliases, MFA rules and quotas, if it has a new accessor.
 
-        Roles are withheld if their logins would lose restrictions. `target` is the mount that receives the
-        roles, if it differs from the backup's.
+        Return `roles`, updated to depend on the rebound MFA rules. A role is marked as withheld, and so is
+        not written, if its logins would lose restrictions. `mount` is the method in the backup. `target` is
+        the mount that receives the roles, if --into selects another one.
         """
         target = target or mount
         roles = [self._withhold_if_policy_missing(role, mount, target) for role in roles]
@@ -161,7 +162,10 @@ class BindingPlanner:
         ]
 
     def guard_roles(self, mount: Mount, selection: PathSelection, branch: Branch) -> Branch:
-        """Apply `add_auth_method` to a branch of roles, and return the guarded branch."""
+        """Plan the bindings of an auth method, and return its branch with the unsafe roles withheld.
+
+        See `add_auth_method`. If this restore includes policies, each role also depends on its policies.
+        """
         target = mount
         if selection.into:
             role = select_role(mount, selection.name, recursive=selection.recursive)
@@ -174,7 +178,11 @@ class BindingPlanner:
         return Branch(roles, branch.destination)
 
     def applies_by_identity(self, namespace: str, policy: str) -> bool:
-        """Return whether an entity or group may have the policy, so that it can apply to any role's login."""
+        """Return whether an entity or group in the backup may have this policy.
+
+        Such a policy can apply to a login through any role. If some identities are unreadable, assume that it
+        does.
+        """
         stored = self._stored_bindings.identities[namespace]
         return bool(stored.unreadable) or policy in stored.attached_policies
 
@@ -187,7 +195,11 @@ class BindingPlanner:
         return read_quotas(self._backup.source, self._backup.unsealed.keyrings)
 
     def _directory(self, mount: Mount, namespace: str) -> ServerDirectory:
-        """Return the cached directory of a server namespace, for the logins of a method in the backup."""
+        """Return the cached `ServerDirectory` of `namespace`, a namespace on the server.
+
+        It falls back to the backup's identities in the namespace of `mount`, which may be another one with
+        --into.
+        """
         key = (mount.namespace, namespace)
         if key not in self._directories:
             self._directories[key] = ServerDirectory(
@@ -217,14 +229,19 @@ class BindingPlanner:
     def _add_bindings(
         self, mount: Mount, namespace: str, method: RestoredAuthMethod
     ) -> tuple[str, list[str]]:
-        """Add a method's bindings. Return why its roles are withheld (or ""), and the paths they need."""
+        """Add the aliases and MFA rules that must be rebound to an auth method's new accessor.
+
+        Return why the method's roles must be withheld ("" if no restriction is lost), and the paths of the
+        MFA rules that must be written before those roles.
+        """
         live_identities = self._directory(mount, namespace).read_identities()
         bindings = plan_bindings(method, self._stored_bindings.identities[mount.namespace], live_identities)
         for warning in binding_warnings(method, bindings):
             self._warn(warning)
         if bindings.aliases or bindings.mfa_rules:
             self.folders.setdefault(namespace + IDENTITY, Binder(self._session, namespace))
-        # An alias gives its entity's policies to whoever the configuration trusts, so that comes first.
+        # An alias gives its entity's policies to whoever the method's configuration trusts, so the
+        # configuration is written first.
         needs = (mount_api_path(mount), f"{method.path}config")
         blocks = not self._options.allow_lost_restrictions
         self._items += (
@@ -238,7 +255,11 @@ class BindingPlanner:
         return withheld, rule_paths
 
     def _trust_mismatch(self, stored: OpenEngine, target: Mount) -> str:
-        """Return why the server's method may trust other users than the backup's, even after the restore."""
+        """Return why the auth method on the server may trust other users than the backup's did, or "".
+
+        For example, a JWT method may be configured for another provider. The same user name could then belong
+        to someone else, so the old aliases must not be bound to the method.
+        """
         if self._session.is_absent(target.full_path):
             return ""
         try:
@@ -266,9 +287,10 @@ class BindingPlanner:
         return ""
 
     def _certificate_mismatch(self, stored: OpenEngine, target: Mount) -> str:
-        """Return a message if a cert method trusts a certificate that the backup does not, else "".
+        """Return a message if a cert auth method trusts a certificate that it did not in the backup, or "".
 
-        Such a method keeps its trusted CAs in its roles, and any of them can issue any name.
+        This method keeps its trusted CAs in its roles. Any trusted CA can issue a certificate for any user
+        name.
         """
         if target.type != CERT:
             return ""

@@ -169,8 +169,8 @@ def build_engine_branch(
     parts = kind.parts(session, engine)
     target_path = location.path.removeprefix(engine)
     for flag in (part for part in parts if isinstance(part, TemporaryFlag)):
-        # Writing one item is as fast as setting the flag, and must not lift the protection of a partly
-        # restored mount.
+        # For a single item, skip a flag that blocks clients. The write is as fast as setting the flag, and
+        # reverting the flag afterwards would expose a mount whose earlier restore is incomplete.
         if selection.recursive or selection.enable or not flag.blocks_clients:
             flag.attach(stored)
             stored.backup.temporary_settings.append(flag)
@@ -227,7 +227,11 @@ def build_engine_branch(
 def _with_password_policies(
     stored: OpenEngine, items: Iterable[Item], policies: PasswordPolicies
 ) -> Iterator[Item]:
-    """Yield the items, and those of their password policies that the backup has."""
+    """Yield the items, each preceded by the password policies that it needs and that the backup has.
+
+    Each policy is added to the plan only once. In an item's `needs`, the policy's path is replaced with its
+    full path on the server.
+    """
     folder = namespace_prefix(stored.mount.folder) + b"sys/"
     system = OpenEngine(stored.backup, replace(stored.mount, path="sys/", type="system", folder=folder))
     planned = stored.backup.password_policies
@@ -256,7 +260,11 @@ def _check_ttls(stored: OpenEngine, engine: Engine) -> str:
 def _select_part(
     parts: Sequence[EnginePart], name: str, doing: str, *, recursive: bool
 ) -> tuple[EnginePart, str | None]:
-    """Return the part that contains a path, and the name in it, which is None for a whole folder."""
+    """Split a path in an engine into the part that restores it and the name of the item.
+
+    For example, "roles/web" gives the part for "roles/" and "web". The name is None for a whole folder.
+    Raises ConfigurationError if no part has the path, or if the path does not agree with `recursive`.
+    """
     for part in parts:
         is_folder = part.prefix.endswith("/")
         if is_folder and name in (part.prefix, part.prefix[:-1]):

@@ -185,7 +185,8 @@ class SecretsRestore:
             restore.incomplete = planner.incomplete
             # As with a secret, requesting one role by name overwrites whatever the server has.
             overwrite = request.overwrite or not request.recursive
-            # This does not apply to the configuration that --enable adds.
+            # Without --overwrite, only the requested path is overwritten, not the configuration that --enable
+            # adds.
             only = path if request.enable and not request.overwrite else ""
             restore.plan(
                 branch.items,
@@ -195,8 +196,8 @@ class SecretsRestore:
                 force=request.overwrite,
                 temporary=backup.temporary_settings,
             )
-            # Fail even if there is no role to withhold, because the server has them all or the method has
-            # users instead.
+            # Lost restrictions fail the restore even if no role is withheld, as when the server already has
+            # all roles, or the auth method has users instead of roles.
             restore.unsafe = restore.unsafe or planner.lost_restrictions
         return restore
 
@@ -233,7 +234,7 @@ class _Planner:
 
     @property
     def lost_restrictions(self) -> str:
-        """See `BindingPlanner`."""
+        """A message about the first auth method whose logins lose restrictions, or ""."""
         return self._bindings.lost_restrictions
 
     def build_branch(self, mount: Mount, name: str, *, may_be_empty: bool = False) -> Branch:
@@ -275,7 +276,10 @@ class _Planner:
         return build_engine_branch(self._session, stored, KINDS[mount.type], selection)
 
     def plan_existing_mount(self, mount: Mount, name: str) -> Branch:
-        """Build the branch for a path, plus the bindings of its mount if a user has recreated that."""
+        """Build the branch for a path in a mount that already exists on the server.
+
+        If the mount was recreated since the backup, the branch also rebinds its aliases and MFA rules.
+        """
         items, destination = self.build_branch(mount, name)
         if not (name or self._request.into or is_auth(mount) or mount.is_policies):
             self._bindings.add_engine(mount)
@@ -324,9 +328,11 @@ class _Planner:
         return self._combined_branch()
 
     def _add_namespace(self, path: str, top: str) -> bool:
-        """Plan to create a namespace if necessary. Return whether its contents can be restored.
+        """Plan to create the namespace `path` if it is missing. Return whether its contents can be restored.
 
-        If they cannot, and it is `top` or an ancestor of `top`, raise SecretNotWrittenError instead.
+        `top` is the namespace that the user asked to restore. A namespace below `top` that cannot be restored
+        is left out of the plan. If `top` itself or an ancestor cannot be restored, raise
+        SecretNotWrittenError.
         """
         item = namespace_item(path, self.mounts.metadata[path])
         if path in self._gaps.closed:
@@ -352,9 +358,11 @@ class _Planner:
         return False
 
     def _namespace_exists(self, item: Item, *, is_ancestor: bool) -> bool:
-        """Return whether the namespace of a `namespace_item` exists.
+        """Return whether the namespace of a `namespace_item` exists on the server.
 
-        A token from inside a namespace may not query the parent, but then the namespace must exist.
+        The lookup is made in the parent namespace, which a token from inside the namespace may not access. If
+        the lookup fails, the namespace still counts as existing if its mounts can be read, or if it is an
+        ancestor of the namespace being restored (`is_ancestor`).
         """
         try:
             return has_namespace(self._session, item)
@@ -366,7 +374,8 @@ class _Planner:
     def _add_mount(self, mount: Mount, name: str, *, required: bool) -> None:
         """Add a mount, its configuration, its bindings and its items below `name` to the plan.
 
-        For `required`, see `_ensure_mount`.
+        If the server has a mount of another type at that path, a `required` mount raises
+        SecretNotWrittenError, and any other is left out.
         """
         session = self._session
         enable = self._request.enable
@@ -470,7 +479,8 @@ class _Planner:
     def _warn_about_tuning(self, mount: Mount, item: Item) -> None:
         """Warn if an existing mount's tuning differs from the backup's.
 
-        TTLs are included only for KV. The branches of other mounts warn about them, even without --enable.
+        TTLs are reported here only for KV engines. For other mounts, `branches._check_ttls` reports them,
+        with or without --enable.
         """
         changed = differing_tuning(item.data, read_mount_entry(self._session, mount))
         if names := [name for name in changed if mount.is_kv or name not in TTL_FIELDS]:

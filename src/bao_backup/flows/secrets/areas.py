@@ -85,7 +85,11 @@ class AreaReader:
         self.audit_table_unreadable = False
 
     def add_record(self, mount: Mount | None, path: bytes, value: bytes) -> None:
-        """Add a non-item record to its area. `mount` is the engine or auth method that it belongs to."""
+        """Add a record to the count and the digest of its area, or to `audit_devices`.
+
+        Pass only records that are not compared individually. `mount` is the engine or auth method that stores
+        the record, or None if the record belongs to the namespace itself.
+        """
         folder = mount.engine_folder if mount else namespace_prefix(path)
         namespace = mount.namespace if mount else self._namespaces.get(folder)
         if namespace is None:  # sealed, or deleted
@@ -122,7 +126,10 @@ class AreaReader:
         return self.areas[key].digest if key in self.areas else 0
 
     def _areas_with_lost_members(self, newer: AreaReader) -> Iterator[AreaKey]:
-        """Yield the area of each login-created member that is missing from the newer backup."""
+        """Yield the area of each entity or alias that a login created and that the newer backup lacks.
+
+        The digests of both backups are sorted, so one pass over each is enough.
+        """
         newer_digests = (digest for digest, _ in newer._login_members)
         candidate = next(newer_digests, None)
         for digest, key in self._login_members:
@@ -142,7 +149,10 @@ class AreaReader:
         return True
 
     def _decrypt_or_raw(self, path: bytes, value: bytes) -> bytes:
-        """Return a record's plaintext, or else its stored bytes: equal bytes still mean equal content."""
+        """Return a record's plaintext, or its encrypted bytes if it cannot be decrypted.
+
+        The encrypted bytes can still be compared: if they are equal in two backups, so is the content.
+        """
         plaintext = self._keyrings.decrypt(path, value)
         if plaintext is None and classify_record(path, value) is RecordForm.BARRIER:
             self._gaps.add(path, value)

@@ -50,7 +50,10 @@ class StoredBindings:
 
 
 def read_bindings(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) -> StoredBindings:
-    """Read the bindings of all open namespaces in one pass. Raises like `raise_if_damaged`."""
+    """Read the identities, MFA rules, templates and locked users of all open namespaces.
+
+    The backup is read once. Raises like `raise_if_damaged`.
+    """
     bindings = StoredBindings()
     gaps = Gaps()
     handlers = dict(_record_handlers(bindings, mounts))
@@ -109,7 +112,11 @@ def _record_handlers(
 def _add_identities(
     stored: StoredIdentities, bucket_folder: str, _name: str, plaintext: bytes | None
 ) -> None:
-    """Add a bucket from `bucket_folder` to `stored`, or an MFA rule if `bucket_folder` is empty."""
+    """Parse a record with entities, aliases, groups or an MFA rule, and add its contents to `stored`.
+
+    `bucket_folder` is the record's folder in the identity engine, or "" for an MFA rule. A record that cannot
+    be decrypted or parsed is counted in `stored.unreadable`.
+    """
     try:
         if plaintext is None:
             stored.unreadable += 1
@@ -128,6 +135,10 @@ def _add_policy(bindings: StoredBindings, namespace: str, name: str, plaintext: 
 
 
 def _add_templates(bindings: StoredBindings, folder: str, name: str, plaintext: bytes | None) -> None:
-    """Record this record's API path under each accessor that its templates refer to."""
+    """Find the auth method accessors that a record's templates use, and add them to `bindings`.
+
+    A template looks like `{{identity.entity.aliases.ACCESSOR.name}}`. `folder + name` is the record's API
+    path.
+    """
     for accessor in {*_ACCESSOR_PATTERN.findall(decompress(plaintext or b""))}:
         bindings.templates[accessor.decode()].append(folder + name)

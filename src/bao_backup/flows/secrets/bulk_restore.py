@@ -234,8 +234,10 @@ class BulkRestore:
         doing = f"restore {self.path}"
         if self._refused_count:
             first = self.refused[0]
-            others = self._refused_count - 1
-            why = f"{first.path}: {first.note}" + (f"; {others:,} more were not written" if others else "")
+            further_count = self._refused_count - 1
+            why = f"{first.path}: {first.note}" + (
+                f"; {further_count:,} more were not written" if further_count else ""
+            )
             if self._held_back_count:
                 why += f"; {format_count(self._held_back_count, 'dependent item')} held back"
             raise SecretNotWrittenError(
@@ -319,8 +321,8 @@ class BulkRestore:
         try:
             return write_unless_changed(self._destination, *write)
         except SecretNotWrittenError as error:
-            # A policy may deny just one parameter or path. With a sealed server or an expired token, this
-            # read fails too.
+            # Check whether the error concerns only this item, as when a policy denies one parameter or path.
+            # If reading fails too, as with a sealed server or an expired token, abort the restore.
             try:
                 self._destination.compare(write[0])
             except SecretNotWrittenError:
@@ -347,6 +349,7 @@ class BulkRestore:
         self._report_progress(self._progress_summary)
 
     def _iter_rows(self) -> Iterator[tuple[str, _Row]]:
+        """Yield (name, row) for each item in the backup or on the server, sorted by name."""
         for name, pairs in groupby(self._rows, key=lambda pair: pair[0]):
             _, row = next(pairs)  # the backup's rows were added first
             yield name.decode(), _ROW_DECODER.decode(row) if row else _Row(Action.ONLY_ON_SERVER, "")
@@ -390,6 +393,7 @@ def run_in_parallel(
     errors: list[BaseException] = []
 
     def attempt(task: T) -> tuple[R] | None:
+        """Run one task. Return its result in a 1-tuple, or None if it failed or was skipped."""
         try:
             cancellation.raise_if_cancelled()
             return None if errors else (work(task),)
@@ -415,5 +419,5 @@ def run_in_parallel(
             errors.append(error)
             raise
     if errors:
-        # No other error may hide that a write may have happened.
+        # Prefer the error of a write with an unknown outcome: the user must learn that it may have happened.
         raise next((failure for failure in errors if isinstance(failure, SecretWriteUnknownError)), errors[0])

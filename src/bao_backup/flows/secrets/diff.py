@@ -120,7 +120,10 @@ class Difference(NamedTuple):
 
     @property
     def sort_key(self) -> bytes:
-        """The sort key: namespace and path. A path of a replaced engine is first removed, then added."""
+        """The key that sorts differences by namespace and path.
+
+        If an engine was replaced, the removal of a path sorts before the addition of the same path.
+        """
         secret = self.secret
         return (
             f"{secret.mount.namespace}\0{secret.path}\0{self.new is not None:d}".encode()
@@ -202,9 +205,11 @@ class ComparedBackup:
                 non_items.add_record(self.mounts.get(engine_folder), path, value)
 
     def read_values(self, wanted: Sorter, *, keep_fields: bool) -> Iterator[tuple[bytes, bytes]]:
-        """Yield (label, encoded value) for each (storage path, label) in `wanted` that has a record.
+        """Read the values of the secrets in `wanted`, which holds (storage path, label) pairs.
 
-        Without `keep_fields`, the encoded value only says whether the record can be read.
+        For each path that the backup has, yield the label and the value, encoded for `_decode_value`. The
+        label only serves the caller to identify the secret. Without `keep_fields`, the encoded value says
+        only whether the record can be read.
         """
         if not len(wanted):
             return
@@ -270,7 +275,10 @@ class ComparedBackup:
         return SecretSummary(path, mount, record_api_path(mount, prefix, path, plaintext or b""), 0, digest)
 
     def value_path(self, secret: SecretSummary) -> bytes:
-        """Return the storage path of a secret's current value. Its engine must have been read."""
+        """Return the storage path of a secret's current value.
+
+        In KV version 2, the path depends on the engine's salt, so `summaries` must have read the engine.
+        """
         if secret.mount.unversioned_name(secret.storage_path) is not None:
             return secret.storage_path
         folder = secret.mount.folder
@@ -290,7 +298,8 @@ def compare_secrets(
 ) -> SecretsDiff:
     """Compare the secrets that are below a path in at least one backup, in bounded memory.
 
-    A secret is left out if one backup cannot read it, its engine or its namespace. The gaps count those.
+    With `values`, each difference includes the old and the new value. A secret is skipped if either backup
+    cannot read the secret, its engine or its namespace. Such records are counted in that backup's `gaps`.
     """
     differences = Sorter(old.aes)
     compared = 0
@@ -327,10 +336,8 @@ def _find_missing_values(old: ComparedBackup, new: ComparedBackup, below: str) -
 
     The backups are read a second time only if an engine has missing versions.
     """
-    incomplete_engines = {
-        *+old.missing_versions,
-        *+new.missing_versions,
-    }  # unary plus keeps only the positive counts
+    # Unary plus keeps only the positive counts.
+    incomplete_engines = {*+old.missing_versions, *+new.missing_versions}
     candidates = Sorter(old.aes)
     if incomplete_engines:
         for before, after in _pair_by_storage_path(old.reread_summaries(), new.reread_summaries()):
@@ -347,9 +354,10 @@ def _find_missing_values(old: ComparedBackup, new: ComparedBackup, below: str) -
 
 
 def _add_values(differences: Sorter, old: ComparedBackup, new: ComparedBackup, *, keep_fields: bool) -> None:
-    """Add the current value of each side to `differences`.
+    """Read the old and the new value of each secret in `differences`, and add them to that sorter.
 
-    Without `keep_fields`, only record whether the new values in versioned engines can be read.
+    Without `keep_fields`, only record whether the new values in versioned engines can be read. Keys, CAs,
+    connections and roles are skipped, because their values are never shown.
     """
     old_paths = Sorter(old.aes)
     new_paths = Sorter(new.aes)

@@ -74,7 +74,11 @@ class _Node(NamedTuple):
 
 
 def compare_structure(old: ComparedBackup, new: ComparedBackup, below: str = "") -> list[StructuralChange]:
-    """Return the sorted changes that affect a path. `compare_secrets` must have read both backups."""
+    """Return the changes to namespaces, mounts, audit devices and areas, sorted by location.
+
+    Only changes inside the path `below`, or to something that contains it, are returned. Call
+    `compare_secrets` first, because it collects the areas and audit devices while it reads the backups.
+    """
     changes = [*_compare_nodes(old, new), *_compare_areas(old, new)]
     relevant = []
     for change in changes:

@@ -50,7 +50,11 @@ def read_mounts(
 
 
 def collect_mounts(records: Iterable[Entry], keyrings: Keyrings, gaps: Gaps) -> MountCollector:
-    """Collect the mounts that these records describe. See `read_mounts`."""
+    """Decrypt the mount tables and namespaces among `records`, and return a collector with them.
+
+    A namespace in which none of these records can be decrypted is sealed, and is added to `gaps.closed`. Any
+    other unreadable record is counted in `gaps`.
+    """
     collector = MountCollector()
     open_prefixes = {b""}
     undecrypted = list[Entry]()
@@ -206,9 +210,10 @@ def _not_found_error(
 def _find_value(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int, gaps: Gaps
 ) -> tuple[SecretMetadata | None, VersionState | None, Entry | None]:
-    """Return a secret's metadata, and the state and the record of one of its versions.
+    """Find one version of a secret, and return (metadata, version state, encrypted value record).
 
-    One pass is enough, because the metadata is stored before the salt, and the salt before the values.
+    Each element is None if it is not found. A secret without versions has only the record. One pass is
+    enough, because KV version 2 stores the metadata before the salt, and the salt before the values.
     """
     metadata: SecretMetadata | None = None
     state: VersionState | None = None
@@ -271,9 +276,9 @@ def read_entry(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: s
     doing = f"read {mount.path}{name}"
     gaps = Gaps()
     for path, value in read_records(source, {mount.folder + name.encode()}):
-        text = gaps.decrypt(keyrings, path, value)
-        if text is not None:
-            return decompress(text)
+        plaintext = gaps.decrypt(keyrings, path, value)
+        if plaintext is not None:
+            return decompress(plaintext)
     raise_for_gaps(source, gaps, doing)
     hint = "bao-backup secrets list --raw shows all entries of the engine"
     raise SecretNotInBackupError(doing, "there is no such storage entry", hint=hint)

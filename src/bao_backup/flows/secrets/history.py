@@ -142,7 +142,10 @@ class HistoryFlow:
         return read_with_failover([copies] if copies else [], lambda: self._unseal(backup))
 
     def _read(self, backup: _Backup, read: Callable[[SnapshotSource, Keyrings], T]) -> T:
-        """Read an open backup. If it fails, open and read its next copy."""
+        """Call `read` on an open backup, and return its result.
+
+        If reading fails and another target has a copy of the backup, unseal that copy and try again.
+        """
         copies = self.copies.get(backup.stored.key)
         opened_copy = copies.current if copies else None
 

@@ -64,8 +64,10 @@ def read_items(
 ) -> Iterator[Item]:
     """Read the items below a folder of a KV engine or of the policies, after verifying the whole backup.
 
-    With `enable`, the engine may be empty, and its own settings are restored elsewhere. Raises
-    SecretNotInBackupError if there are no items, and the errors of `raise_for_gaps`.
+    `enable` means that the restore also enables the engine (`--enable`). An empty engine is then no error,
+    and there is no warning about the engine's settings, because the caller restores them.
+
+    Raises SecretNotInBackupError if there are no items, and the errors of `raise_for_gaps`.
     """
     name = folder.removesuffix("/")
     gaps = Gaps()
@@ -78,7 +80,7 @@ def read_items(
     for warning in gaps.warnings:
         warn(f"warning: {source.name}: {warning}")
     first_names = [secret.name for secret in islice(listed, 2)]
-    if first_names in ([], [name]):
+    if first_names in ([], [name]):  # nothing is below the folder
         raise_for_gaps(source, gaps, doing)
         if enable and not name:
             return iter(())
@@ -105,7 +107,10 @@ def read_items(
 def _warn_about_engine_settings(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, warn: Callable[[str], None]
 ) -> None:
-    """Warn that the engine's own settings are not restored. They also affect other secrets."""
+    """Warn if the backup's KV engine has non-default settings, such as `max_versions`.
+
+    Only `--enable` restores these settings, because they affect every secret in the engine.
+    """
     for record in read_records(source, {mount.folder + b"config"}):
         if settings := format_engine_settings(keyrings.decrypt(*record) or b""):
             warn(

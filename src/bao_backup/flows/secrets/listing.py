@@ -79,7 +79,10 @@ class EngineReader:
         self._next: Pair | None = None
 
     def needs_range(self, first: bytes, last: bytes) -> bool:
-        """Return whether any record between these storage paths is needed. If not, they may be skipped."""
+        """Return whether this reader needs any record with a storage path from `first` to `last`.
+
+        If it does not, the caller may skip those records instead of passing them to `feed`.
+        """
         if self._next is not None and self._next[0] <= last:
             return True
         prefixes = [self._mount.engine_folder + self._folder]
@@ -125,11 +128,11 @@ class EngineReader:
             return
         # Vault Enterprise seal-wraps keys. Their names are still readable, so that is not a gap.
         gaps = Gaps()
-        text = gaps.decrypt(self._keyrings, path, value)
-        name = record_api_path(self._mount, prefix, path, text or b"")
+        plaintext = gaps.decrypt(self._keyrings, path, value)
+        name = record_api_path(self._mount, prefix, path, plaintext or b"")
         if is_below(name, self._below):
             self._gaps.damaged = self._gaps.damaged or gaps.damaged
-            digest = None if text is None else {"digest": hashlib.sha256(text).hexdigest()}
+            digest = None if plaintext is None else {"digest": hashlib.sha256(plaintext).hexdigest()}
             self._add(name, ValueStatus.from_value(digest), b"", digest)
 
     def _read_unversioned(self, name: str, path: bytes, value: bytes) -> None:
@@ -144,11 +147,16 @@ class EngineReader:
         self._add(name, ValueStatus.from_value(data), b"", data)
 
     def _read_metadata(self, path: bytes, value: bytes) -> None:
-        """Queue a secret's metadata if it is below the path. Narrow the metadata prefix if possible."""
-        text = self._gaps.decrypt(self._keyrings, path, value)
-        if text is None:
+        """Queue a secret's metadata until the salt is read, if the secret is in the listed folder.
+
+        The first readable record also tests the key that encrypts names. If the key reproduces that record's
+        storage path, the encrypted prefix of the listed folder is computed, and metadata outside it is
+        skipped from then on.
+        """
+        plaintext = self._gaps.decrypt(self._keyrings, path, value)
+        if plaintext is None:
             return
-        metadata = read_metadata(text)
+        metadata = read_metadata(plaintext)
         if metadata is None:
             self._gaps.unknown += 1
             return

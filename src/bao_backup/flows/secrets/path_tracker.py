@@ -61,10 +61,11 @@ class PathTracker:
         self._expected_engines = self._track_engines(read_mounts(source, keyrings, everywhere=False))
 
     def read(self, source: SnapshotSource, keyrings: Keyrings) -> PathContents:
-        """Read and verify a backup, and return what it holds below the path.
+        """Read and verify a backup, and return what it holds below the tracked path.
 
-        A second pass is needed if its engines are not the expected ones. Raises like `read_chunks`, and if
-        anything below the path cannot be read.
+        The first pass assumes that the backup has the same engines as the previous one. If it has additional
+        ones, it is read a second time. Raises like `read_chunks`, and also if anything below the path cannot
+        be read.
         """
         if self._expected_engines is None:
             self.track_root_mounts(source, keyrings)
@@ -97,7 +98,12 @@ class PathTracker:
         self._skipped_engines.clear()
 
     def _track_engines(self, mounts: MountCollector) -> dict[bytes, Mount]:
-        """Start tracking the `mounts` that contain the path, and return all tracked ones by folder."""
+        """Start tracking the `mounts` that overlap the tracked path, and return all tracked mounts.
+
+        The result is keyed by storage folder. If a move makes a second subpath of an engine relevant, the
+        whole engine is tracked. `needs_restart` is set if earlier backups were read without the newly tracked
+        secrets.
+        """
         engines = {}
         for mount in filter(has_named_items, (*mounts.mounts, *mounts.auth_mounts, *mounts.policy_mounts)):
             folder = mount.engine_folder
@@ -112,7 +118,10 @@ class PathTracker:
         return engines
 
     def _subpath_in(self, mount: Mount) -> str | None:
-        """Return the path relative to `mount`: "" if it covers the whole mount, None if it is outside."""
+        """Return the tracked path relative to `mount`, such as "app" for "secret/app" and "secret/".
+
+        Return "" if the whole mount is below the tracked path, and None if the two do not overlap.
+        """
         if is_below(mount.full_path, self._path):
             return ""
         if not self._path.startswith(mount.full_path):
@@ -121,7 +130,10 @@ class PathTracker:
         return subpath.lower() if mount.is_policies else subpath
 
     def _check_mounts(self, source: SnapshotSource, gaps: Gaps, engines: Mapping[bytes, Mount]) -> None:
-        """Raise an error if an engine with the path may be hidden. Its secrets would seem to vanish."""
+        """Raise an error if a sealed namespace or an unreadable mount table may hide the tracked path.
+
+        Otherwise, the history would wrongly report the hidden secrets as vanished.
+        """
         paths = [f"{self._path}/", *(mount.full_path for mount in (self._expected_engines or {}).values())]
         for name in sorted(gaps.closed):
             if any(path.startswith(name) for path in paths):
@@ -167,7 +179,10 @@ class PathTracker:
 
 
 def _in_same_data_folder(first: bytes, last: bytes) -> bool:
-    """Return whether both storage paths are in one data folder of a namespace, which has no mount records."""
+    """Return whether both storage paths are in the same one of a namespace's `_DATA_FOLDERS`.
+
+    If so, no mount table is stored between them.
+    """
     prefix = namespace_prefix(first)
     return any(
         first.startswith(prefix + folder) and last.startswith(prefix + folder) for folder in _DATA_FOLDERS

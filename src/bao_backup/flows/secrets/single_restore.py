@@ -103,7 +103,11 @@ def write_unless_changed(destination: Destination, item: Item, planned: Comparis
 def _resolve_unknown_write(
     destination: Destination, item: Item, planned: Comparison, error: SecretWriteUnknownError
 ) -> str:
-    """Read an item back after a write without a clear response. Returns why it is not restored, or ""."""
+    """Read an item back to find out whether a write without a clear response took effect.
+
+    Return "" if the item was written, and a message if it was not. Raise `error`, the write's original error,
+    if the outcome is still unknown. `planned` is the comparison from before the write.
+    """
     try:
         current = destination.compare(item)
     except SecretNotWrittenError:

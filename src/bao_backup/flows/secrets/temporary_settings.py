@@ -36,7 +36,7 @@ class TemporarySettings:
         self._revert_failures: list[str] = []
 
     def expect_write(self, path: str, stage: int) -> None:
-        """Count a write of the plan."""
+        """Register a planned write with each temporary setting that covers its path."""
         for progress in self._progress_for_path(path):
             progress.unwritten += 1
             progress.last_stage = max(stage, progress.last_stage)
@@ -71,7 +71,10 @@ class TemporarySettings:
         self._apply_due()
 
     def complete_write(self, path: str) -> None:
-        """Count a write that needs no retry. If it enabled a mount, apply that mount's settings now."""
+        """Mark a planned write as done for each temporary setting that covers its path.
+
+        The write may have enabled a mount, so also enable the settings that were waiting for their mount.
+        """
         for progress in self._progress_for_path(path):
             progress.unwritten -= 1
         self._apply_due()
@@ -89,7 +92,11 @@ class TemporarySettings:
         return (progress for progress in self._progress if path.startswith(progress.setting.path_prefix))
 
     def _finish(self, progress: _Progress) -> None:
-        """Revert a setting once, unless it must keep clients out of an incomplete restore."""
+        """Revert a temporary setting, and warn if it stays enabled. A second call does nothing.
+
+        A setting that blocks clients is deliberately left enabled if some of the writes that it covers are
+        not done.
+        """
         if progress.finished:
             return
         progress.finished = True

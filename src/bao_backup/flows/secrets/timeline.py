@@ -37,7 +37,8 @@ class _TrackedSecret(NamedTuple):
     #: `restore_from` is known only at the next change.
     change: bytes
     sort_key: bytes
-    #: The backup with its last value, where that is not simply the newest with this state.
+    #: For a deleted or destroyed secret: the key of the backup with its last value. See
+    #: `choose_restore_source`.
     last_with_value: str | None
 
 
@@ -69,7 +70,11 @@ class Timeline:
         self._previous_engines: frozenset[bytes] = frozenset()
 
     def add(self, key: str, times: BackupTimes, contents: PathContents, not_opened: int) -> None:
-        """Compare the next backup with the one before it."""
+        """Compare the next backup with the previous one, and record the changes.
+
+        `key` is the backup's key in the store. `not_opened` is the number of backups between the two that
+        could not be opened.
+        """
         backup = _OpenedBackup(self._previous.number + 1 if self._previous else 0, key, times, not_opened)
         tracked = Sorter(self._aes)
         for secret_key, encoded, new in _join_by_key(self._tracked, contents.secrets):
@@ -100,7 +105,11 @@ class Timeline:
         contents: PathContents,
         folder: bytes,
     ) -> bytes | None:
-        """Compare a secret with its previous state. Return its encoded `_TrackedSecret` if it changed."""
+        """Compare a secret with its state in the previous backup. Return None if it is unchanged.
+
+        Otherwise, emit the secret's previous change, and return an encoded `_TrackedSecret` in which the new
+        change is pending. `folder` is the storage folder of the secret's engine.
+        """
         mount = contents.engines[folder]
         location = mount.namespace, mount.path + new.name
         state = build_secret_state(location, new.metadata, new.fields, backup.times.deletion_cutoff)
@@ -155,7 +164,12 @@ class Timeline:
         )
 
     def _emit_pending_change(self, tracked: _TrackedSecret) -> str | None:
-        """Emit a change whose state lasted until the previous backup. Return the backup to restore from."""
+        """Complete a secret's pending change with its `restore_from`, and add it to the results.
+
+        Call this when the secret changes again, or after the last backup: only then is it known that the
+        previous backup was the newest with this state. Return `restore_from`, the key of the backup to
+        restore from.
+        """
         source = choose_restore_source(
             tracked.state, self._previous.key if self._previous else "", tracked.last_with_value
         )

@@ -172,7 +172,7 @@ class CrlFolder(ServerFolder):
         return [PathCapability(self.path(item.name), "update")]
 
     def write(self, item: Item, comparison: Comparison) -> str:
-        """Send the URL, or the serial numbers."""
+        """Write the list's URL if it has one, or else a CRL with the backup's and the server's serials."""
         if url := comparison.state["url"]:
             return self._session.post(self.path(item.name), {"url": url}, known_errors=_CRL_FETCH_ERRORS)
         serials = {*item.data["serials"], *comparison.state["serials"]}

@@ -65,7 +65,11 @@ def find_destination(
 def find_engine(
     session: Session, location: RestoreLocation, types: Collection[str], type_label: str
 ) -> Engine:
-    """Return the engine at `location`, with its full path. Raises SecretNotWrittenError for another type."""
+    """Look up the engine at `location` on the server, and return it with its full path.
+
+    Raise SecretNotWrittenError unless its type is one of `types`. `type_label`, such as "KV", names them in
+    the error. If the restore has yet to enable the engine, return a placeholder without sending a request.
+    """
     if session.is_absent(location.path):
         return Engine(location.engine, next(iter(types)), {"version": str(location.version)})
     doing = f"find the engine of {location.path} at {session.address}"

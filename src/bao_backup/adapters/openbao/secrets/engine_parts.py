@@ -86,7 +86,12 @@ class EnginePart(ServerFolder, ABC):
         """Load the item called `name` from the backup, or all for None. The result is iterated only once."""
 
     def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:  # noqa: ARG002
-        """Load this part's items that accompany `name` in the part at `prefix`. They overwrite nothing."""
+        """Load the items of this part that must be restored together with an item of another part.
+
+        `prefix` is the other part's path, and `name` is the item selected in it, or None for all. For
+        example, restoring a PKI issuer also restores its key. Related items never overwrite anything on the
+        server. By default, there are none.
+        """
         return ()
 
     @abstractmethod
@@ -172,7 +177,11 @@ class ObjectPart(EnginePart):
         ]
 
     def write(self, item: Item, comparison: Comparison) -> str:
-        """Write the object, and read it back, because servers ignore unknown fields."""
+        """Write the object. Return why it was not fully restored, or "".
+
+        If the server does not support some of its fields, the object is skipped (`all_or_nothing`) or written
+        without them. It is read back afterwards, because servers silently ignore unknown fields.
+        """
         unsupported = self.unsupported_reason(item)
         if unsupported and self.all_or_nothing:
             return unsupported
@@ -200,6 +209,7 @@ class ObjectPart(EnginePart):
         return AcceptedFields(self._session, self._engine, self.prefix)
 
     def _verify_write(self, item: Item) -> str:
+        """Read an object back, and return a message that names the fields that differ, or ""."""
         changed = self.changed_fields(item, self.read(item.name) or {})
         return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
@@ -217,7 +227,10 @@ class ObjectPart(EnginePart):
         return differing_fields(comparable, fields, self.defaults)
 
     def split_comparable(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
-        """Return the item's fields that can be compared with the server's, and the names of the others."""
+        """Return the item's comparable fields, and the names of its fields that the server hides.
+
+        `fields` is the server's response for the object. `ignored` fields are in neither result.
+        """
         compared = {name: value for name, value in item.data.items() if name not in self.ignored}
         return split_hidden_fields(compared, fields, self.hidden)
 
@@ -270,7 +283,11 @@ class ConfigPart(ObjectPart):
         return {self._renamed.get(name, name): value for name, value in fields.items()}
 
     def compare(self, item: Item) -> Comparison:
-        """Compare the configuration. If the server has only defaults, as a new engine does, it is missing."""
+        """Compare the backup's configuration with the server's.
+
+        If the server has only default values, as a new engine does, the configuration is reported as missing
+        rather than different. It is then restored without `--overwrite`.
+        """
         comparison = super().compare(item)
         if comparison.presence is not Presence.DIFFERENT:
             return comparison
@@ -307,7 +324,11 @@ class AcceptedFields:
         self._path = path
 
     def unsupported_fields(self, fields: Mapping[str, Any], defaults: Mapping[str, Any]) -> list[str]:
-        """Return the sorted names of the set fields that the server ignores. Empty if that is not known."""
+        """Return the sorted names of the `fields` that have a value, but that the server would ignore.
+
+        A value that equals its entry in `defaults` does not count. The result is empty if the mount is not
+        enabled yet, or if the server does not say which fields it accepts.
+        """
         if self._session.is_absent(self._engine) or self._accepted is None:
             return []
         unaccepted = {name: fields[name] for name in fields.keys() - {*self._accepted, _NAME_PARAMETER}}

@@ -45,7 +45,10 @@ class ServerFolder(ABC):
         """See `Destination`."""
 
     def read_back(self, item: Item, planned: Comparison) -> str:  # noqa: ARG002 - required by the port
-        """Compare the item again after a write, since servers accept fields that they do not store."""
+        """Check that a write was stored. Return how the server's item still differs, or "".
+
+        This is needed because servers accept fields that they do not store.
+        """
         if self.verifies_writes:
             return ""
         current = self.compare(item)

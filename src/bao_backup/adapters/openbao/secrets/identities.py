@@ -96,7 +96,11 @@ class ServerDirectory:
         return _parse_identity(fields, "parent_group_ids") if fields else self._stored.group(identifier)
 
     def policy(self, name: str) -> str:
-        """See `Directory`."""
+        """Return the text that an ACL policy will have after the restore, or "" if it is unknown.
+
+        The backup's text is used if the restore overwrites the policy, or if the server's is missing or
+        unreadable.
+        """
         stored = self._stored.policy(name)
         fields = (
             None
@@ -110,13 +114,16 @@ class ServerDirectory:
         return self._is_known_missing(f"{self._engine}group/id/{identifier}")
 
     def is_policy_missing(self, name: str) -> bool:
-        """See `LiveDirectory`. A policy that is not in the backup either never restricted anyone."""
+        """Return whether a policy of the backup is known to be missing on the server after the restore.
+
+        A policy that the backup does not have never counts as missing, because it restricted no one.
+        """
         if self._restores_policies or not self._stored.policy(name):
             return False
         return self._is_known_missing(f"{self._namespace}{POLICIES}{name}")
 
     def unreadable_reason(self, alias: Alias) -> str:
-        """See `LiveDirectory`."""
+        """Return why the token cannot read the alias's entity or group, or "" if it can."""
         folder = f"{self._engine}{'group' if alias.is_group_alias else 'entity'}/id/"
         return "" if self._read_cached(folder + alias.owner) else f"the token lacks read on {folder}*"
 
@@ -225,7 +232,7 @@ class Binder(ServerFolder):
         """Bind an alias or an MFA rule to the current accessors of its methods."""
         try:
             return self._bind(item)
-        except SecretWriteUnknownError as error:  # only a new plan reads bindings
+        except SecretWriteUnknownError as error:  # `compare` cannot read a binding back
             return f"the server may not have stored it ({error.why}); rerun the command to find out"
 
     def _bind(self, item: Item) -> str:
@@ -259,9 +266,11 @@ class Binder(ServerFolder):
             return self._owners.get((accessor, name.lower()), "")
 
     def _write_mfa_rule(self, path: str, accessors: dict[str, str]) -> str:
-        """Add the new `accessors` (old -> new) to an MFA rule. Return why that failed, or "".
+        """Add the new accessors of auth methods to an MFA rule. Return why that failed, or "".
 
-        The accessors of disabled methods are removed, because a server rejects a rule that contains one.
+        `accessors` maps each old accessor to the new one. The accessors of disabled methods are removed,
+        because a server rejects a rule that contains one. If the token cannot list the auth methods, the
+        write is tried first with the old accessors and then without them.
         """
         rule = self._session.read(path)
         if rule is None:

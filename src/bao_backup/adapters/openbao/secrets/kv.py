@@ -147,20 +147,24 @@ class KvV2Folder(_KvFolder):
         return ""
 
     def read_back(self, item: Item, planned: Comparison) -> str:
-        """Verify the written value and metadata. If the value is unreadable, check its version instead."""
+        """Check that the written value and metadata were stored. Return what is wrong, or "".
+
+        If the new version cannot be read back, it is enough that the metadata shows a high enough version
+        number.
+        """
         version = planned.state["version"] + 1
-        unconfirmed = planned.state["value"]
-        if unconfirmed:
+        value_unconfirmed = planned.state["value"]
+        if value_unconfirmed:
             response = self._session.read(self._api_path("data", item.name), optional=True) or {}
             if (response.get("metadata") or {}).get("version") == version:
                 if not same_value(item.data, response.get("data"), rounded=True):
                     return "the server stored a different value"
-                unconfirmed = False
-        if not (unconfirmed or planned.state["changes"]):
+                value_unconfirmed = False
+        if not (value_unconfirmed or planned.state["changes"]):
             return ""
         path = self._api_path("metadata", item.name)
         metadata = self._decode(path, self._session.read(path), ServerMetadata)
-        if metadata is None or (unconfirmed and metadata.current_version < version):
+        if metadata is None or (value_unconfirmed and metadata.current_version < version):
             return "the server accepted it, but it is missing"
         changed = unstored_metadata(item, planned, metadata)
         return f"the server stored it with different {', '.join(changed)}" if changed else ""

@@ -35,7 +35,10 @@ def read_mount_type(session: Session, mount: Mount) -> str:
 
 
 def supports_namespaces(session: Session, item: Item) -> bool:
-    """Probe the path of a `namespace_item`. Return False if it responds like Vault's community edition."""
+    """Return whether the server supports namespaces, which Vault's community edition does not.
+
+    `item` comes from `namespace_item`. Its API path is requested as a probe.
+    """
     response = session.call(f"read {item.name} at {session.address}", "GET", item.name)
     return not (response.status == 404 and "enterprise-only" in response.errors())
 
@@ -67,9 +70,10 @@ class MountCreator(ServerFolder):
         return iter(())
 
     def compare(self, item: Item) -> Comparison:
-        """Compare the mount's type and tuning with the server's.
+        """Compare the mount's type and tuning with the server's. If they match, mark it as existing.
 
-        Only a missing mount gets such an item, but it may exist after a write whose response was lost.
+        A `MountCreator` is planned only for a missing mount. This method also runs after the write, to verify
+        it or to find out whether a write without a response took effect.
         """
         if not (entry := self._read()):
             return Comparison(Presence.MISSING)
@@ -97,7 +101,11 @@ class MountCreator(ServerFolder):
         return self._session.post(self.path(""), body, secrets=())
 
     def read_back(self, item: Item, planned: Comparison) -> str:
-        """Verify the tuning, since servers ignore unknown fields. The mount's items are written anyway."""
+        """Check that the new mount exists with the backup's tuning. Return what is wrong, or "".
+
+        Servers silently ignore unknown tuning fields. In that case the result is `Incomplete`, so that the
+        items in the mount are still written.
+        """
         current = self.compare(item)
         if current.presence is Presence.SAME:
             return ""
@@ -157,7 +165,12 @@ class MountTree(CompositeFolder):
         return super().required_capabilities(item, replace(comparison, state=state))
 
     def write(self, item: Item, comparison: Comparison) -> str:
-        """Write the item. In a new mount, overwrite only the default policy that a namespace starts with."""
+        """Write an item to its mount. Return why that failed, or "".
+
+        If this restore created the mount or namespace, the plan could not compare the item, so that is done
+        now. An existing, different item is then a conflict with another client. The exception is the
+        `default` policy, which every new namespace starts with, and which is overwritten.
+        """
         if _IN_NEW_MOUNT in comparison.state:
             comparison = super().compare(item)
             if comparison.presence is Presence.SAME:

@@ -115,9 +115,10 @@ class PasswordPolicies(ObjectPart):
         return super().read(name)
 
     def compare(self, item: Item) -> Comparison:
-        """Compare a policy. One that is only included with an engine need not be readable.
+        """Compare a password policy with the server's.
 
-        This way, a token that is limited to an engine can still restore it, as long as the policy exists.
+        If the policy is only included because an engine uses it (`item.implicit`), a denied read is not an
+        error. This lets a token that is limited to one engine restore that engine.
         """
         if not item.implicit:
             return super().compare(item)

@@ -121,11 +121,14 @@ class Session:
         secrets: Sequence[str] | None = None,
         known_errors: Sequence[KnownError] = (),
     ) -> str:
-        """Send one write, once. Return why the server rejected it, or "".
+        """Send one write request. Return why the server rejected it, or "" on success.
 
-        A rejection that matches none of the `known_errors` quotes the server only if `secrets` is given. That
-        must list every secret in the body, so that none is quoted. Raises SecretNotWrittenError if the server
-        currently accepts no writes, and SecretWriteUnknownError if it is unknown whether it applied this one.
+        The server's error text may echo the body, so by default it is not quoted. To allow quoting, pass
+        `secrets` with every secret value in the body, or () if there is none; those values are never quoted.
+        A rejection that matches one of `known_errors` returns that error's message instead.
+
+        Raises SecretNotWrittenError if the server currently accepts no writes, and SecretWriteUnknownError if
+        it is unknown whether the server applied the write.
         """
         doing = f"write {path} at {self.address}"
         response = self.call(doing, "POST", path, body)
@@ -159,9 +162,10 @@ class Session:
         )
 
     def accepted_fields(self, path: str) -> Collection[str] | None:
-        """Return the fields that a write to `path` accepts: empty for an unsupported path, None if unknown.
+        """Return the names of the fields that a write to `path` accepts. Servers ignore all other fields.
 
-        Servers ignore all other fields. Any token may request this help.
+        The names come from the path's help (`?help=1`), which any token may request. The result is empty if
+        the server does not support the path, and None if the help is unavailable or lists no fields.
         """
         doing = f"read the help of {path} at {self.address}"
         response = self._send(doing, "GET", f"/v1/{quote(path)}?help=1", None, writes=False)
@@ -212,7 +216,11 @@ class Session:
         *,
         writes: bool = True,
     ) -> ApiResponse:
-        """Send one request. It is retried only if the server did not act on it."""
+        """Send one request, and return the response. It is retried only if the server did not act on it.
+
+        `doing` describes the request in errors. Pass `writes=False` for a POST that changes nothing, so that
+        a lost response is not reported as a write with an unknown outcome.
+        """
         return self._send(doing, method, f"/v1/{quote(path)}", body, writes=writes and method != "GET")
 
     def request_error(self, doing: str, response: ApiResponse, needed: str) -> SecretNotWrittenError:

@@ -41,13 +41,16 @@ class _Marker:
             if response.status == 200 or (response.status == 404 and not response.errors()):
                 self._path = namespace + self._name
                 self.exists = response.status == 200
-                self.original_values = ((parse_json_object(response.body) or {}).get("data") or {}).get(
-                    "before"
-                ) or {}
+                data = (parse_json_object(response.body) or {}).get("data") or {}
+                self.original_values = data.get("before") or {}
                 break
 
     def create(self, original_values: dict[str, Any]) -> None:
-        """Write the marker if the token can. The default policy allows it; batch tokens have no cubbyhole."""
+        """Write the marker to the token's cubbyhole, with the values to put back when the flag is reset.
+
+        A denied write is not an error. The default policy allows the write, but batch tokens have no
+        cubbyhole.
+        """
         is_current = self.exists and original_values == self.original_values
         self.original_values = original_values
         if self._path and not is_current:
@@ -131,7 +134,10 @@ class TemporaryFlag(ObjectPart):
         return rejection
 
     def plan(self, writes: int) -> Iterator[str]:
-        """See `TemporarySetting`."""
+        """Decide whether the restore will enable the flag, and yield warnings for the plan.
+
+        `writes` is the number of planned writes that need the flag.
+        """
         path = self.path("")
         if self._enabled_by_restore:
             self._planned = bool(writes)
@@ -157,13 +163,17 @@ class TemporaryFlag(ObjectPart):
                 )
 
     def prepare(self) -> None:
-        """Write the marker in advance for a new mount, which is open to clients until the flag is set."""
+        """Write the marker early if the flag must block clients from a mount that is not enabled yet.
+
+        A new mount is open to clients until the flag is set. Writing the marker beforehand shortens that
+        time.
+        """
         if self._planned and self.blocks_clients and not self.is_mounted:
             self._marker.create({})
             self._prepared = True
 
     def apply(self) -> str:
-        """See `TemporarySetting`."""
+        """Write the marker and enable the flag, if planned. Return a warning if that fails, or ""."""
         if not self._planned or self._enabled_by_restore:
             return ""
         companions: dict[str, Any] = {}
@@ -182,7 +192,7 @@ class TemporaryFlag(ObjectPart):
         )
 
     def revert(self) -> str:
-        """See `TemporarySetting`."""
+        """Reset the flag if a restore enabled it, and delete the marker. Return why that failed, or ""."""
         if self._enabled_by_restore:
             if rejection := self._write_flag(self._original_fields):
                 return rejection
@@ -216,7 +226,7 @@ class TemporaryFlag(ObjectPart):
         return shlex.join(["bao", "write", self.path(""), f"{self.flag}=false", *companions])
 
     def _write_flag(self, fields: Mapping[str, Any]) -> str:
-        """Write the flag with its companions, and read it back. Returns why that failed, or ""."""
+        """Write the flag and its `companion_fields`, and read it back. Return why that failed, or ""."""
         try:
             rejection = self._session.post(self.path(""), fields, secrets=())
         except (SecretNotWrittenError, SecretWriteUnknownError) as error:

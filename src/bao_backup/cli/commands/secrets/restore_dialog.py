@@ -68,9 +68,11 @@ def _confirm(opened: OpenSnapshot, path: str, question: str, options: RestoreOpt
 
 
 def _remind_about_paused_retention(opened: OpenSnapshot, *, bulk: bool) -> None:
-    """Print the backups whose `shrunk` mark pauses retention, since a restore does not clear marks.
+    """Remind the user that retention stays paused while any backup is marked as `shrunk`.
 
-    A local file has no marks, so it gets a general reminder, and only after a `bulk` restore.
+    The data loss may have caused such a mark, and a restore does not clear it. For a stored backup, the
+    marked backups are listed. For a local file they are unknown, so a general reminder is printed, but only
+    after a `bulk` restore.
     """
     text = _RETENTION_REMINDER if bulk else ""
     if (selected := opened.snapshot.selected) is not None:
@@ -214,7 +216,11 @@ def _describe_server_secret(restore: SingleRestore) -> str:
 
 
 def _overwrite_command(opened: OpenSnapshot, server_path: str) -> str:
-    """Return a command that overwrites only `server_path`, with this run's backup, keys and server."""
+    """Return a `secrets restore --overwrite` command for the single item at `server_path`.
+
+    It is built from the current command line, so it uses the same backup, keys and server. If the current
+    command has --into, `server_path` is mapped back to the item's path in the backup.
+    """
     params = click.get_current_context().params
     line = CommandLine.current().without("recursive", "enable", "overwrite", "dry_run")
     path = server_path.removeprefix(params["namespace"])

@@ -163,7 +163,11 @@ class _DatabasePart(ObjectPart):
                 yield replace(item, needs=(*item.needs, PASSWORD_POLICIES + policy)) if policy else item
 
     def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
-        """Load the roles that use the selected connections."""
+        """Load the roles that use the connection `name`, or all roles if `name` is None.
+
+        Roles that cannot be restored are always included, because their items do not name a connection.
+        Nothing is loaded unless `prefix` is the folder of connections.
+        """
         items = self.load(backup, None) if prefix == _CONNECTIONS else ()
         return (item for item in items if item.absent_reason or name in (None, item.data["db_name"]))
 
@@ -213,7 +217,8 @@ class Connections(_DatabasePart):
     def request_body(self, item: Item, comparison: Comparison) -> dict[str, Any]:
         """Return the body of the write request. An overwrite always verifies the connection.
 
-        The server keeps the details that a write omits, so those that only it has are cleared.
+        The server keeps any connection detail that a write omits. So details that are set on the server, but
+        not in the backup, are sent as empty strings.
         """
         if not comparison.state:
             return super().request_body(item, comparison)
@@ -225,9 +230,10 @@ class Connections(_DatabasePart):
         return sorted([*super().changed_fields(item, fields), *_server_only_details(item, fields)])
 
     def split_comparable(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
-        """Split the fields, allowing for how the server rewrites the connection URL.
+        """Return the connection's comparable fields, and the names of its fields that the server hides.
 
-        It masks a password in the URL, and escapes any value that it can parse as a URL.
+        The connection URL needs special handling: the server returns it percent-encoded, and with "xxxxx" in
+        place of a password. If the URLs match apart from that mask, the password is reported as hidden.
         """
         visible, hidden = super().split_comparable(item, fields)
         backup_url = unquote(str(visible.get(_URL)))
@@ -299,6 +305,7 @@ class StaticRoles(_DatabasePart):
 
 
 def _server_only_details(item: Item, fields: Mapping[str, Any]) -> list[str]:
+    """Return the names of the connection details that are set on the server, but not in the backup."""
     details = fields.get(_DETAILS) or {}
     return [name for name in details.keys() - {*item.data, _DERIVED_DETAIL} if is_set(details[name])]
 

@@ -32,7 +32,11 @@ class KvConfig(ConfigPart):
         return fields
 
     def compare(self, item: Item) -> Comparison:
-        """Compare the limits. They apply to all secrets, so they count as missing only in an empty engine."""
+        """Compare the engine's limits, such as `max_versions`, with the server's.
+
+        If the server has only defaults, the limits count as missing only while the engine is empty. Otherwise
+        they count as different and need `--overwrite`, because they would also apply to the existing secrets.
+        """
         comparison = super().compare(item)
         if comparison.presence is Presence.MISSING and self._session.list(f"{self._engine}metadata/"):
             note = "the server has no such settings, and they would also apply to its other secrets"
@@ -44,7 +48,11 @@ class KubernetesAuthConfig(ConfigPart):
     """The configuration of Kubernetes auth: the cluster that reviews login tokens."""
 
     def changed_fields(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
-        """Return the changed fields. Newer servers also report whether a reviewer JWT is set."""
+        """Return the names of the fields that differ on the server.
+
+        Servers never return the reviewer JWT, but newer ones report whether it is set. It counts as changed
+        if only one side has it.
+        """
         backup_has_jwt = bool(item.data.get(_REVIEWER_JWT_FIELD))
         changed = super().changed_fields(item, fields)
         if fields.get(f"{_REVIEWER_JWT_FIELD}_set", backup_has_jwt) != backup_has_jwt:

@@ -85,7 +85,11 @@ class IssuerReferencingPart(ObjectPart):
         return (item for item in items if issuers.keys() & {*item.settings.get("references", ())})
 
     def compare(self, item: Item) -> Comparison:
-        """Compare an object. If it is unchanged but refers to a deleted issuer, it counts as missing."""
+        """Compare an object with the server's, after translating its issuer IDs to the server's IDs.
+
+        If the server's object still refers to the old ID of a deleted issuer, and is otherwise unchanged, it
+        counts as missing. It is then updated to the restored issuer's new ID without `--overwrite`.
+        """
         live = self._authority.live
         comparison = super().compare(self._authority.with_server_ids(item))
         has_lost_issuer = any(
@@ -96,7 +100,10 @@ class IssuerReferencingPart(ObjectPart):
         return replace(comparison, guarded=True)
 
     def write(self, item: Item, comparison: Comparison) -> str:
-        """Check for a concurrent change, then write with the new issuer IDs, which are only known now."""
+        """Write the object with the server's issuer IDs, unless it has changed since the plan.
+
+        The IDs are translated here, because a restored issuer gets its new ID only when it is imported.
+        """
         if super().compare(item).state != comparison.state:
             return CONFLICT_REASON
         return super().write(self._authority.with_server_ids(item), comparison)
@@ -199,9 +206,10 @@ class CrlConfig(TemporaryFlag, PkiConfig):
     risk_without_flag = "the server rebuilds its CRL after each revocation, which is slow for many"
 
     def companion_fields(self, fields: Mapping[str, Any]) -> dict[str, Any]:
-        """Return a zero grace period unless the current one is shorter than the CRL's lifetime.
+        """Return the grace period to set together with `auto_rebuild`, or {} if the current one works.
 
-        Otherwise, servers would reject the flag.
+        Servers reject `auto_rebuild` unless the grace period is shorter than the CRL's lifetime (`expiry`).
+        If it is not, it is temporarily set to zero.
         """
         try:
             fits = parse_duration(str(fields.get(_GRACE_PERIOD_FIELD))) < parse_duration(
@@ -224,9 +232,10 @@ class DefaultReference(ObjectPart):
         self.stage = stage
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - a single path
-        """Load the backup's default.
+        """Yield the item that sets the default issuer or key to the backup's.
 
-        The absence of a default cannot be restored: an import sets one, and no API unsets it.
+        If the backup has issuers or keys but no default, the item only explains that this cannot be restored:
+        the first import sets a default, and no API unsets it.
         """
         text = backup.record(self.prefix)
         try:
@@ -246,7 +255,9 @@ class DefaultReference(ObjectPart):
         elif references := self._authority.find_references(
             backup, self._target_folder, [fields.get("default")]
         ):
-            # An issuer whose settings were refused can still be the default, and then other keys can follow.
+            # The setting depends on the default key, but not on the default issuer. An issuer whose settings
+            # were rejected can still be the default, so the keys that wait for this setting need not be held
+            # back.
             needs = (
                 (self._authority.path(backup, KEY, fields["default"]),) if self._target_folder == KEY else ()
             )
@@ -264,7 +275,10 @@ class DefaultReference(ObjectPart):
         return (item for item in items if item.data.get("default") in selected)
 
     def compare(self, item: Item) -> Comparison:
-        """Compare the default by the server's IDs. An ID that the server does not have never matches."""
+        """Compare the default issuer or key, after translating the backup's ID to the server's.
+
+        If the server has no default, the setting counts as missing.
+        """
         comparison = replace(
             super().compare(self._authority.with_server_ids(item, self._target_folder)), guarded=True
         )

@@ -178,7 +178,10 @@ class Authority:
         return self.engine + folder + (fields.get(f"{folder[:-1]}_name") or stored_id)
 
     def select(self, backup: StoredEngine, folder: str, name: str | None = None) -> dict[str, dict[str, Any]]:
-        """Return the backup's issuers or keys with this name or ID, or all for None, by ID."""
+        """Return the fields of the backup's issuers or keys, keyed by their IDs in the backup.
+
+        `folder` is `ISSUER` or `KEY`. If `name` is given, return only the entry with that name or ID.
+        """
         records = self._load_records(backup, folder).items()
         name_field = f"{folder[:-1]}_name"
         return {
@@ -188,12 +191,20 @@ class Authority:
         }
 
     def unreadable_items(self, backup: StoredEngine, folder: str, name: str | None) -> list[Item]:
-        """Return the unreadable issuers or keys that might be `name`: none if a readable one matches."""
+        """Return an item for each of the backup's issuers or keys whose record cannot be parsed.
+
+        Their names are unknown, so any of them might be the requested `name`. The result is empty if a
+        readable issuer or key has that name.
+        """
         matches = self.select(backup, folder, name)
         return [] if name is not None and matches else self._unreadable[folder]
 
     def find_references(self, backup: StoredEngine, folder: str, values: Iterable[Any]) -> dict[str, str]:
-        """Return ID -> fingerprint for the backup's IDs that occur in `values`, or in lists among them."""
+        """Find the backup's issuers or keys that an object refers to, and map their IDs to fingerprints.
+
+        `values` are the object's field values, each of which may be an ID or a list of IDs. `with_server_ids`
+        later uses the fingerprints to find the same issuers or keys on the server.
+        """
         flattened: list[Any] = []
         for value in values:
             flattened += value if isinstance(value, list) else [value]
@@ -205,7 +216,11 @@ class Authority:
         }
 
     def with_server_ids(self, item: Item, folder: str = ISSUER) -> Item:
-        """Return the item with its referenced IDs replaced by the server's, where the server has them."""
+        """Return the item with the backup's issuer or key IDs replaced by the server's IDs.
+
+        They are matched by the fingerprints in `item.settings["references"]`. An ID stays unchanged if the
+        server does not have that issuer or key.
+        """
         server_ids = {
             stored_id: self.live.find_id(folder, fingerprint)
             for stored_id, fingerprint in item.settings["references"].items()

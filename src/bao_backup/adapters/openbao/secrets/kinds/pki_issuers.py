@@ -79,10 +79,14 @@ class Issuers(ObjectPart):
         return format_serial(certificate) in self._revocations.summary(backup)
 
     def _write_stage(self, backup: StoredEngine, issuer: str) -> int:
-        """Return an issuer's stage: after its parents if revoked, after the revocations if superseded.
+        """Return the stage in which an issuer is imported.
 
-        A server records a revocation under any one of the equivalent issuers that it has at that moment. If
-        that issuer may not sign CRLs or OCSP responses, clients never learn of the revocation.
+        A revoked issuer is imported after its parents, because revoking its certificate requires a parent.
+        Each revoked level of the chain adds one stage.
+
+        A superseded issuer (see `Signers.is_superseded`) is imported after all revocations. A server records
+        a revocation under any one of the equivalent issuers that it has at that moment. If that issuer may
+        not sign CRLs or OCSP responses, clients never learn of the revocation.
         """
         signers = self._authority.signers(backup)
         if signers.is_superseded(issuer):
@@ -147,7 +151,7 @@ class Issuers(ObjectPart):
         paths = [issuer_path]
         if item.settings["revoked"]:
             paths.append(f"{issuer_path}/revoke")
-        if "follows" in comparison.state:
+        if "follows" in comparison.state:  # only set if the issuer has to be imported
             paths.append(f"{self._engine}issuers/import/cert")
             if item.settings["listed"]:
                 paths.append(f"{self._engine}revoke")
@@ -156,7 +160,7 @@ class Issuers(ObjectPart):
         return [PathCapability(issuer_path, "read"), *(PathCapability(path, "update") for path in paths)]
 
     def write(self, item: Item, comparison: Comparison) -> str:
-        """Import the issuer, configure it, and read it back."""
+        """Import the issuer if it is missing, write its settings, and restore its revocation, if any."""
         live = self._live
         certificate = item.settings["certificate"]
         with live.modifying():
@@ -178,9 +182,11 @@ class Issuers(ObjectPart):
             return rejection or ("" if revoked else "the server did not store its revocation")
 
     def _revoke_certificate(self, item: Item) -> str:
-        """Revoke an issuer's certificate before it is imported, if its parent had revoked it.
+        """Revoke an issuer's certificate if its parent had revoked it. Return why that failed, or "".
 
-        OCSP only knows revoked certificates, and a server refuses to revoke those of its own issuers.
+        This must happen before the import, because a server refuses to revoke the certificate of one of its
+        own issuers. Marking the issuer as revoked afterwards is not enough: OCSP only knows revoked
+        certificates.
         """
         certificate = x509.load_pem_x509_certificate(item.settings["certificate"].encode())
         if item.settings["listed"] and self._live.signers().issuers_of(certificate):
@@ -192,7 +198,10 @@ class Issuers(ObjectPart):
         return {name: value for name, value in super().request_body(item, comparison).items() if value != ""}
 
     def _import(self, certificate: str) -> str:
-        """Import a certificate, keeping the default issuer even if it is set to follow the latest one."""
+        """Import a CA certificate without changing the default issuer. Return why that failed, or "".
+
+        With `default_follows_latest_issuer`, an import changes the default, so the previous one is set again.
+        """
         path = self._engine + DEFAULT_ISSUER
         previous_config = self._session.read(path) or {}
         rejection = self._session.post(
@@ -218,7 +227,10 @@ def _writable_fields(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _is_unconfigured(fields: Mapping[str, Any], item: Item) -> bool:
-    """Return whether an issuer is still as imported, so that writing the item's settings loses nothing."""
+    """Return whether the server's issuer (`fields`) still has the settings of a fresh import.
+
+    If so, writing the settings of `item` overwrites nothing that a user has configured.
+    """
     has_lists = any(isinstance(value, list) and value for value in _writable_fields(fields).values())
     is_customized = fields["issuer_name"] or has_lists
     allows_all_usages = {*item.data["usage"].split(",")} <= {*fields["usage"].split(",")}

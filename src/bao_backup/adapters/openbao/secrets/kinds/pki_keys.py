@@ -71,9 +71,10 @@ class Keys(EnginePart):
                 )
 
     def _dependencies(self, backup: StoredEngine, key: str) -> tuple[str, ...]:
-        """Return the paths to restore before a key can sign: its issuers, their revocations and the URLs.
+        """Return the paths that must be restored before a key is imported and can start signing.
 
-        The default issuer is included, or else the import would make one of this key's issuers the default.
+        These are the key's issuers, their revocations, `config/urls`, and the setting for the default issuer.
+        Without that setting, the import would make one of this key's issuers the default.
         """
         authority = self._authority
         issuers = {
@@ -99,7 +100,8 @@ class Keys(EnginePart):
         """Load the keys of the selected issuers."""
         issuers = self._authority.select(backup, ISSUER, name) if prefix == ISSUER else {}
         for key in sorted({fields["key_id"] for fields in issuers.values()} - {""}):
-            # An issuer that is selected by name may get another name on the server, through --into.
+            # --into may rename an issuer that is selected by name, so its key depends on the whole folder of
+            # issuers.
             for item in self.load(backup, key):
                 yield replace(item, needs=(*item.needs, self._engine + ISSUER)) if name else item
 

@@ -115,9 +115,9 @@ class Revocations(EnginePart):
         return self._summary
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """Load the revocations, named by serial number.
+        """Load the revocation with the serial number `name`, or all revocations if `name` is None.
 
-        An unreadable record may belong to any issuer, so it holds back all keys.
+        An unreadable record may belong to any issuer, so its item holds back the import of all private keys.
         """
         wanted = None if name is None else name.lower().replace("-", ":")
         for record, certificate, _ in self._read_revocations(backup):
@@ -143,7 +143,11 @@ class Revocations(EnginePart):
         return Comparison(Presence.MISSING, note="restores the revocation", guarded=True)
 
     def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:  # noqa: ARG002 - required by the port
-        """Return `update` on the revoke path: the issuer's own if it is an issuer, else the engine's."""
+        """Return `update` on the path that revokes the certificate.
+
+        That is `issuer/ID/revoke` for a revoked issuer that the server has, and the engine's `revoke`
+        otherwise.
+        """
         return [PathCapability(self._issuer_revoke_path(item) or f"{self._engine}revoke", "update")]
 
     def write(self, item: Item, comparison: Comparison) -> str:
@@ -196,7 +200,8 @@ class Revocations(EnginePart):
     ) -> RevocationInfo:
         """Work out which issuers a revoked certificate belongs to, and whether their CRL must list it.
 
-        The server has already verified `recorded_issuer`, but that ID is stale if the issuer was deleted.
+        `recorded_issuer` is the issuer ID that the server stored with the revocation. It is trusted if the
+        backup has that issuer. Otherwise, the issuers are found by checking the certificate's signature.
         """
         issuers = self._authority.select(backup, ISSUER)
         signers = self._authority.signers(backup)
@@ -210,7 +215,8 @@ class Revocations(EnginePart):
             "crl-signing" in issuers[issuer]["usage"] for issuer in filed_under
         )
         if issuer_fields := issuers.get(signers.find_id(certificate)):
-            # Servers list an issuer by its own flag, and only if they have its key.
+            # The certificate is itself an issuer. Servers put it on a CRL only if the issuer's `revoked` flag
+            # is set and they have its key.
             on_crl = on_crl and issuer_fields["revoked"] and bool(issuer_fields["key_id"])
         return RevocationInfo(signer_ids, on_crl, certificate.not_valid_after_utc)
 
@@ -248,9 +254,10 @@ class Revocations(EnginePart):
         certificate: x509.Certificate,
         revocation: RevocationInfo | None,
     ) -> Item:
-        """Make a revocation depend on its issuer, unless the server has that.
+        """Return a revocation's item, made to depend on the signing issuer if the server lacks that issuer.
 
-        If the backup does not have the issuer either, mark the item as absent.
+        A server accepts a revocation only if it has the issuer. If the backup does not have the issuer either
+        (`revocation` is None), the item is marked as not restorable.
         """
         authority = self._authority
         live_signers = authority.live.signers()
@@ -275,13 +282,20 @@ class Revocations(EnginePart):
         return self._authority.live.find_id(ISSUER, item.data["certificate"].strip())
 
     def _issuer_revoke_path(self, item: Item) -> str:
-        """Return the path that revokes the item as an issuer, or "" unless it is one on both sides."""
+        """Return the path `issuer/ID/revoke` if the revoked certificate is itself an issuer, or else "".
+
+        It must be a revoked issuer in the backup, and must exist as an issuer on the server.
+        """
         issuer = self._server_issuer_id(item) if item.settings["issuer"] else ""
         return f"{self._engine}{ISSUER}{issuer}/revoke" if issuer else ""
 
 
 def _affected_issuers(authority: Authority, backup: StoredEngine, prefix: str, name: str | None) -> set[str]:
-    """Return the IDs of the selected issuers, and of all that use one of their keys or a selected key."""
+    """Return the IDs of the backup's issuers whose CRLs are affected by restoring an issuer or a key.
+
+    `prefix` and `name` select what is restored. For keys, the result is the issuers that use them. For
+    issuers, it is those issuers and all that share a key with them. For any other `prefix`, it is empty.
+    """
     selected = authority.select(backup, prefix, name) if prefix in (ISSUER, KEY) else {}
     if not selected:
         return set()
@@ -313,7 +327,11 @@ class Crls(EnginePart):
         return self.load_related(backup, ISSUER, None)
 
     def load_related(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
-        """Yield one item that maps the certificate of each CRL-signing issuer to its revoked serials."""
+        """Yield one item that rebuilds the CRLs affected by the selected issuers, keys or revocations.
+
+        The item's data says what each CRL must list: {issuer certificate: {serial number: expiry time}}.
+        Nothing is yielded if none of the affected issuers can sign a CRL.
+        """
         if prefix not in (ISSUER, KEY, _CERT):
             return
         issuers = self._authority.select(backup, ISSUER)
@@ -361,7 +379,11 @@ class Crls(EnginePart):
         return rebuilt.note if rebuilt.presence is Presence.MISSING else ""
 
     def _check_crl(self, certificate: str, serials: Mapping[str, int]) -> str:
-        """Describe what is missing from an issuer's CRL, or return "". `serials` maps to expiry times."""
+        """Return a message about what is missing from an issuer's CRL on the server, or "".
+
+        `certificate` identifies the issuer. `serials` maps each serial number that the CRL must list to the
+        Unix time at which that certificate expires. Expired certificates need not be listed.
+        """
         live = self._authority.live
         issuer = live.find_id(ISSUER, certificate)
         fields = live.by_id(ISSUER).get(issuer, {})

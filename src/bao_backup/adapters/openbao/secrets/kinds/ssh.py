@@ -143,14 +143,20 @@ class Issuers(EnginePart):
     known_errors = _KEY_ERRORS
 
     def names(self) -> Iterator[str]:
-        """Return only the named issuers, because the IDs of the others differ after a restore."""
+        """Return the names of the server's issuers.
+
+        Unnamed issuers are omitted: a restore gives them new IDs, so they would seem to exist only on the
+        server.
+        """
         issuers = _server_issuers(self._session, self._engine).values()
         return (fields["issuer_name"] for fields in issuers if fields.get("issuer_name"))
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """Load issuers by name or ID.
+        """Load the issuer with this name or ID, or all issuers if `name` is None.
 
-        The others depend on the default issuer. Without it, the server would make one of them the default.
+        Every non-default issuer depends on the default one, because a server makes its first issuer the
+        default. Vault has no issuers: there, `SingleCa` restores the default issuer, and the rest are left
+        out.
         """
         issuers = _stored_issuers(backup)
         default = _default_issuer(issuers)
@@ -219,7 +225,10 @@ class Issuers(EnginePart):
         return f"{self._engine}issuers/import{suffix}"
 
     def _is_named(self, item: Item) -> bool:
-        """Return whether the item has a name, its own or that of --into, and not just an id."""
+        """Return whether the issuer is restored under a name, either from the backup or from --into.
+
+        The item of an unnamed issuer has the issuer's UUID as its name.
+        """
         return bool(item.settings["name"]) or not (len(item.name) == 36 and item.name.count("-") == 4)
 
 
@@ -247,7 +256,11 @@ class DefaultIssuer(EnginePart):
         return self.load(backup, None) if is_selected else ()
 
     def compare(self, item: Item) -> Comparison:
-        """Compare the default issuer. An import of this restore may set it, so `write` checks for changes."""
+        """Compare the public key of the server's default issuer with that of the backup's.
+
+        This restore may itself set the default by importing an issuer, which is not a conflict. So the result
+        is marked as `guarded`, and `write` does its own check for concurrent changes.
+        """
         current = self._current_default_key()
         if current == _normalize_key(item.data[_PUBLIC_KEY]):
             return Comparison(Presence.SAME)
@@ -261,7 +274,11 @@ class DefaultIssuer(EnginePart):
         return Comparison(Presence.DIFFERENT, {_PUBLIC_KEY: current}, note, guarded=True, loss=loss)
 
     def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
-        """Return `update` on the setting, unless importing the issuer will fill in a missing default."""
+        """Return `update` on `config/issuers` if the default issuer has to be set explicitly.
+
+        That is unnecessary if the server has neither a default nor this issuer: the import then sets the
+        default.
+        """
         if comparison.state or _find_issuer(
             _server_issuers(self._session, self._engine), item.data[_PUBLIC_KEY]
         ):
@@ -301,7 +318,11 @@ class Roles(ObjectPart):
             yield self._with_issuer(item, issuers) if item.data.get("key_type") == "ca" else item
 
     def _with_issuer(self, item: Item, issuers: Mapping[str, Item]) -> Item:
-        """Add a role's issuer as a dependency. If it is referenced by ID, also record its public key."""
+        """Return a role with a dependency on the CA that signs for it.
+
+        If the role refers to its issuer by ID, the issuer's public key is recorded too, so that the new ID
+        can be looked up after the import. `issuers` are the backup's, by ID.
+        """
         reference = item.data.get(_ISSUER_REF) or _DEFAULT
         by_name = {issuer.name: issuer for issuer in issuers.values()} | {_DEFAULT: _default_issuer(issuers)}
         issuer = issuers.get(reference) or by_name.get(reference)

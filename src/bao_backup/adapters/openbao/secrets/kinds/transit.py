@@ -160,7 +160,11 @@ class Keys(EnginePart):
         return Comparison(Presence.SAME if verified else Presence.NOT_COMPARED, note="; ".join(notes))
 
     def _verify_hmac(self, item: Item, version: str) -> bool | None:
-        """Return whether the server accepts an HMAC from the backup's key, or None if that is unknown."""
+        """Test whether the server has the same key material as the backup for one version of a key.
+
+        The server is asked to verify an HMAC that was computed with the backup's key. Return None if there is
+        no such HMAC, or if the server gives no result, for example because the request is denied.
+        """
         if version not in item.settings["hmacs"]:
             return None
         path = f"{self._engine}verify/{item.name}"
@@ -276,7 +280,11 @@ class KeysConfig(TemporaryFlag, ConfigPart):
     )
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """Load the configuration. If it allows upserts, it is written only after the keys."""
+        """Load `config/keys` from the backup.
+
+        If it has `disable_upsert` off, it is written after the keys, so that the flag stays on while they are
+        restored.
+        """
         for item in super().load(backup, name):
             allows_upserts = not (item.absent_reason or item.data.get(self.flag))
             yield replace(item, stage=Stage.ITEM + 1) if allows_upserts else item
