@@ -63,7 +63,7 @@ class Runtime(Protocol):
         ...
 
     async def clear_trigger(self, uid: str, request: ClearTrigger) -> None:
-        """Clear the request for a manual run, if it still has this value."""
+        """Clear the request for a manual run, if its value is still `request.value`."""
         ...
 
     async def record_event(self, uid: str, event: RecordEvent) -> None:

@@ -65,7 +65,11 @@ class ClusterTable:
             )
 
     def set_configured(self, configured: Iterable[str]) -> None:
-        """Mark these clusters as configured. Mark the others as leaving, and delete their open requests."""
+        """Mark the clusters with these uids as configured.
+
+        Each previously configured cluster that is not among them is marked as leaving, and its pending
+        requests are deleted.
+        """
         configured_uids = set(configured)
         rows = self._database.fetch_all("SELECT uid, state FROM cluster")
         added = [uid for uid, state in rows if uid in configured_uids and state != ClusterState.CONFIGURED]
@@ -157,8 +161,8 @@ class ClusterTable:
         with self._database.transaction():
             for (text,) in self._database.fetch_all("SELECT status FROM cluster WHERE uid = ?", (uid,)):
                 status = msgspec.json.decode(text)
-                others = [run for run in status.get("runWarnings", ()) if not is_restore_work(run["work"])]
-                status["runWarnings"] = [*others, warnings] if warnings.warnings else others
+                kept = [run for run in status.get("runWarnings", ()) if not is_restore_work(run["work"])]
+                status["runWarnings"] = [*kept, warnings] if warnings.warnings else kept
                 self._database.execute(
                     "UPDATE cluster SET status = ?, version = version + 1 WHERE uid = ?",
                     (msgspec.json.encode(status).decode(), uid),

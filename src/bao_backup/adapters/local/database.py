@@ -146,9 +146,10 @@ class Database:
     def _open_without_migrating(self, access: Access) -> None:
         """Make a file with an older schema usable without migrating it on disk.
 
-        Readers get a migrated, read-only copy in memory. So do writers if no manager has initialised the
-        file, since it has no clusters to write to. Otherwise writers use the file as it is, and fail if its
-        schema is incomplete.
+        With `Access.READ`, the connection is replaced by a migrated, read-only copy in memory. The same
+        happens with `Access.WRITE` if no manager has initialised the file, since it then has no clusters to
+        write to. Otherwise the file is used as it is, and ConfigurationError is raised if its schema is
+        incomplete.
         """
         if (access is Access.READ and self._pending_migration()) or self._schema_version() == 0:
             with closing(self._connection) as on_disk:
@@ -221,7 +222,7 @@ class Database:
         return self.write_error is None
 
     def _write_probe(self) -> None:
-        """Write as many bytes as a status needs, and delete them."""
+        """Test whether the disk has room for a status, by writing and deleting a dummy event of that size."""
         with self.transaction():
             self.execute("INSERT INTO event VALUES (NULL, '', '', '', ?, 0)", ("-" * PROBE_BYTES,))
         with self.transaction():

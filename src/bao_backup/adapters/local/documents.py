@@ -50,10 +50,11 @@ class ClusterDocuments:
         file_problems: Iterable[str],
         locate: Locate | None = None,
     ) -> set[str]:
-        """Replace all documents, and return the uids of the clusters that changed.
+        """Replace all documents with `contents`, and return the uids of the clusters that changed.
 
-        A file that cannot be read (`file_problems`) may contain the clusters that are now missing. They stay
-        in effect, with the file's problem as their own.
+        `file_problems` describes the configuration files that could not be read. While there are any, a
+        cluster that is missing from `contents` is kept and gets these problems, because it may be defined in
+        such a file. `locate` adds the file and line to the problems of a document.
         """
         previous = self.entries
         clusters = [content for content in contents if content.get("kind") == CLUSTER_KIND]
@@ -81,7 +82,11 @@ class ClusterDocuments:
     def _build_entry(
         self, content: Mapping[str, Any], previous: Mapping[str, ClusterEntry], *, is_unique: bool
     ) -> tuple[str, ClusterEntry]:
-        """Return the cluster's uid and entry. An invalid or duplicate document keeps the last valid one."""
+        """Parse one raw document, and return its cluster's uid and entry.
+
+        If the document is invalid, or another document has the same name (`is_unique` is False), the cluster
+        keeps its entry from `previous`, with the new problems.
+        """
         namespace, name = _namespace_and_name(content)
         problems: tuple[Problem, ...]
         try:

@@ -1,9 +1,9 @@
 """Starts, monitors and stops the executor processes of runs, including those of a previous manager.
 
-This includes orphaned runs, which have no database row because the database was lost while they were running.
-Never decides when a run starts; `core.reconcile` does.
+Each executor runs in its own session, so that it outlives a crash of the manager. A run is orphaned if it has
+no database row, because the database was lost while it was running.
 
-Spawns executor processes in their own sessions, so that they outlive a crash of the manager.
+Never decides when a run starts; `core.reconcile` does.
 """
 
 from __future__ import annotations
@@ -140,7 +140,10 @@ class Executors:
     # --- orphaned runs -------------------------------------------------------------------------
 
     def clusters_with_orphans(self, list_uids: Callable[[], set[str]]) -> set[str]:
-        """Return the uids of clusters with orphaned runs. `list_uids` is only called if there are any."""
+        """Return the uids of the clusters that have a running process without a row in the database.
+
+        `list_uids` returns the uids of all clusters. It is only called if such an orphaned run exists.
+        """
         if not self._orphans.running():
             return set()
         return {uid for uid in list_uids() if self._orphans.running_in(self.cluster_folder(uid))}

@@ -59,7 +59,11 @@ AND NOT EXISTS (SELECT 1 FROM pragma_table_info('cluster') WHERE name = 'state')
 
 
 def migration_statements(version: int, *, incomplete: bool) -> list[str]:
-    """Return the statements that bring a database up to date; none if it is. A new file has version 0."""
+    """Return the SQL statements that migrate a database from the schema `version` to the current one.
+
+    A new file has version 0, and an up-to-date one needs no statements. `incomplete` says that the file lacks
+    the columns and tables that `_REPAIR_INCOMPLETE_V1` adds.
+    """
     migrations = (_REPAIR_INCOMPLETE_V1, *_MIGRATIONS[version:]) if incomplete else _MIGRATIONS[version:]
     statements = [statement for migration in migrations for statement in migration.split(";")]
     return [*statements, f"PRAGMA user_version = {SCHEMA_VERSION}"] if statements else []

@@ -68,9 +68,10 @@ class TriggerRequests:
         return build_request(trigger, f"request-{cursor.lastrowid}")
 
     def _claim_gate(self, request_id: str, gate: ExitStack) -> None:
-        """Remove stale gate claims, and hold this request's claim until `gate` is closed.
+        """Hold a file lock (a claim) that shows that the request's gate is waiting, until `gate` is closed.
 
-        Call it inside the transaction, so that no other gate is about to take its claim.
+        Also removes the claims of gates that have exited. Call it inside the transaction that inserts the
+        request, so that it cannot remove a claim that another gate has created but not yet locked.
         """
         for existing in map(RunFolder, self._gates_folder.glob("*")):
             if _is_unclaimed(existing):

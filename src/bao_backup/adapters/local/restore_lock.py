@@ -103,9 +103,10 @@ class RestoreLocks:
 
     @contextmanager
     def hold(self, now: datetime) -> Iterator[None]:
-        """Hold the locks for the duration of the block. Raises ConfigurationError like `check`.
+        """Hold the operation locks of all matching clusters for the duration of the block.
 
-        They are released at the end. If that fails, they count as abandoned as soon as the claim is closed.
+        Raises ConfigurationError like `check`. If a lock cannot be removed from the database afterwards, it
+        counts as abandoned, because this process no longer holds the cluster's claim (a file lock).
         """
         if not self._database_exists():
             yield
@@ -148,7 +149,11 @@ class RestoreLocks:
     # --- a single lock --------------------------------------------------------------------------
 
     def _acquire(self, clusters: ClusterTable, uid: str, claims: dict[str, int], now: datetime) -> None:
-        """Take the cluster's claim, add it to `claims`, and write the lock, retrying on conflicts."""
+        """Take the cluster's claim (a file lock), then write its operation lock, retrying on conflicts.
+
+        The claim's file descriptor is added to `claims`, so that the caller can close it even if this method
+        raises.
+        """
         claim = restore_claim(self._state, uid).claim()
         if claim is None:
             raise self._concurrent_restore_error(uid)

@@ -277,7 +277,11 @@ class LocalRuntime:
         return changed | self._limit.wake_next(self._clock.monotonic())
 
     def _interrupt_abandoned_runs(self) -> set[str]:
-        """Interrupt, once, each run whose gate has ended. Return the clusters of newly abandoned requests."""
+        """Interrupt, once, each run whose upgrade gate (the command that waits for it) has exited.
+
+        Returns the uids of the newly affected clusters, including those whose abandoned request has no run
+        yet.
+        """
         abandoned = {
             (uid, request_id, run)
             for uid, request_id, run in self.requests.list_abandoned()
@@ -331,7 +335,11 @@ class LocalRuntime:
                 self.clusters.set_gone(uid)
 
     def _get_entry(self, row: ClusterRow) -> ClusterEntry:
-        """Return the cluster's entry. A removed cluster gets one without backups, so its runs can finish."""
+        """Return the entry with the cluster's document.
+
+        If the document was removed, returns a placeholder without `spec.backup`, so that the cluster's active
+        runs are still tracked and no new one starts.
+        """
         entry = self.documents.entries.get(row.uid)
         if entry is not None:
             return entry

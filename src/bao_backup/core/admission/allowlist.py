@@ -165,9 +165,10 @@ def allows_server(url: str, allowlist: Allowlist, namespace: str) -> bool:
 
 
 def with_plain_http(spec: Any, section: str, hosts: Sequence[str]) -> Any:
-    """Return the raw `spec` with `allowInsecure` set in the section's target if its host matches `hosts`.
+    """Return the raw `spec`, with `allowInsecure` set on its target if the endpoint matches `hosts`.
 
-    The spec may be invalid. An explicit `allowInsecure` is not overridden.
+    The target is `spec[section]["target"]`, where `section` is "backup" or "source". An explicit
+    `allowInsecure` is not overridden, and a malformed spec is returned unchanged.
     """
     with suppress(LookupError, TypeError, AttributeError, ValueError):  # document validation reports it
         target = spec[section]["target"]

@@ -178,7 +178,11 @@ def _check_template(template: JobTemplate, allowlist: Allowlist) -> Violations:
 
 
 def _allows_endpoint_variable(variable: Mapping[str, Any], allowlist: Allowlist) -> bool:
-    """Return whether the variable sets no endpoint, or one that is also allowed for `target.endpoint`."""
+    """Return whether an environment variable passes the allowlist's rule for store endpoints.
+
+    Only `AWS_ENDPOINT_URL*` variables can fail. Their value must be a URL that is allowed as
+    `target.endpoint`.
+    """
     if not str(variable.get("name")).startswith(ENDPOINT_VARIABLE_PREFIX):
         return True
     url = str(variable.get("value", ""))

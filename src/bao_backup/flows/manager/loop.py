@@ -24,7 +24,7 @@ CLOCK_RESET_THRESHOLD = timedelta(seconds=1)
 
 
 class Manager:
-    """A work queue that reconciles all tracked clusters. One's error or slow server delays no other.
+    """A work queue that reconciles all tracked clusters, without letting one cluster delay the rest.
 
     Args:
         reconcile: reconciles a uid, and returns when to requeue it (None: only when it changes).

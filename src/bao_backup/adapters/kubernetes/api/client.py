@@ -161,7 +161,10 @@ class KubernetesApi:
             raise KubernetesUnreachableError(doing, "the watch closed immediately", hint=_WATCH_HINT)
 
     async def list_versions(self, kind: Kind, namespace: str, selector: str) -> tuple[str, dict[str, str]]:
-        """Return the list's resourceVersion, and each object's by uid, with one metadata-only request."""
+        """Fetch the resourceVersions of the objects that match the label `selector`, in one request.
+
+        Returns the version of the list itself, and a mapping from each object's uid to its version.
+        """
         path = resource_path(kind, namespace)
         query = {"labelSelector": selector} if selector else {}
         with self._translate_errors(f"GET {path} in the Kubernetes API"):
@@ -212,7 +215,10 @@ class KubernetesApi:
         return await self._request_json("POST", resource_path(kind, namespace), body=body)
 
     async def dry_run(self, kind: Kind, namespace: str, body: Json) -> None:
-        """Raise what `create` would, and KubernetesRefusedError for fields that the CRD would drop."""
+        """Have the API server validate the creation of an object, without storing it.
+
+        Raises the same errors as `create`, and KubernetesRefusedError for fields that the CRD would drop.
+        """
         query = {"dryRun": "All", "fieldValidation": "Strict"}
         await self._request_json("POST", resource_path(kind, namespace), body=body, query=query)
 
@@ -382,12 +388,8 @@ def _parse_watch_event(doing: str, line: bytearray) -> tuple[str, Json]:
     except (msgspec.DecodeError, RecursionError):
         raise _watch_lost_error(doing, "an event could not be parsed") from None
     if event.type == "ERROR":
-        raise _watch_lost_error(
-            doing,
-            one_line(str(event.object.get("message", "the API server sent an error event")))[
-                :MAX_MESSAGE_LENGTH
-            ],
-        )
+        message = one_line(str(event.object.get("message", "the API server sent an error event")))
+        raise _watch_lost_error(doing, message[:MAX_MESSAGE_LENGTH])
     return event.type, event.object
 
 

@@ -261,7 +261,10 @@ async def run_exec_plugin(program: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _parse_credentials(output: bytes, name: str, version: str) -> dict[str, str]:
-    """Parse an ExecCredential. Errors never quote the output, which may contain a token."""
+    """Parse the ExecCredential that the exec plugin `name` printed into the fields of a kubeconfig user.
+
+    `version` is the expected apiVersion. Errors never quote the output, which may contain a token.
+    """
     try:
         credential = json.loads(output)
         status = credential["status"]

@@ -54,7 +54,8 @@ def backup_patch(raw: Mapping[str, Any], status: BackupStatus, unsupported: Abst
     desired = {name: value for name, value in status_as_json(status).items() if name not in unsupported}
     owned = {name: value for name, value in stored.items() if name in BACKUP_STATUS_FIELDS}
     patch = _merge_patch(owned, desired)
-    # Drills replace the OpenBao operator's value only with our CRD: its CRD has no field to request them.
+    # Overwrite the OpenBao operator's `restoreTest` only if our CRD is installed (it has
+    # `observedGeneration`). With the operator's CRD, a document cannot request our drills.
     may_overwrite = _DRILL_FIELD in desired and "observedGeneration" in stored
     if _is_foreign_restore_test(stored.get(_DRILL_FIELD)) and not may_overwrite:
         patch.pop(_DRILL_FIELD, None)
@@ -88,7 +89,10 @@ def restore_patch(raw: Mapping[str, Any], status: RestoreStatus, unsupported: Ab
 
 
 def pruned_restore_fields(raw: Mapping[str, Any], status: RestoreStatus) -> frozenset[str]:
-    """Return the fields of a restore's status that the API server pruned from the last patch."""
+    """Return the fields of a restore's status that the API server pruned from the last patch.
+
+    `status` is what was written, and `raw` is the status that the API server stored.
+    """
     return frozenset(name for name in _restore_as_json(status) if name not in raw)
 
 
@@ -99,7 +103,10 @@ def _restore_as_json(status: RestoreStatus) -> Json:
 
 
 def lock_patch(raw: Mapping[str, Any], lock: OperationLock | None) -> Json | None:
-    """Return the merge patch from the lock in `raw` to `lock`. A patch of None removes the lock."""
+    """Return the merge patch that sets `operationLock` to `lock`. A patch of None removes the lock.
+
+    `raw` is the object's whole current status.
+    """
     if lock is None:
         return None
     stored = raw.get("operationLock")
@@ -129,7 +136,10 @@ def conditions_patch(raw: Mapping[str, Any], ready: Condition | None) -> list[An
 
 
 def pruned_backup_fields(raw: Mapping[str, Any], status: BackupStatus) -> frozenset[str]:
-    """Return the fields of `status.backup` that the API server pruned from the last patch."""
+    """Return the fields of `status.backup` that the API server pruned from the last patch.
+
+    `status` is what was written, and `raw` is the object's whole status as the API server stored it.
+    """
     stored = raw.get("backup")
     stored = stored if isinstance(stored, Mapping) else {}
     return frozenset(name for name in status_as_json(status) if name not in stored)

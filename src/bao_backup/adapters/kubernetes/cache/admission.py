@@ -29,9 +29,10 @@ class AllowedDocuments:
         self.read = lru_cache(maxsize=DECODE_CACHE_SIZE)(self._parse_and_check)
 
     async def preload(self, clusters: Mapping[str, CachedCluster]) -> None:
-        """Parse clusters as a list in progress adds them, until cancelled.
+        """Parse each cluster that is added to `clusters`, to warm the caches. Runs until it is cancelled.
 
-        This uses the time that the API server takes for each page.
+        Run it while the clusters are being listed: it uses the time spent waiting for the API server's next
+        page.
         """
         parsed_count = len(clusters)
         while True:

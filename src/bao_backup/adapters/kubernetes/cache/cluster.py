@@ -128,7 +128,11 @@ class CachedCluster(NamedTuple):
         return self.uid in self.saved_state or bool(self._raw_backup_status().keys() & _OWN_CRD_FIELDS)
 
     def is_state_annotation_stale(self, before: datetime) -> bool:
-        """Return whether `status.backup` shows an attempt earlier than `before` that the annotation lacks."""
+        """Return whether the saved state in the annotation lacks the last attempt in `status.backup`.
+
+        Only an attempt that is older than `before` counts, because the annotation is written after the
+        status.
+        """
         last_attempt = read_backup_status(self._raw_backup_status()).last_attempt_time
         if last_attempt is None or last_attempt >= before:
             return False

@@ -39,7 +39,7 @@ _WRITTEN_KINDS = (*CLUSTER_KINDS, *RESTORE_KINDS, JOBS, SERVICE_ACCOUNTS, NETWOR
 
 
 async def inspect_crd(api: KubernetesApi, kind: Kind) -> InstalledCrd:
-    """Fetch the installed CRD of a served kind, and list the spec fields of ours that it would prune."""
+    """Fetch the installed CRD of `kind`, and list the spec fields of bao-backup's own CRD that it lacks."""
     api_version, plural = kind
     group, _, version = api_version.partition("/")
     installed = await api.get(CUSTOM_RESOURCE_DEFINITIONS, "", f"{plural}.{group}")

@@ -116,7 +116,8 @@ def restore_uid(job: Mapping[str, Any]) -> str:
 def is_recorded(job: Mapping[str, Any]) -> bool:
     """Return whether the Job's result is recorded in the status.
 
-    Only the annotation shows this. A TTL does not, since others may have set one.
+    Only `RECORDED_ANNOTATION` shows this. `ttlSecondsAfterFinished` does not, since another controller may
+    have set it.
     """
     return (
         is_managed(job)

@@ -42,7 +42,10 @@ class Listing:
         self.errors: dict[str, KubernetesError] = {}
 
     async def run(self, namespaces: Sequence[str]) -> None:
-        """List all namespaces. Raise the last one's error if no clusters could be listed at all."""
+        """List the objects in each of the namespaces, and collect the failures in `errors`.
+
+        If clusters could not be listed in any namespace, the error of the last namespace is raised.
+        """
         for namespace in namespaces:
             try:
                 await self._list_namespace(namespace)

@@ -85,7 +85,11 @@ class ObjectCache:
         return cached
 
     def find_cluster(self, uid: str) -> CachedCluster | None:
-        """Return the cluster, even if its twin has just taken over, or None if it is not cached."""
+        """Return the cluster with this uid, or None if it is not cached.
+
+        This also finds a document that is superseded by its twin, the same-named document in the other API
+        group.
+        """
         return self.clusters.get(uid) or self._documents.get(uid)
 
     def objects_in(self, scope: Scope) -> dict[str, Mapping[str, Any]]:
@@ -287,7 +291,12 @@ class ObjectCache:
             self._update_effective_cluster(cached, own_write=False)
 
     def _update_effective_cluster(self, changed: CachedCluster, *, own_write: bool) -> None:
-        """Recompute which of the documents with this name is in effect, and report the changes."""
+        """Update `clusters` after the document `changed` was stored or removed, and call the callbacks.
+
+        Both API groups may have a document with that name, and `merge_twins` picks the one that takes effect.
+        The manager's `own_write` is not reported as a change of the cluster, unless a different document now
+        takes effect.
+        """
         cluster_key = _cluster_key(changed)
         uids = (self._document_uids.get((*cluster_key, version)) for version, _ in CLUSTER_KINDS)
         documents = [self._documents[uid] for uid in uids if uid]
@@ -312,7 +321,7 @@ class ObjectCache:
             self._notify_cluster_and_restores((cached.namespace, cached.cluster), except_uid=uid)
 
     def notify_job_owners(self, job: Mapping[str, Any]) -> None:
-        """Report a change of this Job to its cluster and its restore."""
+        """Call the change callbacks for the cluster and the restores that this Job affects."""
         metadata = job["metadata"]
         label = (metadata.get("labels") or {}).get(CLUSTER_LABEL, "")
         uid = cluster_uid(job)
@@ -334,7 +343,7 @@ class ObjectCache:
         self._notify_restores(cluster_key, except_uid=except_uid)
 
     def _notify_restores(self, cluster_key: ClusterKey, *, except_uid: str = "") -> None:
-        """Report a change to the cluster's unfinished restores, which may be waiting for it."""
+        """Call the change callback for each of the cluster's unfinished restores, except `except_uid`."""
         for uid in self._restores.unfinished_uids(cluster_key):
             if uid != except_uid:
                 self._on_restore_change(uid)

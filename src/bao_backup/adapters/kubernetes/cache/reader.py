@@ -135,9 +135,11 @@ async def describe_run(api: KubernetesApi, namespace: str, job: str) -> str:
 
 
 def _effective_cluster(documents: list[CachedCluster]) -> CachedCluster:
-    """Merge the twins, and allow plain HTTP if the manager did.
+    """Merge the same-named documents of both API groups into the cluster that the manager sees.
 
-    Commands do not have the allowlist, but the manager's `StoreVerified` warning shows what it accepted.
+    Commands cannot read the manager's allowlist of plain HTTP hosts. The condition `StoreVerified` exists
+    only if the manager accepted an insecure target, so plain HTTP is allowed if the status has that
+    condition.
     """
     cached = merge_twins(documents)
     return cached._replace(plain_http=("*",)) if cached.read_status().condition(STORE_VERIFIED) else cached

@@ -76,13 +76,14 @@ def with_lease_state(cached: CachedCluster, lease: StateLease | None) -> CachedC
 
     An older release, or a manager without permission to write Leases, writes only the annotation.
     """
-    if lease is None or (
-        cached.uid in cached.state_annotation and _digest(cached.state_annotation) != lease.replaced_digest
-    ):
+    if lease is None:
         return cached._replace(state_override=None)
-    return cached._replace(
-        state_override=cached.state_annotation if lease.state == cached.state_annotation else lease.state
-    )
+    annotation = cached.state_annotation
+    is_annotation_newer = cached.uid in annotation and _digest(annotation) != lease.replaced_digest
+    if is_annotation_newer:
+        return cached._replace(state_override=None)
+    # If both are equal, reuse the annotation's string object.
+    return cached._replace(state_override=annotation if lease.state == annotation else lease.state)
 
 
 def _digest(text: str) -> str:

@@ -240,6 +240,10 @@ def schedule_pattern() -> str:
 
 
 def _cron_field_pattern(value: str, alternatives: str = "") -> str:
-    """Return the pattern for one cron field: a list of values, ranges or `*`, each with an optional step."""
+    """Return the pattern for one cron field: a list of values, ranges or `*`, each with an optional step.
+
+    `value` is the pattern for a single value. `alternatives` has the patterns of further list items, such as
+    `L`, each preceded by `|`.
+    """
     item = rf"(?:(?:\*|{value}(?:-{value})?){_STEP_PATTERN}{alternatives})"
     return rf"{item}(?:,{item})*"

@@ -185,7 +185,11 @@ def _scalar_schema(kind: inspect.Type) -> Schema:
 
 
 def _with_spellings(schema: Schema) -> Schema:
-    """Widen the schema of a user-written value: other letter cases of enums, and times as in backup keys."""
+    """Extend a scalar's schema to accept the alternative spellings that users may write.
+
+    An enum also accepts its values in other letter cases. A date-time also accepts the format used in backup
+    keys. Any other schema is returned unchanged.
+    """
     if "enum" in schema:
         variants = [variant for choice in schema["enum"] for variant in accepted_spellings(choice)[1:]]
         return schema | {"enum": [*schema["enum"], *variants]}

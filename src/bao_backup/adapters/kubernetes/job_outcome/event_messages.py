@@ -53,7 +53,10 @@ def is_taint_eviction(text: str) -> bool:
 
 
 def explain_mount(text: str, spec: PodSpec, run: str) -> RunExplanation:
-    """Explain a `FailedMount` Event. The Pod's spec shows which Secret belongs to a volume."""
+    """Explain why the run named `run` cannot start, from the message `text` of a `FailedMount` Event.
+
+    The Pod's `spec` is needed to look up the Secret behind a volume that the message names.
+    """
     explanation = _explain_missing_object(text, run)
     if explanation is not None:
         return explanation
@@ -66,7 +69,7 @@ def explain_mount(text: str, spec: PodSpec, run: str) -> RunExplanation:
 
 
 def explain_container_config(text: str, run: str) -> RunExplanation:
-    """Explain the state `CreateContainerConfigError` of a container."""
+    """Explain why the named run cannot start, from the message of a `CreateContainerConfigError`."""
     explanation = _explain_missing_object(text, run)
     if explanation is not None:
         return explanation
@@ -77,7 +80,7 @@ def explain_container_config(text: str, run: str) -> RunExplanation:
 
 
 def explain_image(text: str, image: str, run: str) -> RunExplanation:
-    """Explain an image that the kubelet cannot pull."""
+    """Explain that the named run cannot start because of `image`. `text` is the kubelet's pull error."""
     return RunExplanation(
         reason="ImageNotFound",
         summary=f'cannot start {run}: the node cannot pull the image "{image}": {sanitize_message(text)}',
@@ -94,7 +97,7 @@ def explain_container_event(text: str, image: str, run: str) -> RunExplanation |
 
 
 def explain_rejected_pod(text: str, run: str) -> RunExplanation:
-    """Explain a Job's `FailedCreate` Event."""
+    """Explain why the API server rejected the named run's Pod, from a `FailedCreate` Event's message."""
     match = _MISSING_ACCOUNT_PATTERN.search(text)
     if match is not None:
         return _explain_missing_account(match["account"], run)

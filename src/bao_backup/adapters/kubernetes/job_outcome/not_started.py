@@ -85,7 +85,11 @@ def _find_waiting_container(job: Job, pod: Pod | None) -> tuple[str, WaitingStat
 def _explain_waiting(
     job: Job, pod: Pod, name: str, waiting: WaitingState, events: Sequence[Event]
 ) -> StartFailure | None:
-    """Explain a container's waiting state if it is an error, dated by the first Event that mentions it."""
+    """Return the start failure that the `waiting` state of the container `name` shows, if it is an error.
+
+    The failure is dated by the first warning Event that mentions it, or else by the earliest time at which
+    the container could have started.
+    """
     run = job.metadata.name
     if waiting.reason in event_messages.IMAGE_REASONS:
         image = pod.container_image(name)
@@ -115,7 +119,11 @@ def _explain_waiting(
 
 
 def _explain_volumes(job: Job, pod: Pod | None, events: Iterable[Event]) -> StartFailure | None:
-    """Explain a `FailedMount` Event, unless the Pod has since mounted its volumes."""
+    """Return the start failure that the Pod's `FailedMount` Events show, if any.
+
+    Returns None if the Pod has since mounted its volumes. A recent Event that names the missing object is
+    preferred to a newer, generic one.
+    """
     events = tuple(events)
     if pod is not None and _is_condition_true(pod, "PodReadyToStartContainers"):
         return None

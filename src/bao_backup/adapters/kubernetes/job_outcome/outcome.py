@@ -200,7 +200,11 @@ def created_pod_names(job: JsonObject, events: Iterable[JsonObject]) -> tuple[st
 
 
 def _pod_check_time(job: Job) -> datetime | None:
-    """Return the time from which the Job's Pods should be inspected; None while nothing is wrong."""
+    """Return the time from which an unfinished Job's Pods must be inspected for problems.
+
+    For a failing Job, that is when a Pod that is still terminating counts as lost. Otherwise it is
+    `START_TIMEOUT` after the Job's start. Returns None if a Pod is ready, or the start time is unknown.
+    """
     if job.status.ready:
         return None
     failure_target = job.true_condition("FailureTarget")
@@ -233,19 +237,22 @@ def _read_reported_result(job: Job, pods: Sequence[Pod]) -> Result | None:
 
 
 def _precedence(result: Result) -> tuple[bool, bool, bool, datetime]:
-    """Return the sort key for choosing one result, since Kubernetes may start a run twice.
+    """Return the sort key for choosing among the results of a run that Kubernetes started twice.
 
-    The second start may find the backup of the first, or the server that it initialised, or be interrupted.
-    If one start of a restore does not know the outcome, the other one cannot know it either.
+    The greatest key wins. In order, it prefers a success; a result whose Pod may have changed the server; any
+    failure other than "already initialised", which the first Pod may have caused; and the later result.
+
+    The later result alone would mislead: the second Pod may find the work of the first, or be interrupted.
+    And if one Pod of a restore does not know the outcome, the other Pod cannot know it either.
     """
     found_initialized = result.reason == AlreadyInitializedError.reason
     return result.succeeded, _is_final(result), not found_initialized, result.finished
 
 
 def _is_final(result: Result) -> bool:
-    """Return whether a restore's result stands regardless of what its other Pods did.
+    """Return whether the Pod that reported this result of a restore changed the server, or may have.
 
-    It does if this Pod changed the server, or may have.
+    Such a result is the outcome of the whole restore, regardless of what the Job's other Pods did.
     """
     is_unknown = result.exit_code == RestoreUnknownError.exit_code
     errors_after_change = (
@@ -276,7 +283,11 @@ def _deleted_started_pods(job: Job, pods: Sequence[Pod], events: Sequence[JsonOb
 
 
 def _unknown_result(reported: Result, inferred: Result) -> Result:
-    """Build the "unknown" result of a restore where one pod applied nothing and another left no result."""
+    """Build the result of a restore whose outcome is unknown, because one of its Pods left no result.
+
+    `inferred` explains how that Pod ended. `reported` is the result found for the Job, typically from another
+    Pod that did not change the server.
+    """
     message = inferred.message
     if reported.reason != inferred.reason:
         message = (

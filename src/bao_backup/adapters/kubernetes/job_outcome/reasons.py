@@ -77,7 +77,8 @@ class RunExplanation(Value, frozen=True, kw_only=True):
     def pending_restore_message(self) -> str:
         """The message for a restore that may still start.
 
-        It does not suggest a new document, which would restore twice.
+        Unlike `restore_message`, it does not suggest creating a new OpenBaoRestore, because both might then
+        run.
         """
         hint = _RESTORE_HINTS.get(self.reason, JOB_FAILURE_REASONS[self.reason].hint)
         return f"{one_line(self.summary)}; {hint}"
@@ -104,7 +105,7 @@ def format_ended_because(reason: str, message: str) -> str:
 
 
 def parse_ended_because(value: str) -> tuple[str, str] | None:
-    """Parse the annotation into reason and message; None if it is not in the manager's format."""
+    """Parse the value of `ENDED_BECAUSE_ANNOTATION` into reason and message; None if it is malformed."""
     reason, colon, message = value.partition(": ")
     if not colon or reason not in JOB_FAILURE_REASONS or not message:
         return None

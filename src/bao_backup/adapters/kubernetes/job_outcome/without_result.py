@@ -28,7 +28,7 @@ _SIGTERM_EXIT_CODE = 143
 
 
 def explain_end(job: Job, pods: Sequence[Pod], events: Sequence[Event], now: datetime) -> RunExplanation:
-    """Explain the end of the run from the most precise source that exists."""
+    """Explain why a run ended without a result, from its newest Pod, else its Events, else the Job."""
     pod = pods[-1] if pods else None
     if pod is not None:
         explanation = (

@@ -51,6 +51,9 @@ class RunObjects(NamedTuple):
 def run_objects(document: OpenBaoCluster, run: StartRun, options: JobOptions) -> RunObjects:
     """Build the manifests for a backup, deterministically.
 
+    The ServiceAccount and the NetworkPolicy are shared by the cluster's runs, so they are built from the
+    whole document. The Job is built for the run's own target.
+
     Raises a DocumentError that names each field that prevents a run on Kubernetes.
     """
     _raise_for_violations(document, cluster_violations(document, options.allowlist))

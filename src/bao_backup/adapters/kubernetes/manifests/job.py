@@ -1,10 +1,7 @@
 """Builds a run's Job, which is a single attempt with a deadline, and its ServiceAccount.
 
-The ServiceAccount gets no Role: runs do not call the Kubernetes API.
-
-Builds the pod spec of a run, within the Pod Security level `restricted`.
-
-This includes its volumes: scratch space, Secrets, and projected ServiceAccount tokens.
+The pod meets the Pod Security level `restricted`. Its volumes are scratch space, Secrets, and projected
+ServiceAccount tokens. The ServiceAccount gets no Role: runs do not call the Kubernetes API.
 """
 
 from __future__ import annotations
@@ -208,10 +205,11 @@ def _pod_security_context(options: JobOptions) -> Manifest:
 
 
 def _default_resources(work: JobWork) -> Manifest:
-    """Return the OpenBao operator's default resources, with more CPU, and more memory for large parts.
+    """Return the CPU and memory requests and limits of an executor whose `jobTemplate` sets none.
 
-    Verifying takes seconds of CPU time per GiB (docs/explanation/benchmarks.md): with half a CPU, the run
-    rather than the server would be the bottleneck.
+    They are the OpenBao operator's defaults, with two changes. The memory limit grows with the upload
+    buffers. The CPU limit is higher, because verifying takes seconds of CPU time per GiB
+    (docs/explanation/benchmarks.md): with half a CPU, the run rather than the server would be the bottleneck.
     """
     buffer_bytes = max(entry.target.part_size * (entry.target.concurrency + 1) for entry in work.targets)
     memory = max(MIN_MEMORY_LIMIT_BYTES, BASE_MEMORY_BYTES + buffer_bytes)
@@ -256,7 +254,7 @@ class MountedVolume(NamedTuple):
 
 
 def list_volumes(work: JobWork) -> tuple[MountedVolume, ...]:
-    """List the volumes that the manager adds, at the paths in the run's settings, one per path."""
+    """List the volumes that the manager adds to a run's pod, with at most one for each mount path."""
     # A drill writes the backup and the server's data there.
     temporary: Manifest = {"emptyDir": {} if work.drill else {"sizeLimit": TEMPORARY_SIZE_LIMIT}}
     volumes = [MountedVolume(f"{RESERVED_VOLUME_PREFIX}tmp", temporary, TEMPORARY_FOLDER, read_only=False)]
@@ -299,13 +297,14 @@ def _server_access_volumes(work: JobWork) -> list[MountedVolume]:
         )
     if not work.logs_in:
         return volumes
-    proof = auth.method.facts.credential_kind
-    if proof is CredentialKind.POD_TOKEN:
+    credential_kind = auth.method.facts.credential_kind
+    if credential_kind is CredentialKind.POD_TOKEN:
         volumes.append(_token_volume("token", auth.audience, auth.file))
     elif auth.method is AuthMethod.TOKEN:
         volumes.append(_secret_key_volume("token", _require_login_secret(work), "token", auth.file))
-    elif proof is CredentialKind.SECRET:  # a cloud's own webhook or agent gives the pod its identity
+    elif credential_kind is CredentialKind.SECRET:
         volumes.append(_secret_volume("login", _require_login_secret(work), auth.file))
+    # A cloud login needs no volume: the cloud's own webhook or agent gives the pod its identity.
     return volumes
 
 
@@ -322,7 +321,7 @@ def _secret_volume(name: str, secret: str, folder: str, *, optional: bool = Fals
 
 
 def _secret_key_volume(name: str, secret: str, key: str, file: str) -> MountedVolume:
-    """Mount a single key of a Secret."""
+    """Build a volume that mounts a single `key` of the Secret at the path `file`."""
     path = PurePosixPath(file)
     items = [{"key": key, "path": path.name}]
     source = {"secret": {"secretName": secret, "defaultMode": SECRET_MODE, "items": items}}

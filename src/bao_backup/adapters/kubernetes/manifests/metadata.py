@@ -62,6 +62,5 @@ def build_metadata(
 
 def merge_with_template(from_template: Mapping[str, str], from_manager: Mapping[str, str]) -> dict[str, str]:
     """Merge a template's labels or annotations with the manager's, which win. Reserved keys are dropped."""
-    return {key: value for key, value in from_template.items() if not objects.is_reserved_key(key)} | dict(
-        from_manager
-    )
+    allowed = {key: value for key, value in from_template.items() if not objects.is_reserved_key(key)}
+    return allowed | dict(from_manager)

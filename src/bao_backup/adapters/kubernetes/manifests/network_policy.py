@@ -78,10 +78,14 @@ def _store_rules(target: Target) -> list[Manifest]:
 
 
 def _store_identity_rules(target: Target) -> list[Manifest]:
-    """Allow egress to a role's token service, or the cloud's metadata service. Static keys need neither.
+    """Return the egress rules that a run needs to obtain temporary credentials for the target.
 
-    The manager cannot read the Secret. If `workloadIdentity` is also set, the Secret holds no keys, but a CA
-    or the name of an identity.
+    They allow the cloud's token service and, unless the target names a role, its metadata service. A local
+    target needs no rules, and neither does one with static keys.
+
+    The manager cannot read the credentials Secret, so it assumes static keys unless a role or
+    `workloadIdentity` is set. With `workloadIdentity`, the Secret holds only a CA certificate or the name of
+    an identity.
     """
     uses_static_keys = target.credentials_secret and not target.role_arn and target.workload_identity is None
     if not target.provider.facts.remote or uses_static_keys:

@@ -144,7 +144,10 @@ def build_backup_work(document: OpenBaoCluster, run: StartRun, settings: RunSett
 
 
 def build_task_work(document: OpenBaoCluster, name: str, settings: RunSettings) -> JobWork:
-    """Describe the Job for the task that `name` encodes. It has the identity of the cluster's backups."""
+    """Describe the Job for a task, such as a check or scrub. The run's `name` determines the task.
+
+    The Job uses the same ServiceAccount as the cluster's backups.
+    """
     task = task_of_run(name)
     backup = document.spec.backup
     if task is None or backup is None:

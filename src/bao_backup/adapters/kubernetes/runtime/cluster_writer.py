@@ -77,10 +77,9 @@ class ClusterWriter:
             )
         except KubernetesError as error:
             if not error.transient and lock is not None and cached.read_lock() is None:
+                # No run will start, so release the lock that this write has just taken.
                 with suppress(KubernetesError):  # report the first error
-                    await self.write_lock(
-                        self._cache.find_cluster(cached.uid) or updated, None
-                    )  # no run will start
+                    await self.write_lock(self._cache.find_cluster(cached.uid) or updated, None)
             raise
 
     def would_change_ready(self, cached: CachedCluster, ready: Condition | None) -> bool:
@@ -92,7 +91,11 @@ class ClusterWriter:
         await self._patch_status(cached, {"operationLock": lock_patch(cached.raw_status(), lock)})
 
     async def clear_trigger(self, cached: CachedCluster) -> KubernetesError | None:
-        """Remove the request for a manual run. If that fails permanently, return the error; else None."""
+        """Remove the annotation that requests a manual run. Return None on success.
+
+        An error that is worth a retry is raised. If the error is permanent, or the removal has failed
+        `MAX_FAILED_CLEARS` times, the error is returned instead, and the manager stops trying.
+        """
         try:
             updated = await self._state_writer.annotate(cached, {cached.trigger_key: None})
             if updated.trigger_key == cached.trigger_key:
@@ -170,7 +173,10 @@ class ClusterWriter:
 
 
 class StateWriter:
-    """Writes the saved state. Sends no request if it is unchanged, or if the CRD fits the whole status."""
+    """Writes the saved state: a copy of the status that is needed if the installed CRD prunes fields.
+
+    Sends no request if the state is unchanged, or if the CRD has all fields.
+    """
 
     def __init__(self, api: KubernetesApi, cache: ObjectCache, clock: Clock) -> None:
         self._api = api
@@ -207,7 +213,7 @@ class StateWriter:
         return CachedCluster.from_json(response)
 
     def reset_backoff(self, uid: str) -> None:
-        """Retry the cluster's annotation at the next write."""
+        """Let the next `write` try the cluster's state annotation again, even if it was just rejected."""
         self._annotation_retry_at.pop(uid, None)
 
     def _is_saved(self, uid: str, state: str) -> bool:
@@ -215,6 +221,7 @@ class StateWriter:
         return cached is not None and cached.saved_state == state
 
     async def _write_lease(self, cached: CachedCluster, state: str) -> None:
+        """Write the state to the cluster's state Lease, unless the Lease is up to date or not needed."""
         cached_lease = self._cache.state_leases.get(cached.uid)
         body = build_state_lease(cached, state)
         if cached_lease is None and not state and not cached.state_annotation:

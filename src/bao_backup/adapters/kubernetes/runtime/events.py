@@ -112,7 +112,12 @@ class EventBackfill:
     async def run(
         self, api: KubernetesApi, namespaces: Sequence[str], on_error: Callable[[BaoBackupError], None]
     ) -> None:
-        """Create the missing events. Sends no request unless a status shows recent activity."""
+        """Create the Events that the statuses imply, but that the API server does not have.
+
+        First derives the recent events from each status. Then lists the existing Events in `namespaces` (in
+        all, if it is empty), and creates the missing ones. Sends no request unless a status shows recent
+        activity.
+        """
         objects = self._objects
         self._objects = []
         # By the namespace to list events in, then by uid.

@@ -40,7 +40,12 @@ class GateTracker:
         self._heartbeats: defaultdict[str, dict[str, _Heartbeat]] = defaultdict(dict)
 
     def poll_pending_request(self, cached: CachedCluster) -> Gate:
-        """Return the gate state of the cluster's pending request. Each heartbeat counts for one call."""
+        """Return whether the gate of the cluster's pending request is waiting, silent or has ended.
+
+        A gate is the command that waits for a pre-upgrade backup. This call consumes its latest heartbeat, so
+        the next call returns `Gate.SILENT` unless another heartbeat has arrived. A request without a gate
+        counts as waiting.
+        """
         heartbeat = self._update_heartbeats(cached).get(cached.trigger)
         if heartbeat is None:
             return Gate.WAITS
@@ -67,7 +72,11 @@ class GateTracker:
         )
 
     def _update_heartbeats(self, cached: CachedCluster) -> dict[str, _Heartbeat]:
-        """Update the heartbeats of the pending and the active request, and return them by request."""
+        """Read the cluster's gate annotation, and return the last heartbeat of each request that has a gate.
+
+        Only two requests are tracked: the pending one, and the one whose pre-upgrade run is active. A
+        heartbeat is fresh if its value has changed since the previous call.
+        """
         previous = self._heartbeats.pop(cached.uid, {})
         now = self._clock.monotonic()
         annotated_request, _, value = cached.gate.rpartition(" ")

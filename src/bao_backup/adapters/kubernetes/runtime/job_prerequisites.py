@@ -44,7 +44,11 @@ class JobPrerequisites:
         self._ensured: dict[str, dict[str, tuple[bytes, float]]] = {}
 
     async def ensure(self, uid: str, namespace: str, objects: RunObjects) -> None:
-        """Create both objects, or update them if they differ from `objects`. Raises a KubernetesError."""
+        """Create or update the ServiceAccount and the NetworkPolicy in `objects` for the cluster `uid`.
+
+        The NetworkPolicy is checked on every call. The ServiceAccount is skipped if the same manifests were
+        applied within `ACCOUNT_RESYNC_SECONDS`. Raises a KubernetesError.
+        """
         digest = sha256(msgspec.json.encode((objects.service_account, objects.network_policy))).digest()
         manifest = objects.network_policy or objects.service_account
         name = manifest["metadata"]["name"] if manifest is not None else ""
@@ -59,11 +63,17 @@ class JobPrerequisites:
             self._ensured.setdefault(uid, {})[name] = digest, valid_until
 
     def invalidate(self, uid: str) -> None:
-        """Check both objects again before the next Job, since a wrong one may have caused a failure."""
+        """Make the next `ensure` check the cluster's ServiceAccount as well as its NetworkPolicy.
+
+        A failed run may have been caused by one that was changed or deleted.
+        """
         self._ensured.pop(uid, None)
 
     async def _ensure_object(self, kind: Kind, namespace: str, body: Json, *, exists: bool = False) -> None:
-        """Create the object, or update it with retries on conflict. With `exists`, start by reading it."""
+        """Create the object, or update the existing one, with retries on write conflicts.
+
+        `exists` says that the object probably exists, so the initial attempt to create it is skipped.
+        """
         if not exists:
             try:
                 await self._api.create(kind, namespace, body)

@@ -104,7 +104,11 @@ class JobRuns:
             raise
 
     async def observe(self, job: Json, uid: str) -> Run:
-        """Return the Job as a run of the cluster `uid`. A Job created for anything else gets no result."""
+        """Convert the Job to a `Run` of the cluster `uid`, fetching its Pods and Events if necessary.
+
+        The Job of another cluster or manager becomes an unmanaged run without a result. Finished runs are
+        cached.
+        """
         metadata = job["metadata"]
         if cluster_uid(job) != uid:
             return foreign_run(job)
@@ -140,7 +144,11 @@ class JobRuns:
         return pods, events
 
     async def mark_recorded(self, job: Json) -> Run | None:
-        """Mark a finished Job as recorded, and set its TTL. Return its run, but only the first time."""
+        """Annotate a finished Job to show that its result is in the status, and set its TTL.
+
+        Returns the Job's cached run, or None if the Job is unfinished or was already marked. The caller can
+        thus count each run once.
+        """
         if not is_finished(job) or is_recorded(job):
             return None
         finished_run = self._finished_runs.get(job["metadata"]["uid"])
@@ -226,7 +234,7 @@ def foreign_run(job: Json) -> Run:
 
 
 def run_without_result(job: Json) -> Run:
-    """Return the Job as a run without reading its result, as for a Job that has taken a restore's name."""
+    """Convert the Job to a `Run` that has its state but no result, so that no Pods need to be read."""
     state = RunState.FINISHED if is_finished(job) else RunState.UNFINISHED
     metadata = job["metadata"]
     return Run(

@@ -137,9 +137,10 @@ async def _find_crd_release(api: KubernetesApi) -> str:
 async def _with_permissions(
     api: KubernetesApi, deployment: ObservedDeployment, namespaces: Sequence[str]
 ) -> ObservedDeployment:
-    """Return the Deployment with `permitted` set to where its ServiceAccount may create Jobs.
+    """Return the Deployment with `permitted` filled in: may its ServiceAccount create Jobs, by namespace.
 
-    This creates SubjectAccessReviews, which are not persisted.
+    Checks the namespaces that the Deployment manages, limited to `namespaces` if any are given. A namespace
+    that cannot be checked is omitted. Each check creates a SubjectAccessReview, which is not persisted.
     """
     permitted = {}
     for namespace in deployment.namespaces or ("",):

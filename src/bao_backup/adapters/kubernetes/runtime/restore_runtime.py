@@ -255,7 +255,10 @@ class KubernetesRestoreRuntime:
         self._on_change(uid)
 
     async def _report_start_failure(self, uid: str, error: KubernetesError) -> None:
-        """Report a transient start failure once: the status does not show it."""
+        """Record a warning event, once per restore, that its Job could not be created or resumed.
+
+        The status does not show such a transient failure. Write conflicts are not reported.
+        """
         should_skip = uid in self._reported_failures or self._cache.find_restore(uid) is None
         if not should_skip and not isinstance(error, KubernetesConflictError):
             self._reported_failures.add(uid)

@@ -41,7 +41,11 @@ class RunLimit(ConcurrencyLimit):
             self.sync_from_cache(uid)
 
     def sync_from_cache(self, uid: str) -> None:
-        """Track the cluster by its cached status, unless a newer status may have been persisted."""
+        """Count the cluster as running, queued or idle according to its cached status.
+
+        Does nothing while the cache may be behind the API server: during a status write, and for up to
+        `IN_DOUBT_SECONDS` after a failed write that may have recorded a running attempt anyway.
+        """
         cached = self._clusters.get(uid)
         if cached is None or uid in self._writing:
             return
@@ -56,9 +60,11 @@ class RunLimit(ConcurrencyLimit):
     async def guard_write(
         self, cached: CachedCluster, status: BackupStatus, refresh: Callable[[CachedCluster], Awaitable[None]]
     ) -> AsyncIterator[None]:
-        """Wrap a write of `status`. If it fails, a new attempt keeps its capacity while it is in doubt.
+        """Wrap a write of `status`, so that a failed write cannot cause the limit to be exceeded.
 
-        `refresh` re-reads the cluster, because even a server error may come after the status was persisted.
+        A write that fails with a transient error may have been persisted anyway. If `status` has an attempt
+        in progress, `refresh` re-reads the cluster to find out. If that is not possible, the write is "in
+        doubt", and the cluster keeps counting as running for up to `IN_DOUBT_SECONDS`.
         """
         uid = cached.uid
         self._writing.add(uid)

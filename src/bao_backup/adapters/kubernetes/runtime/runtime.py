@@ -72,6 +72,7 @@ class KubernetesRuntime:
         on_change: called with the uid of each cluster that changed.
         on_delete: called with the uid of each cluster that was deleted.
         max_runs: the limit on concurrent runs; 0 means no limit.
+        complete: completes the commands that findings suggest in the `Ready` condition.
     """
 
     def __init__(

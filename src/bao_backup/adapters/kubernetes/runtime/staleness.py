@@ -79,7 +79,14 @@ class StalenessCheck:
     async def _check_kind(
         self, scopes: list[Scope], delivered: Mapping[Scope, str], watches: Watches
     ) -> tuple[list[KubernetesError], list[KubernetesError]]:
-        """Check the scopes of one kind. Return the errors of their lists, and those of their watches."""
+        """Check the watches of `scopes`, which all have the same kind, and restart the stale ones.
+
+        `delivered` has the latest resourceVersion that each watch delivered since the previous check. A scope
+        is suspect if its watch was silent or is behind, or if the previous check failed. Its cached objects
+        are then compared with a fresh list.
+
+        Returns the errors of the list requests, and the errors of the watches.
+        """
         kind, _ = scopes[0]
         sampled = scopes[self._check_count % len(scopes)]  # round-robin
         previous_version = self._versions.pop(kind, "0")
@@ -165,7 +172,12 @@ class StalenessCheck:
                 )
 
     def _update_findings(self, errors: list[KubernetesError], *, lists_failed: bool) -> None:
-        """Clear the finding if there are no errors. Otherwise report once, and set it if they persist."""
+        """Update `findings` from the errors of one check. Without errors, it is cleared.
+
+        The first error of an outage is reported immediately, and becomes a finding after `FINDING_AFTER`.
+        `lists_failed` means that polling fails as well as watching, which makes the finding critical after
+        `CRITICAL_AFTER`.
+        """
         if not errors:
             self._failing_since = None
             self.findings = ()

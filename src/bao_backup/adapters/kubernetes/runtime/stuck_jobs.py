@@ -65,7 +65,11 @@ class StuckJobMonitor:
             raise first_error
 
     async def _check_run(self, job: Json, now: float) -> None:
-        """Terminate the Job if its gate has ended. Otherwise re-read it or inspect its pods, when due."""
+        """Check one unfinished Job. `now` is monotonic time.
+
+        The Job is terminated if the upgrade gate that requested it has exited. Otherwise it is re-read every
+        `JOB_RESYNC_SECONDS`, and its pods are inspected periodically while it may be stuck.
+        """
         uid = job["metadata"]["uid"]
         checked_at = self._pods_checked_at.get(uid, -POD_CHECK_INTERVAL_SECONDS)
         if await self._is_abandoned(job):
@@ -88,7 +92,10 @@ class StuckJobMonitor:
         return is_pod_overdue(job, now) or needs_pods(job, now)
 
     async def _is_abandoned(self, job: Json) -> bool:
-        """Return whether the run's gate has ended. Confirms with a fresh read, as heartbeats may be late."""
+        """Return whether the Job must be terminated because the upgrade gate that requested it has exited.
+
+        The cluster is re-read to confirm this, since the cache may lack the gate's latest heartbeat.
+        """
         runtime = self._runtime
         metadata = job["metadata"]
 
@@ -102,6 +109,10 @@ class StuckJobMonitor:
         return gate_has_ended()
 
     async def _check_pods(self, job: Json) -> None:
+        """Record why the Job's pod does not start, and terminate the Job if the cause is permanent.
+
+        If its pods are stuck on a lost node, its cluster and restore are requeued instead.
+        """
         pods, events = await self._runtime.runs.read_pods_and_events(job)
         self._set_pending_reason(job, explain_pending(job, pods, events))
         if not needs_pods(job, self._clock.now()):

@@ -75,7 +75,10 @@ class Watches:
         self._permission_poll = tasks.create_task(self._wait_for_permission(self._cache.denied_scopes))
 
     def pop_delivered_versions(self) -> dict[Scope, str]:
-        """Return the latest resourceVersion of each watch with an event or bookmark since the last call."""
+        """Return the latest resourceVersion that each scope's watch has delivered since the last call.
+
+        A scope whose watch has delivered neither an event nor a bookmark is omitted.
+        """
         delivered = self._delivered_versions
         self._delivered_versions = {}
         return delivered
@@ -99,9 +102,9 @@ class Watches:
                 return
 
     async def _list_and_watch(self, scope: Scope, version: str) -> None:
-        """Watch the scope from `version` until cancelled, reconnecting as needed.
+        """Watch the scope from the resourceVersion `version` until cancelled, reconnecting as needed.
 
-        List first if it is empty.
+        If `version` is empty, the scope is listed first, and the watch starts from the list's version.
         """
         kind, namespace = scope
         selector = label_selector_for(scope)
@@ -141,7 +144,11 @@ class Watches:
         return version
 
     async def _handle_failure(self, error: KubernetesError, failure_count: int) -> bool:
-        """Back off after a failure, and report it if it persists. Return whether to relist the scope."""
+        """Back off after a watch failed, and return whether its scope must be listed again.
+
+        `failure_count` is the number of consecutive failures with this reason. A persistent failure is
+        reported. A missing CRD or a repeated denial also requests a relist of all scopes.
+        """
         is_persistent = failure_count > len(BACKOFF_SECONDS)
         relist_due = failure_count % FAILURES_PER_RELIST == 0
         now = asyncio.get_running_loop().time()

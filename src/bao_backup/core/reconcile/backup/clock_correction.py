@@ -50,9 +50,10 @@ def _rewind_schedule(context: ReconcileContext, last_handled: datetime) -> None:
 
 
 def _time_before_newest_slot(context: ReconcileContext, schedule: ObservedSchedule) -> datetime:
-    """Return the time just before the newest slot, so that it becomes due; now if there is no such slot.
+    """Return the time just before the newest slot that has started, or now if that slot is unknown.
 
-    It is unknown whether that slot was already handled.
+    Counting slots from the returned time makes the newest slot due. That is the safe choice, because the
+    status no longer shows whether it was backed up.
     """
     document = context.document
     now = context.now

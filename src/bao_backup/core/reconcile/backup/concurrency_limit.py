@@ -69,7 +69,11 @@ class ConcurrencyLimit:
         self._queue.pop(uid, None)
 
     def wake_next(self, now: float) -> set[str]:
-        """Return the clusters whose turn has come since the last call. `now` is monotonic time."""
+        """Return the uids of the queued clusters that may start a run and have not been woken yet.
+
+        They are marked as woken at `now`, a monotonic time. A cluster that is still queued
+        `TURN_TIMEOUT_SECONDS` after it was woken moves to the back of the queue.
+        """
         for uid, woken_at in tuple(self._queue.items()):
             if woken_at is not None and now - woken_at > TURN_TIMEOUT_SECONDS:
                 del self._queue[uid]

@@ -98,6 +98,7 @@ def report_insecure_connections(context: ReconcileContext) -> None:
 
 
 def _set_connection_condition(context: ReconcileContext, condition: str, warnings: tuple[str, ...]) -> None:
+    """Set the condition to False if there are `warnings` about an insecure connection, else remove it."""
     if not warnings:
         context.remove_condition(condition)
         return
@@ -139,9 +140,10 @@ def find_pending_pods_condition(status: BackupStatus, run_name: str = "") -> Con
 
 
 def record_holds(context: ReconcileContext, result: Result, *, by_fallback: bool) -> None:
-    """Set or clear the hold conditions from the result of a backup.
+    """Set or remove `InventoryDropped` and `ClusterForked` according to the result of a backup.
 
-    They describe the primary target, so a backup into a fallback target never clears them.
+    Both conditions mean that retention is on hold. They describe the primary target, so a backup that went to
+    a fallback target (`by_fallback`) never removes them.
     """
     for type_, message in _hold_messages(result).items():
         if message:
@@ -151,7 +153,11 @@ def record_holds(context: ReconcileContext, result: Result, *, by_fallback: bool
 
 
 def record_copy_holds(context: ReconcileContext, target: str, result: Result) -> None:
-    """Record the holds that a copy found in its target, unless the primary target has them, too."""
+    """Set or remove a secondary target's retention hold conditions according to the result of a copy.
+
+    Their types end with the target's name, as in `ClusterForked-offsite`. A hold that the primary target also
+    has is not reported a second time.
+    """
     for reason, message in _hold_messages(result).items():
         type_ = f"{reason}-{target}"
         if message and context.status.condition(reason) is None:
@@ -183,7 +189,10 @@ def _format_target_prefix(context: ReconcileContext) -> str:
 
 
 def _hold_messages(result: Result) -> dict[str, str]:
-    """Return the message for each hold condition type; empty if the result has no such hold."""
+    """Map the condition types `InventoryDropped` and `ClusterForked` to their messages for this result.
+
+    Both keys are always present. A message is an empty string if the result does not report that problem.
+    """
     loss = result.loss_in_words
     messages = {INVENTORY_DROPPED: "", CLUSTER_FORKED: ""}
     if loss:

@@ -43,6 +43,7 @@ def reconcile_config_check(context: ReconcileContext) -> None:
 
 
 def _start_or_track_check(context: ReconcileContext, document: OpenBaoCluster) -> None:
+    """Start a check if the configuration has changed since the last one, else track the unfinished check."""
     observed = context.observed
     check = context.status.check
     digest = _config_digest(document)
@@ -61,6 +62,10 @@ def _set_in_progress(context: ReconcileContext, state: Blocked) -> None:
 
 
 def _start_check(context: ReconcileContext, digest: str, target: str) -> None:
+    """Start the run that checks one target, and record it in the status.
+
+    `digest` identifies the configuration that is checked. An empty `target` means the primary target.
+    """
     name = _unique_run_name(context.observed, digest + target)
     check = CheckAttempt(name=name, digits=digest, accepted=context.now, target=target)
     context.update_status(check=check)

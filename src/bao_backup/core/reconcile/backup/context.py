@@ -39,10 +39,11 @@ class ReconcileContext:
 
     @property
     def expected_backup_key(self) -> str:
-        """The key of the last good backup if the target is still the folder it was stored in; else empty.
+        """The key of a backup that the next run should find in the primary target, or an empty string.
 
-        This applies only to folders: an emptied bucket needs new backups, but an empty folder may be an
-        unmounted disk.
+        It is the key of the last successful backup, provided that the target is still the folder that the
+        backup was stored in. If that backup is missing, the folder may be an unmounted disk. Nothing is
+        expected of a bucket, because an emptied bucket simply needs new backups.
         """
         last_backup = self.status.last_primary_backup or self.status.last_successful_backup
         document = self.document

@@ -63,7 +63,7 @@ REQUEUE_AFTER = timedelta(seconds=60)
 FINAL_PROBE_LEAD_TIME = timedelta(seconds=3)
 #: The delay before checking that a request was cleared, so that its value may be used again.
 REQUEUE_AFTER_CLEAR = timedelta(seconds=1)
-#: The delay before checking whether a silent gate has ended.
+#: The delay before checking again on a gate (see `Gate`) that has sent no heartbeat.
 REQUEUE_AFTER_SILENT_GATE = timedelta(seconds=5)
 
 
@@ -139,7 +139,7 @@ def _try_to_start(context: ReconcileContext, due: DueRun) -> datetime | None:
     if attempt is not None and attempt.under_way:
         blocked = Blocked(reason="BackupRunning", message=f"the run {attempt.name} is still in progress")
     if blocked is None and context.observed.gate is Gate.SILENT and due.request == context.observed.trigger:
-        return context.now + REQUEUE_AFTER_SILENT_GATE  # its next heartbeat starts the run
+        return context.now + REQUEUE_AFTER_SILENT_GATE  # the gate's next heartbeat starts the run
     if blocked is None:
         _start_run(context, due)
         return None
@@ -160,7 +160,7 @@ def _try_to_start(context: ReconcileContext, due: DueRun) -> datetime | None:
 
 
 def _final_probe_times(context: ReconcileContext, slot_deadline: datetime) -> list[datetime]:
-    """Return the future times just before the slot's deadline and the end of its grace period.
+    """Return the future times for the final probes of a server that is not ready.
 
     Probing then ensures that a slot is not reported or missed because of a stale probe result.
     """
@@ -181,7 +181,11 @@ def _final_probe_times(context: ReconcileContext, slot_deadline: datetime) -> li
 
 
 def _start_run(context: ReconcileContext, due: DueRun) -> None:
-    """Record a new attempt and start its run. A requested run defers the pending retry of a slot."""
+    """Record a new attempt in the status, and add the action that starts its run.
+
+    If a manual run starts while a slot waits for its retry, that slot's attempt is kept in `status.deferred`
+    and resumed afterwards.
+    """
     attempt = replace(new_attempt(context, due.slot, due.trigger, due.number), counted=due.counted)
     previous = context.status.attempt
     defers_previous = due.trigger is not Trigger.SCHEDULED and previous is not None and not previous.settled
@@ -221,7 +225,11 @@ def _warn_of_repeated_request(context: ReconcileContext, request: str) -> None:
 
 
 def _clear_handled_request(context: ReconcileContext) -> None:
-    """Clear a request that was accepted or whose gate has ended, so that its value can be reused."""
+    """Clear a request for a manual run once it is handled, so that its value can be reused.
+
+    A request is handled if it was accepted, or if its gate (the client that waits for the backup) has stopped
+    waiting.
+    """
     observed = context.observed
     if context.status.accepted_trigger:
         context.update_status(accepted_trigger=format_accepted_requests(context))

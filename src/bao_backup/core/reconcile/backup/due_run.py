@@ -103,7 +103,10 @@ def find_requested_run(context: ReconcileContext) -> DueRun | None:
 
 
 def format_accepted_requests(context: ReconcileContext, new_request: str = "") -> str:
-    """Return the value for `acceptedTrigger`: the accepted requests that still exist, one per line."""
+    """Return the value for `acceptedTrigger`: the accepted requests that still exist, one per line.
+
+    `new_request` is a request for a manual run that is being accepted now, and is included.
+    """
     return "\n".join(
         request
         for request in _observed_requests(context)

@@ -44,7 +44,11 @@ def try_next_fallback(context: ReconcileContext, attempt: Attempt, result: Resul
 
 
 def with_primary_failure(attempt: Attempt, result: Result | None) -> Result | None:
-    """Return a fallback's failed result with the primary target's reason, and its message prepended."""
+    """Combine the failed result of a fallback attempt with the earlier failure of the primary target.
+
+    The combined result has the primary target's reason, and both messages. The result of an attempt on the
+    primary target is returned unchanged.
+    """
     if attempt.primary is None or result is None:
         return result
     fallback_message = f"the target {attempt.target} also failed: {result.reason}: {result.message}"

@@ -83,6 +83,7 @@ def _get_status(context: ReconcileContext, kind: MaintenanceKind) -> Maintenance
 
 
 def _start_task(context: ReconcileContext, kind: MaintenanceKind, name: str) -> None:
+    """Add the action that starts the maintenance run `name`."""
     source = _fallback_copy_source(context, kind) if kind.task is Task.COPY else ""
     reads_primary = not source and (not kind.target or kind.task is Task.COPY)
     expected_backup = context.expected_backup_key if reads_primary else ""
@@ -114,7 +115,10 @@ def _reconcile_active_run(context: ReconcileContext, kind: MaintenanceKind) -> N
 
 
 def _reconcile_next_run(context: ReconcileContext, kind: MaintenanceKind) -> datetime | None:
-    """Start the kind's run if it is due, and flag an overdue success. Return the time to requeue."""
+    """Start the next run of this kind of maintenance if it is due. Return the time to requeue.
+
+    Also sets the kind's condition to Overdue if its last successful run is too old.
+    """
     document = context.document
     spec = _get_spec(context, kind)
     if document is None or spec is None:
@@ -185,9 +189,10 @@ def _start_if_due(
 
 
 def _copy_retry_time(kind: MaintenanceKind, status: MaintenanceStatus) -> datetime | None:
-    """Return when to retry a failed copy that is triggered by backups, or None.
+    """Return when to retry a failed copy that has no schedule of its own, or None for no retry.
 
-    The next backup may be a day away. A copy that found damage is not retried, since the damage persists.
+    Such a copy otherwise runs only after the next backup, which may be a day away. A copy that found damage
+    is not retried, since the damage persists.
     """
     last_run = status.last
     if (
@@ -211,17 +216,22 @@ def _fallback_names(context: ReconcileContext) -> tuple[str, ...]:
 
 
 def _fallback_copy_source(context: ReconcileContext, kind: MaintenanceKind) -> str:
-    """Return the fallback target to copy from if it took the last backup, else an empty string."""
+    """Return the name of the fallback target that a copy must read from instead of the primary target.
+
+    That is the fallback target that stored the last backup. Returns an empty string if the last backup went
+    to the primary target, or to the copy's own destination.
+    """
     last_backup = context.status.last_successful_backup
     source = last_backup.target if last_backup else ""
     return source if source != kind.target and source in _fallback_names(context) else ""
 
 
 def _awaits_handover(context: ReconcileContext, kind: MaintenanceKind) -> bool:
-    """Return whether `kind` is a copy to a fallback that has not succeeded since the primary recovered.
+    """Return whether `kind` is the copy for a fallback target that still has to hand over its backups.
 
-    That copy first hands the fallback's own backups over to the primary target. It does not wait for its
-    schedule, and is tried once per backup.
+    While the primary target fails, backups go to a fallback target. Once the primary has recovered, the copy
+    run of that fallback first transfers them to the primary. Until that run succeeds, it is tried once after
+    each backup, regardless of its schedule.
     """
     primary_works = context.status.condition(PRIMARY_WORKS)
     status = _get_status(context, kind)
@@ -299,7 +309,7 @@ def _record_result(
         key=result.key,
         digest=f"sha256:{result.sha256}" if result.sha256 else "",
     )
-    # A run that started before the repair may fail; its retry then remains due.
+    # `repeat_due` survives a failure, because this run may have started before the problem was repaired.
     had_failed = status.last is not None and status.last.outcome != "Passed"
     status = replace(
         status, active=None, last=last_run, repeat_due=status.repeat_due and not result.succeeded
@@ -338,7 +348,7 @@ def _record_result(
 def _valid_until(
     status: MaintenanceStatus, document: OpenBaoCluster, spec: MaintenanceSpec
 ) -> datetime | None:
-    """Return when the last success expires, or None if there has been none."""
+    """Return when the maintenance becomes overdue unless it succeeds again; None if it never succeeded."""
     last_success = status.last_success_time
     backup = document.spec.backup
     if last_success is None or backup is None:
@@ -357,7 +367,10 @@ def _check_overdue(
     valid_until: datetime | None,
     requeue_at: datetime | None,
 ) -> datetime | None:
-    """Set the condition to Overdue if the last success has expired. Return the time to requeue."""
+    """Set the kind's condition to Overdue if its last successful run expired at `valid_until`.
+
+    Returns `requeue_at`, brought forward to `valid_until` if the condition will become overdue earlier.
+    """
     condition = context.status.condition(kind.condition)
     last_success = status.last_success_time
     if condition is None or condition.status != "True" or last_success is None or valid_until is None:

@@ -47,7 +47,11 @@ def retry_maintenance_after_copy(context: ReconcileContext, target: str, result:
 
 
 def is_failure_unresolved(context: ReconcileContext, kind: MaintenanceKind, result: Result) -> bool:
-    """Return whether a successful run is not enough to show that the previous failure is resolved."""
+    """Return whether the previous failure of this kind of maintenance stands despite a successful `result`.
+
+    It stands if a scrub found no backups at all, or if the failure was about damaged or lost backups and the
+    new run may have missed them.
+    """
     failure = _failure_reason(context, kind)
     if kind.task is Task.SCRUB and (result.stored, result.damaged) == (0, 0):
         return failure not in {"", "Overdue"}
@@ -65,7 +69,11 @@ def _failure_reason(context: ReconcileContext, kind: MaintenanceKind) -> str:
 def _is_repaired(
     context: ReconcileContext, kind: MaintenanceKind, listed_target: str, result: Result
 ) -> bool:
-    """Return whether the kind failed on damage in `listed_target`, and `result` shows that none is left."""
+    """Return whether this kind of maintenance failed because of damage that has since been repaired.
+
+    `result` comes from a backup or copy that listed `listed_target` (empty for the primary target). It shows
+    a repair if the maintenance reads that same target, and no damaged backup is left there.
+    """
     source_target = "" if kind.task is Task.COPY else kind.target
     is_clean = (
         source_target == listed_target and result.damaged == 0 and not _reads_emptied_primary(context, kind)
@@ -80,7 +88,10 @@ def _reads_emptied_primary(context: ReconcileContext, kind: MaintenanceKind) -> 
 
 
 def _has_passed_since_failure(context: ReconcileContext, kind: MaintenanceKind, result: Result) -> bool:
-    """Return whether an external drill or verification of the primary passed after the kind failed."""
+    """Return whether a failed drill or scrub of the primary target has since passed outside the manager.
+
+    `result` is the result of a backup, which reports when the target was last drilled and verified.
+    """
     failure = _failure_reason(context, kind)
     last_run = (kind.get_status(context.status) or MaintenanceStatus()).last
     if kind.target or not failure or last_run is None:

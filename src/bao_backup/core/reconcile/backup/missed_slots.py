@@ -78,7 +78,7 @@ def mark_slot_handled(context: ReconcileContext, slot: datetime) -> None:
 
 
 def _close_old_schedule(context: ReconcileContext, previous: ObservedSchedule, backup: BackupSpec) -> None:
-    """Record the unhandled slots of a schedule that is being replaced as missed."""
+    """Count every slot of the `previous` schedule that has had no run as missed."""
     observed = context.observed
     identity = observed.document.identity if observed.document else observed.uid
     try:

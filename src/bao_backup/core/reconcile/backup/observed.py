@@ -25,7 +25,10 @@ class RunState(StrEnum):
 
 
 class Gate(StrEnum):
-    """The state of a request's gate (see `core.run.request`)."""
+    """The state of a gate: the command that requests a backup before an upgrade, and waits for it.
+
+    See `core.run.request`.
+    """
 
     #: The gate is waiting right now, or the request has no gate.
     WAITS = "Waits"
@@ -138,7 +141,7 @@ class StartTask(Value, frozen=True, kw_only=True, tag=True):
     """Start the named check or maintenance run, unless it already exists."""
 
     name: str
-    #: As in `StartRun`.
+    #: The key of an earlier backup that the run expects to find in the target, as in `StartRun`.
     earlier: str = ""
     #: One of `secondaryTargets`; empty for the primary target, and for `spec.backup.copy`.
     target: str = ""
@@ -147,7 +150,7 @@ class StartTask(Value, frozen=True, kw_only=True, tag=True):
 
 
 class DeleteRun(Value, frozen=True, kw_only=True, tag=True):
-    """Delete a run whose result is in the status, as soon as the history drops it."""
+    """Move a run whose result is in the status to the history, from which it is eventually deleted."""
 
     name: str
 

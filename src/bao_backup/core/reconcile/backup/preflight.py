@@ -53,9 +53,10 @@ def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
 
 
 def find_blocking_condition(status: BackupStatus) -> Condition | None:
-    """Return the `BackupReady` condition if it shows that a due backup was blocked from starting.
+    """Return the `BackupReady` condition if it shows that a due backup could not start, else None.
 
-    It shows that until a backup finishes. Failures, routine waits and document problems do not count.
+    The condition keeps the blocking reason until the next backup finishes. Returns None if the condition is
+    False because of a failed slot, a routine wait or a problem in the document.
     """
     ready = status.condition("BackupReady")
     if ready is None or ready.status != "False" or status.consecutive_failures:
@@ -64,9 +65,9 @@ def find_blocking_condition(status: BackupStatus) -> Condition | None:
 
 
 def is_leader_problem(reason: str) -> bool:
-    """Return whether the reason means that no leader was found.
+    """Return whether the reason means that no leader was found among the OpenBao servers.
 
-    No watch notifies the manager when that changes.
+    The manager has to probe for the end of such a problem, because no watch reports it.
     """
     return issubclass(error_type_for_reason(reason), LeaderError)
 
@@ -210,7 +211,10 @@ def has_unfinished_restore_run(cluster: Observed, restore_name: str) -> bool:
 
 
 def effective_lock(cluster: Observed) -> OperationLock | None:
-    """Return the cluster's lock, or None if it is stale: its restore has no unfinished document or run."""
+    """Return the cluster's operation lock, or None if there is none or it is stale.
+
+    A lock is stale if the restore that holds it has neither an unfinished document nor an unfinished run.
+    """
     restore_name = restore_name_from_lock(cluster.lock)
     if not restore_name or cluster.restores is None:
         return cluster.lock

@@ -105,7 +105,11 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
 
 
 def record_holdings(context: ReconcileContext, target: str, result: Result, *, after_failure: bool) -> None:
-    """Record which backups a backup or copy run found in its target, and warn if earlier ones are gone."""
+    """Record which backups a backup or copy run found in its target, and warn if earlier ones are gone.
+
+    An empty `target` means the primary target. `after_failure` says that the previous run failed to write to
+    this target; see `update_known_holdings`.
+    """
     previous = context.status.holdings
     backup = context.document.spec.backup if context.document else None
     configured = [entry for entry in previous if backup is None or entry.target in {"", *backup.target_names}]
@@ -119,9 +123,10 @@ def record_holdings(context: ReconcileContext, target: str, result: Result, *, a
 
 
 def record_warnings(context: ReconcileContext, work: str, result: Result | None) -> None:
-    """Replace the stored warnings of this kind of `work` with those of `result`; None clears them.
+    """Store a run's warnings in the status, so that notifications can be sent for them.
 
-    They are stored so that receivers can be notified of them.
+    `work` names the kind of run, such as "backup" or "scrub". The earlier warnings of that kind are replaced,
+    or just removed if `result` is None.
     """
     entries = [entry for entry in context.status.run_warnings if entry.work != work]
     if result is not None and (warnings := warnings_to_notify(result)):
@@ -202,7 +207,7 @@ _KEYS_CONDITIONS = {
 
 
 def _record_keys(context: ReconcileContext, result: Result) -> None:
-    """Set the condition KeysProven, if a backup was opened with its keys."""
+    """Set the condition `KeysProven`, if the result says whether the unseal keys open the backups."""
     if result.keys is None:
         return
     status, reason, message = _KEYS_CONDITIONS[result.keys.state]
@@ -241,7 +246,10 @@ def _record_retention(
 def _are_earlier_backups_gone(
     result: Result, retention: RetentionOutcome, previous_backup: SuccessfulBackup
 ) -> bool:
-    """Return whether the run found only its own backup, although the previous one was in that folder."""
+    """Return whether the earlier backups have vanished from the folder of the new backup.
+
+    They have if retention saw only the new backup, although `previous_backup` was stored in the same folder.
+    """
     counts = (retention.kept, retention.dropped_count, retention.failed_count)
     same_folder = previous_backup.key.rpartition("/")[0] == result.key.rpartition("/")[0]
     return counts == (1, 0, 0) and same_folder and previous_backup.key != result.key
