@@ -22,10 +22,11 @@ from bao_backup.flows.run_context import RunContext
 
 
 def former_server_access(settings: RestoreSettings) -> ServerAccess | None:
-    """Return access settings for the document's servers if options replace them, or else None.
+    """Return the access settings for the cluster's former servers, or None if there are none.
 
-    Only `sys/health` is queried there, and a response can only prevent the restore. So any certificate is
-    accepted: those servers need not share the new servers' CA.
+    The former servers are those in the document whose addresses `--to` replaces. Only `sys/health` is queried
+    there, and a response can only prevent the restore. So any certificate is accepted: those servers need not
+    share the new servers' CA.
     """
     if not settings.former_addresses:
         return None
@@ -40,7 +41,10 @@ def execute_init(
     review: Callable[[Proposal], Proposal],
     hold: Callable[[], AbstractContextManager[None]] | None,
 ) -> tuple[Result, BaoBackupError | None, CompletedInit | None, Proposal | None]:
-    """Execute a restore into new servers. If `hold` is None, run only its checks.
+    """Execute a restore into new servers, or only run its checks.
+
+    `review` shows the proposal, and raises to reject it. `hold` returns a context manager that holds the
+    cluster's operation lock. It is None for a dry run.
 
     Returns (result, error, completed restore, plan). Exactly one of the last three is set.
     """

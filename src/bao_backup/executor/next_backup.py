@@ -25,7 +25,7 @@ STEP_TIMEOUT = 10.0
 
 
 class NextBackup:
-    """Warns before a restore that the next backup will have shrunk, and records the cause afterwards.
+    """Warns if a restore will shrink the next backup, and records the restore as the cause of that loss.
 
     Attributes:
         warnings: for the result of a restore that was sent.
@@ -45,7 +45,11 @@ class NextBackup:
         self.warnings: tuple[str, ...] = ()
 
     def with_forecast(self, proposal: P) -> P:
-        """Return the proposal, with a warning added if the next backup will shrink."""
+        """Return the proposal, with a warning added if the restore will make the next backup shrink.
+
+        The backup to restore is compared with the cluster's newest backup, in the first target that responds.
+        That target and the fallbacks after it are remembered for `recording`.
+        """
         if (own_backups := self._own_backups) is None:
             return proposal
 
@@ -85,6 +89,7 @@ class NextBackup:
             self._record()
 
     def _record(self) -> None:
+        """Record the restore in the cluster's targets. A failure is reported, and never raised."""
         own_backups = self._own_backups
         proposal = self._proposal
         if own_backups is None or proposal is None:

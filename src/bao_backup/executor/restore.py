@@ -123,7 +123,12 @@ def run_restore(  # noqa: PLR0913 - all but one are named
     last: bool = False,
     dry_run: bool = False,
 ) -> RestoreOutcome:
-    """Execute or plan one restore, write its result to `result_file` if set, and return its outcome."""
+    """Execute or plan one restore, write its result to `result_file` if set, and return its outcome.
+
+    `load` returns the settings. `confirm` shows the proposal, and raises to reject it. `hold` returns a
+    context manager that holds the cluster's operation lock. `exits_after` says that the process exits after
+    this run.
+    """
     ports = ports or RestorePorts()
 
     def fail(error: BaoBackupError, started: datetime, finished: datetime) -> RestoreOutcome:
@@ -185,7 +190,12 @@ def _execute_with_next_backup(
     hold: HoldLocks | None,
     ports: RestorePorts,
 ) -> RestoreOutcome:
-    """Run `_execute`, warning beforehand if the next backup will shrink, and recording the cause after."""
+    """Run the restore, together with the two steps that concern the cluster's next backup.
+
+    Restoring older data can make the next backup smaller than the last one, which causes the finding
+    InventoryDropped. So the proposal gets a warning about that, and afterwards the restore is recorded in the
+    store, so that the finding can name it as the cause. If `hold` is None, this is a dry run.
+    """
     ports = _with_store_cache(ports)
     next_backup = NextBackup(
         settings.own_backups, lambda location: ports.store(location, environment), context
@@ -197,8 +207,8 @@ def _execute_with_next_backup(
         confirm(with_forecast, cancellation)
         return with_forecast
 
-    recording = partial(next_backup.recording, hold) if hold else None
-    outcome = _execute(settings, context, environment, review, recording, ports)
+    hold_and_record = partial(next_backup.recording, hold) if hold else None
+    outcome = _execute(settings, context, environment, review, hold_and_record, ports)
     return outcome.with_warnings(next_backup.warnings)
 
 

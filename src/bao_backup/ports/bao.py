@@ -31,7 +31,11 @@ class SnapshotStream(Protocol):
 
 
 class CheckedSnapshot(SnapshotStream, Protocol):
-    """A snapshot with the leader's data. Before its first chunk, it may raise what `Bao.snapshot` raises."""
+    """A snapshot stream that is checked to hold the leader's data, and not a standby's.
+
+    A snapshot that fails the check is requested again. So until the first chunk, iterating may raise the
+    errors of `Bao.snapshot`.
+    """
 
     #: The Raft index that the snapshot has at least reached, or why that could not be checked.
     leader_check: LeaderCheck
@@ -137,11 +141,13 @@ class Bao(Protocol):
         ...
 
     def write_marker(self, leader: Leader, seconds: float) -> float:
-        """Write a marker with this lifetime in seconds into the server's data.
+        """Write a marker into the server's data, which expires after `seconds`.
 
-        `has_marker` shows later whether that data is still there. The marker does not depend on the login.
-        Returns its lifetime, which may be shorter, or 0 if the login may not write one. Raises
-        LeaderLostError.
+        A restore replaces all data, and so removes the marker, which `has_marker` detects. The marker stays
+        valid if the login token is revoked.
+
+        Returns the lifetime that the server granted, which may be shorter, or 0 if the token may not write a
+        marker. Raises LeaderLostError.
         """
         ...
 

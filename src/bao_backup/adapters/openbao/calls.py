@@ -60,7 +60,12 @@ class RetryState:
         self._attempts = 1
 
     def prepare_retry(self, response: ApiResponse) -> bool:
-        """Return whether to retry after `response`. If so, first close the connection and wait if needed."""
+        """Decide whether to send the request again after `response`, and prepare the connection if so.
+
+        There are three reasons to retry. After a rate limit or a proxy's rejection, this method waits first.
+        If the server rejected the forwarding headers, it drops them. If the wrong node responded, a new
+        connection may reach the leader. In each case it closes the connection, and returns True.
+        """
         rate_limited = is_rate_limit(response, health=self._is_health)
         if rate_limited or is_proxy_rejection(response):
             delay = rate_limit_delay(
@@ -90,7 +95,11 @@ class RetryState:
         return False
 
     def _may_be_from_lagging_node(self, response: ApiResponse) -> bool:
-        """Whether the error may come from a node that has just started, or not seen a new token or policy."""
+        """Whether the error response may come from a node that lags behind the leader.
+
+        A node that has not received a new token or policy yet responds with 403. One that has just started
+        may fail a read with a 5xx status.
+        """
         if response.status == 403:
             return self._is_snapshot or (self._has_token and is_unknown_token(response))
         return self._is_read and response.status in (500, 502, 503)
@@ -118,9 +127,10 @@ def call(
 
 
 def connect_to_leader(connection: ServerConnection) -> None:
-    """Connect to the leader through an address that leads to several nodes in turn.
+    """Open `connection`, and reconnect until a node other than a standby responds on it.
 
-    A snapshot must not reach a standby: OpenBao's would accept it and seal itself.
+    A load balancer may pick another node for each connection. An uploaded snapshot must not reach a standby:
+    with OpenBao, the standby would accept it and seal itself.
 
     Raises LeaderLostError if only standbys respond, and what `ServerConnection` raises.
     """
@@ -177,8 +187,8 @@ def send_once(
     """
     if connection.sock is None:
         connection.connect()
-    # A server that rejects the client certificate closes the connection while we write. Its reason can be
-    # read.
+    # A server that rejects the client certificate closes the connection while we write. Ignore the write
+    # error, because reading the response then raises an error with the real reason.
     with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
         connection.request(method, path, content, request_headers)
     with connection.getresponse() as response:

@@ -163,10 +163,13 @@ class HttpBao:
             interrupt()
 
     def revoke(self, leader: Leader) -> None:
-        """Revoke the token if `login` obtained it. Renew a configured token that is periodic.
+        """End the use of the token: revoke it if `login` obtained it from an auth method.
 
-        Raises LoginError if it could not be renewed or revoked (then it is valid until it expires),
-        or ServerUntrustedError.
+        A token that the user configured is never revoked. Instead, its expiry is looked up, and it is renewed
+        if it is periodic.
+
+        Raises LoginError if the token could not be renewed or revoked (then it is valid until it expires), or
+        ServerUntrustedError.
         """
         token, self._token = self._token, None
         if token is not None and self._settings.auth.method is AuthMethod.TOKEN:
@@ -187,7 +190,10 @@ class HttpBao:
             raise LoginError(doing, f"the server returned {response.describe((token.value,))}", hint=hint)
 
     def lifetimes(self) -> Lifetimes:
-        """Return the expiry times of the certificates used so far and, after `revoke`, a configured token."""
+        """Return the expiry times of the server, CA and client certificates used so far.
+
+        If the user configured a token, its expiry is included once `revoke` has looked it up.
+        """
         token = self._token_lifetime.lifetimes
         client = read_client_cert_expiry(self._settings.client_certificate[0])
         return Lifetimes(expiries=token.expiries + self._chain_expiries + client, warnings=token.warnings)

@@ -133,9 +133,10 @@ class ServerConnection(http.client.HTTPConnection):
         self.on_handshake(self.sock)
 
     def detach(self) -> tuple[socket.socket, Proxy | None]:
-        """Give up ownership of the connected socket, and return it with the forward proxy, if any.
+        """Hand the connected socket over to the caller, and return it with the forward proxy, if any.
 
-        Serves as the `connect` of a `Client`, whose URLs must include the address's path prefix.
+        This lets the general HTTP `Client` use this method as its `connect` function. That client must add
+        the address's path prefix to its URLs itself.
         """
         if self.sock is None:
             self.connect()
@@ -162,15 +163,17 @@ class ServerConnection(http.client.HTTPConnection):
         return socket.create_connection((self.address.ip or self.host, self.port), self.timeout)
 
     def _connect_via_proxy(self, proxy: Proxy) -> socket.socket:
-        """Connect through `proxy`. If a general-purpose proxy fails, fall back to a direct connection."""
+        """Connect through `proxy`, or directly if a general-purpose proxy fails.
+
+        A general-purpose proxy, as in HTTPS_PROXY, is often meant only for the object store. There is no
+        fallback for a proxy from one of the SERVER_PROXY_VARIABLES.
+        """
         try:
             sock = connect_through(
                 proxy, self.address.endpoint, self.settings.connect_seconds, self._proxy_tls_context
             )
         except ProxyError:
-            if (
-                proxy.source not in SERVER_PROXY_VARIABLES
-            ):  # general proxies are often meant for the store only
+            if proxy.source not in SERVER_PROXY_VARIABLES:
                 with suppress(OSError, UnicodeError):  # the proxy's error is the one to report
                     return self._connect_directly()
             raise

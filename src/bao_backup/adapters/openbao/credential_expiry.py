@@ -31,7 +31,11 @@ class TokenLifetime:
         self.lifetimes = Lifetimes()
 
     def look_up_and_renew(self, connect: Callable[[], ServerConnection], token: str) -> None:
-        """Look up the token's expiry, and renew it if it is periodic. Raises LoginError if that is denied."""
+        """Store the token's expiry in `self.lifetimes`, and renew the token if it is periodic.
+
+        Raises LoginError if the server rejects the renewal. A denied lookup only stores a warning, and
+        connection errors are ignored.
+        """
         try:
             response = call(connect(), "GET", "/v1/auth/token/lookup-self", token=token)
             data = response.decode().get("data")

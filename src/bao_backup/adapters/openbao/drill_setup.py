@@ -153,7 +153,10 @@ class HttpServerSetup:
 
 
 def _namespace_api_path(namespace: str, template: str) -> str:
-    """Build the API path, in its parent, of a request about `namespace`. `template` takes its name."""
+    """Build the API path of an operation on `namespace`, which must be requested in its parent namespace.
+
+    For example, the namespace "a/b/" and the template "{}/unseal" give "/v1/a/sys/namespaces/b/unseal".
+    """
     parent, slash, name = namespace.rstrip("/").rpartition("/")
     return quote(f"/v1/{parent}{slash}sys/namespaces/{template.format(name)}")
 

@@ -94,7 +94,11 @@ class _LeaderSearch:
         self._leader_found = threading.Event()
 
     def probe_address(self, address: ServerAddress) -> ProbeResult:
-        """Probe `address` until the leader responds there, or else return the most informative result."""
+        """Probe `address` repeatedly, since it may be a load balancer, until the leader responds there.
+
+        Stops early if another thread has found the leader, or the time is up. Without a leader, returns the
+        most informative result: preferably that of a standby, which can name its leader.
+        """
         best = result = self._probe(address, detail_states=self._detail_states)
         attempts = 1
         while result.leader is None and attempts < self._max_attempts(best, address):
@@ -103,7 +107,8 @@ class _LeaderSearch:
             if time.monotonic() > self._deadline:
                 # A node that hangs used up the time, so the leader may be behind this address after all.
                 return best if result.state is NodeState.STANDBY else result
-            # One request for each standby from now on: with two, round robin may skip the leader every time.
+            # Once a standby has reported its details, skip `sys/leader` for further standbys. With two
+            # requests per probe, a round-robin balancer could skip the leader every time.
             seen_states = {NodeState.STANDBY} if best.state is NodeState.STANDBY else set()
             result = self._probe(address, detail_states=self._detail_states - seen_states)
             attempts += 1
@@ -168,7 +173,7 @@ def find_nodes(
 ) -> tuple[Node, ...]:
     """Return the state at each IP address of every endpoint, in the order of `endpoints`."""
     search = _LeaderSearch(endpoints, settings, context, {NodeState.ACTIVE, NodeState.STANDBY})
-    # Two calls for each node. `find_leader` usually needs only one.
+    # The timeout is longer than in `find_leader`, because the leader also gets two requests here.
     results = list(
         probe_all(endpoints, settings, resolve, search.probe_address, 5 * settings.connect_seconds)
     )

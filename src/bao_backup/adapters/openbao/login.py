@@ -171,9 +171,9 @@ def parse_login_response(doing: str, response: ApiResponse, request: LoginReques
 
 
 def _denied_login_hint(response: ApiResponse, request: LoginRequest) -> str | None:
-    """Return a hint for a denied login, or None to use the general one.
+    """Return a hint for a denied login, or None to use the default hint of LoginError.
 
-    The server distinguishes few causes.
+    The server's response rarely names the cause, so the hint lists the likely ones for the auth method.
     """
     if request.method is AuthMethod.APPROLE:
         secret_id = request.body.get("secret_id")

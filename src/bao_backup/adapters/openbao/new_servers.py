@@ -71,7 +71,7 @@ class _RaftResponse(msgspec.Struct):
 
 
 class HttpNewServers:
-    """The servers of `settings`, whose login is not used.
+    """A client for the new servers at the addresses in `settings`. It does not log in.
 
     Raises ConfigurationError for an invalid address or CA file, and for plain HTTP that is not allowed.
     """
@@ -97,6 +97,7 @@ class HttpNewServers:
         return HttpNewNode(address, self._settings, self._tls_context)
 
     def _detailed_status(self, result: ProbeResult) -> NodeStatus:
+        """Convert a probe result to a status, with further details if the node may be uninitialised."""
         status = _to_node_status(result)
         if not result.responded or status.tls_mismatch or status.initialized:
             return status
@@ -266,6 +267,10 @@ class HttpNewNode:
         login: bool = False,
         slow: bool = False,
     ) -> ApiResponse:
+        """Send one request. Raises LeaderLostError if there is no response.
+
+        With `login`, the request carries the root token. With `slow`, it gets the longer `_SETUP_TIMEOUT`.
+        """
         connection = self._connect(slow=slow)
         try:
             return call(connection, method, path, token=self.token if login else "", body=body)

@@ -1,4 +1,4 @@
-"""Connects to a server through the proxy that its own client would use: HTTP, HTTPS or SOCKS."""
+"""Connects to a server through the proxy that the `bao` command would use: HTTP, HTTPS or SOCKS."""
 
 from __future__ import annotations
 
@@ -25,7 +25,11 @@ _STALL_TIMEOUT = 3600
 def proxy_for(endpoint: Endpoint, settings: ServerAccess) -> Proxy | None:
     """Return the proxy that the environment configures for this server, or None to connect directly.
 
-    Raises ConfigurationError if a variable of the server's client is invalid, or would expose the token.
+    The proxy variables of the `bao` and `vault` commands take precedence. General ones, such as HTTPS_PROXY,
+    apply only to a remote server, and only if `settings.from_shell` is set.
+
+    Raises ConfigurationError if a `bao` or `vault` proxy variable is invalid, or if its proxy would expose
+    the token.
     """
     if endpoint.socket:
         return None

@@ -1,4 +1,4 @@
-"""Sends a snapshot to a server. The server never gets the end of a snapshot that is found to be invalid.
+"""Uploads a snapshot to a server, holding back its end until the whole snapshot is known to be intact.
 
 A server does not need the last bytes of a snapshot: Vault 1.21 accepts one without them
 (docs/decisions/0011-how-a-restore-ends.md). So the last 64 KiB, which contain the checksums, are only sent

@@ -82,6 +82,10 @@ class RootTokenGenerator:
     def _call(
         self, method: str, path: str, body: dict[str, object] | None, share: str = ""
     ) -> dict[str, object]:
+        """Send a request to `path` below `sys/generate-root`, and return the decoded response.
+
+        `share` is the key share in `body`, if any. It is passed only to keep it out of error messages.
+        """
         try:
             response = call(self._session.connect(), method, f"{_PATH}/{path}", body=body)
         except (OSError, http.client.HTTPException) as error:

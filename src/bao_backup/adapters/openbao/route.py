@@ -115,7 +115,11 @@ def sample_health(connect: Connect, count: int, headers: Mapping[str, str]) -> l
 
 
 def _detect_balancing(doing: str, connect: Connect) -> Balancing:
-    """Detect whether a load balancer picks a node per connection or per request."""
+    """Detect whether a load balancer picks a node per connection or per request.
+
+    Reconnects until the leader responds, and then sends further requests on that connection. If it stays open
+    and the leader serves all of them, the balancer picks per connection.
+    """
     for _ in range(MAX_BALANCER_ATTEMPTS):
         with closing(connect()) as connection:
             if _is_from_leader(send_with_retries(connection, "GET", HEALTH_PATH)):

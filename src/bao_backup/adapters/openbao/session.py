@@ -100,8 +100,10 @@ class LeaderSession:
     def _try_exclude_standby_reads(self) -> bool:
         """Configure the session so that no request reads a standby's data, and return whether that worked.
 
-        Tests the forwarding headers, since a proxy may drop them. If they fail, each connection is checked to
-        reach the leader instead.
+        Nothing is needed if this server version's standbys serve no reads. Otherwise, health requests test
+        whether a standby responds despite the forwarding headers, which a proxy may drop. If standby reads
+        remain possible, each new connection is checked to reach the leader. That does not work with a load
+        balancer that picks a node per request.
         """
         is_single_node = self.route().balancing is Balancing.NONE
         if self._standby_reads is StandbyReads.NEVER:
@@ -132,6 +134,7 @@ class LeaderSession:
         return UncertainNodeError(f"read the leader's data through {self.leader.address}", why, hint=hint)
 
     def _connect_to_any(self) -> ServerConnection:
+        """Create a connection that is not steered to the leader, so any node at the address may respond."""
         connection = ServerConnection(self.address, self.settings, self.context)
         connection.on_rate_limit = self.on_rate_limit
         connection.on_handshake = self.on_handshake

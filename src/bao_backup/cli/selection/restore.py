@@ -117,17 +117,22 @@ def build_restore_settings(source: ClusterSelection, choice: RestoreChoice) -> R
 
 
 def is_without_document(source: ClusterSelection) -> bool:
-    """Whether the restore uses no document. --target overrides one named only by BAO_BACKUP_CONFIG."""
+    """Whether the restore is configured by options alone, without a cluster document.
+
+    A document that is named only by BAO_BACKUP_CONFIG, and not by --config, is ignored if --target is given.
+    """
     return source.config is None or (source.target is not None and not source.config_is_explicit)
 
 
 def with_server_from_environment(
     source: ClusterSelection, choice: RestoreChoice, *, no_login_hint: str = ""
 ) -> RestoreChoice:
-    """Fill in the server and token that `bao` would use in this shell, unless there is a document.
+    """Return `choice` with the server and token that the `bao` command would use in this shell.
 
-    `backup` does the same. Raises ConfigurationError for an invalid address or a missing token. In the latter
-    case, `no_login_hint` is added to the hint.
+    If the restore uses a document, `choice` is returned unchanged. `bao-backup backup` follows the same rule.
+
+    Raises ConfigurationError for an invalid address or a missing token. In the latter case, `no_login_hint`
+    is added to the hint.
     """
     if not is_without_document(source):
         return choice
@@ -337,7 +342,10 @@ def _apply_server_options(document: OpenBaoCluster, choice: RestoreChoice) -> Op
 
 
 def _restore_access(document: OpenBaoCluster, run: RunSettings, choice: RestoreChoice) -> ServerAccess:
-    """Return the server access of backups, but with the cluster's restore role if it has one."""
+    """Return the connection and login for a restore, derived from those of the backup settings `run`.
+
+    --token-file takes precedence. Otherwise, a JWT login uses `spec.restore.jwtAuthRole` if it is set.
+    """
     role = document.spec.restore.jwt_auth_role
     auth = run.bao.auth
     if choice.token_file is not None:

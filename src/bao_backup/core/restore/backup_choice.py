@@ -22,9 +22,9 @@ from bao_backup.core.restore.settings import BackupChoice, RestoreSettings
 
 
 def check_backup_choice(settings: RestoreSettings) -> None:
-    """Check that exactly one selection is set, and that it has a store if it needs one.
+    """Check that exactly one of `key`, `latest`, `before` and `file` selects the backup.
 
-    Raises ConfigurationError.
+    A `file` must come without a target, and the other three need one. Raises ConfigurationError otherwise.
     """
     choice = settings.choice
     selectors = {"key": choice.key, "latest": choice.latest, "before": choice.before, "file": choice.file}
@@ -41,7 +41,10 @@ def check_backup_choice(settings: RestoreSettings) -> None:
 
 
 def normalize_latest_key(choice: BackupChoice, prefix: str) -> BackupChoice:
-    """Convert the key "latest", which other commands accept, to `latest=True`, for the same checks."""
+    """Return `choice` with `latest=True` and no key, if its key is the word "latest".
+
+    Other commands accept "latest" in place of a key. The conversion gives it the same checks as `--latest`.
+    """
     if choice.key.removeprefix(f"{prefix}/") != "latest":
         return choice
     return replace(choice, key="", latest=True)
@@ -79,7 +82,10 @@ def taken_too_late(choice: BackupChoice, receipt: Receipt) -> bool:
 
 
 def taken_too_late_error(choice: BackupChoice, prefix: str) -> ObjectNotFoundError:
-    """Build the error for when every backup scheduled before the selected time was taken after it."""
+    """Build the error for when no backup satisfies `choice.before` because runs were late.
+
+    Some backups were scheduled before that time, but their snapshots were all taken after it.
+    """
     return ObjectNotFoundError(
         f"find {_describe_choice(choice)} below {prefix}/",
         "the backups scheduled before this time were all taken after it",
@@ -122,6 +128,7 @@ def _count_with_remark(count: int, noun: str, remark: str) -> str:
 
 
 def _describe_later_backups(ordinary: list[StoredBackup], before: datetime | None) -> str:
+    """Describe the backups that are too new for `before`. `backups` are sorted newest first."""
     if not ordinary or before is None:
         return ""
     return f"{format_count(len(ordinary), 'later one')}, the oldest from {format_time(ordinary[-1].taken)}"

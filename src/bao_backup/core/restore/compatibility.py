@@ -78,7 +78,10 @@ def _strip_v_prefix(version: str) -> str:
 
 
 def compare_products(backup: str, server: str) -> tuple[str, ...]:
-    """Return a warning if a Vault backup is restored into OpenBao, or the reverse."""
+    """Return a warning if a Vault backup is restored into OpenBao, or the reverse.
+
+    Both arguments are product names: "OpenBao", "Vault", or "" if the product is unknown.
+    """
     if not backup or not server or backup == server:
         return ()
     warning = (
@@ -134,7 +137,9 @@ def compare_versions(
 def needs_other_seal(inventory: Inventory, server_seal: Seal, server_keys: tuple[str, ...]) -> bool:
     """Whether the server's configured seal could not open the backup's data at the next start.
 
-    A transit seal only records its key's version, so different transit keys cannot be distinguished.
+    That is the case if the seal types differ, or if the two seals have no key in common. `server_keys` are
+    the names of the server's seal keys. The keys of transit seals are not compared, because a transit seal
+    records only the version of its key.
     """
     backup_seal = inventory.seal
     backup_keys = set(inventory.seal_keys)
@@ -158,7 +163,9 @@ def compare_seals(
     force: bool,
     accepted: bool,
 ) -> tuple[str, ...]:
-    """Compare the backup's seal with the server's, and return warnings. Equal seals may differ in keys.
+    """Return a warning if the backup's seal is unknown or differs from the server's.
+
+    Seals with the same configuration may still have different unseal keys, which `compare_keys` checks.
 
     Args:
         inventory: the backup's inventory.
@@ -222,7 +229,7 @@ def may_be_from_other_nodes(
     members: Sequence[str] | None,
     server_keys: str,
 ) -> bool:
-    """Whether the backup is, or may be, from other nodes than the server's.
+    """Whether the backup was, or may have been, taken from other nodes than those being overwritten.
 
     Args:
         contents: the backup's contents.
@@ -288,9 +295,11 @@ def is_from_other_cluster(receipt: Receipt | None, leader: Leader) -> bool:
 def unseal_keys_differ(
     inventory: Inventory, server_seal: Seal, receipt: Receipt | None, leader: Leader
 ) -> bool:
-    """Whether a different key generation definitely implies different unseal keys.
+    """Whether the backup certainly needs other unseal keys than the server has now.
 
-    It does not always: OpenBao's `sys/rotate/root` starts a new generation, but keeps the unseal keys.
+    Only meaningful if their key generations are not known to be equal. The keys certainly differ if the
+    backup is from another cluster, or has another seal configuration. A different key generation alone is no
+    proof: OpenBao's `sys/rotate/root` starts a new generation, but keeps the unseal keys.
     """
     return is_from_other_cluster(receipt, leader) or inventory.seal not in (None, server_seal)
 

@@ -170,7 +170,11 @@ def split_neighbours(key: str, backups: Iterable[StoredBackup]) -> tuple[list[St
 
 
 def classify_similarity(comparison: RecordComparison) -> Similarity:
-    """Classify a neighbour from a `comparison` whose `before_*` fields refer to that neighbour."""
+    """Decide whether the server's data matches a neighbouring backup better than the selected backup.
+
+    In `comparison`, the `backup_*` fields refer to the selected backup, and the `before_*` fields to the
+    neighbour. A witness is a write that only one of the two backups contains.
+    """
     if comparison.before_witnesses_held:
         return Similarity.CERTAIN
     if comparison.backup_witnesses_held:
@@ -180,9 +184,10 @@ def classify_similarity(comparison: RecordComparison) -> Similarity:
 
 
 def needs_neighbour_check(comparison: RecordComparison) -> bool:
-    """Whether the server is missing over 1% of the backup's records, so neighbours must be ruled out.
+    """Whether to check that the server did not receive an older or newer backup instead of this one.
 
-    This applies to a restore that was observed to be applied.
+    Call it after the restore was seen to be applied. The check is needed if the server is missing more than
+    1% of the backup's records.
     """
     return 100 * comparison.backup_missing > comparison.backup
 

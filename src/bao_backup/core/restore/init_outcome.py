@@ -81,8 +81,9 @@ def _explain_failure_after_restore(
 def _compose_hint(state: str, error: BaoBackupError, step: str) -> str:
     """Join the server's state, the error's hint and the next step into one hint.
 
-    A default hint is written for other kinds of run, so it is dropped after an interrupt, or if `step`
-    replaces it.
+    The default hints of some error classes do not fit a restore into new servers. Such a hint is omitted if
+    the run was interrupted, or if there is a `step`. Without any hint or step, the user is told to run the
+    command again.
     """
     has_default_hint = error.hint == error.default_hint and isinstance(
         error, InterruptedRunError | RestoreError | LeaderLostError

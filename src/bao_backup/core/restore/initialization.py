@@ -195,7 +195,7 @@ def split_new_and_absent(
 
 
 def _address_key(node: NodeStatus) -> tuple[object, ...]:
-    """Return a key that is equal for all spellings of a node's address.
+    """Return a key for deduplication, which is equal for all spellings of a node's address.
 
     Two host names of one IP address get different keys, since a proxy may serve several nodes by name.
     """

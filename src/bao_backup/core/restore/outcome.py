@@ -73,9 +73,11 @@ def evidence_warnings(evidence: Evidence) -> tuple[str, ...]:
 
 
 def explain_rejection(error: RestoreRefusedError, inventory: Inventory) -> RestoreRefusedError:
-    """Return the error with a hint against using force, if the backup has an automatic seal.
+    """Return the error to report when the server rejects a snapshot.
 
-    The default hint suggests force. An error with any other hint is returned unchanged.
+    The error's default hint suggests forcing the restore. If the backup has an automatic seal, that could
+    destroy the server's data, so the hint is replaced with a warning against force. In all other cases,
+    `error` is returned unchanged.
     """
     if error.hint != error.default_hint or inventory.seal is None or not inventory.seal.automatic:
         return error

@@ -120,7 +120,7 @@ def explain_no_leader(nodes: Sequence[Node], error: LeaderError) -> LeaderError:
 
 
 def always_reaches_leader(route: Route, nodes: Sequence[Node], members: Sequence[str] | None) -> bool:
-    """Whether every request to an address at which the leader responded can be pinned to the leader.
+    """Whether a snapshot sent to the address of `route` is certain to reach the leader, not a standby.
 
     Args:
         route: how requests to the address are routed.

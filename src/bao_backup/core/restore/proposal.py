@@ -80,7 +80,10 @@ class Proposal(Value, frozen=True, kw_only=True):
 
     @property
     def nodes_in_words(self) -> str:
-        """The number of overwritten nodes as text. Counts all Raft members, even without a given address."""
+        """The number of nodes that the restore overwrites, as text: "3 nodes, of which 1 given".
+
+        All Raft members count, including those whose addresses the user did not give.
+        """
         configured = len(self.nodes)
         if self.members is None:
             return f"{format_count(configured, 'node')} given, cluster size unknown"

@@ -38,14 +38,15 @@ class OtherSource(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     name: str
     location: BackupLocation
-    #: Whether it counts for `latest` and `before`.
+    #: Whether it is a fallback target, whose backups `latest` and `before` may also select.
     fallback: bool = False
 
     @property
     def is_mounted_in_job(self) -> bool:
         """Whether a restore Job gets access to this target.
 
-        A volume that cannot be mounted blocks the pod, so only a fallback's volume is worth that risk.
+        Remote targets always qualify. A target on a volume qualifies only if it is a fallback, because a
+        volume that cannot be mounted keeps the pod from starting.
         """
         return self.fallback or self.location.target.provider.facts.remote
 

@@ -170,10 +170,11 @@ def leadership_changed(before: HealthSample, now: HealthSample) -> bool:
 
 
 def index_rules_out_restore(submitted: SubmittedSnapshot, sample: HealthSample) -> bool:
-    """Whether the Raft index shows that the unchanged leader has not applied the snapshot yet.
+    """Whether the Raft index shows that the leader has not applied the snapshot yet.
 
-    A restore increases the index by at least two. A larger index proves nothing, since other writes increase
-    it, too.
+    A restore increases the index by at least two, so a smaller increase rules it out. A larger increase
+    proves nothing, since other writes cause one, too. Returns False if the leader has changed, or if an index
+    is unknown.
     """
     before = submitted.before
     if not (before.index and sample.index and before.leadership and sample.leadership):
@@ -182,7 +183,11 @@ def index_rules_out_restore(submitted: SubmittedSnapshot, sample: HealthSample) 
 
 
 def _is_sealed(submitted: SubmittedSnapshot, sample: HealthSample) -> bool:
-    """Whether there is no leader, and the snapshot's receiver or every reachable node is sealed now."""
+    """Whether the cluster counts as sealed in `sample`.
+
+    That requires that there is no leader. In addition, either the node that received the snapshot is sealed,
+    or all reachable nodes are sealed and at least one of them was not before the restore.
+    """
     if sample.leader is not None:
         return False
     receiver_state = sample.node_state(submitted.leader.address, submitted.leader.ip)

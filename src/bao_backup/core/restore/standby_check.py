@@ -101,9 +101,13 @@ def paths_to_compare(
     uncompared: list[str],
     namespace: str = "",
 ) -> Iterator[str]:
-    """Yield the API paths that expose a standby's caches, in `namespace` and its descendants.
+    """Yield the API paths to read on both a standby and the leader, to detect stale caches on the standby.
 
-    Appends to `uncompared` the mounts that the restore changed, but whose caches no path exposes.
+    The paths cover `namespace` and, recursively, its child namespaces. `read_leader` reads a path on the
+    leader, to discover mounts and list items.
+
+    `uncompared` is an output parameter. It receives the paths of the mounts that the restore changed, but
+    whose caches cannot be read through the API.
     """
     yield from (f"{namespace}{_POLICIES_PATH}/{quote(name)}" for name in sorted(changes.policies))
     list_paths = [namespace + path for path in _LIST_PATHS]

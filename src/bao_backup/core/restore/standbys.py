@@ -158,17 +158,23 @@ def find_standbys(
             or (host_is_unique and _is_on_host(node, host))
         ]
         unmatched = [node for node in unmatched if node not in matches]
-        presumed_up = bool(api_address) or not advertised
+        if matches:
+            address = matches[0].address
+            ip = matches[0].ip
+            available = any(node.state is NodeState.STANDBY for node in matches)
+        else:
+            address = api_address
+            ip = ""
+            # The member is presumed to be up, unless the leader is known not to hear from it.
+            available = bool(api_address) or not advertised
         standbys.append(
             Standby(
                 name=member.id or member.address,
-                address=matches[0].address if matches else api_address,
-                ip=matches[0].ip if matches else "",
+                address=address,
+                ip=ip,
                 raft_address=member.address,
                 voter=member.suffrage == "Voter",
-                available=any(node.state is NodeState.STANDBY for node in matches)
-                if matches
-                else presumed_up,
+                available=available,
             )
         )
     return tuple(standbys), tuple(unmatched)
@@ -211,7 +217,8 @@ def standbys_needing_restart(
     """
     remaining = [standby for standby in standbys if (standby.address, standby.ip) not in forwarding]
     if len(unmatched) >= len(remaining) and all((node.address, node.ip) in forwarding for node in unmatched):
-        # The standbys without an IP address are the unmatched nodes in some order, and those all forward.
+        # A standby without an IP address was not matched to a node, so it must be one of the `unmatched`
+        # nodes. Those all forward reads, so it needs no restart.
         remaining = [standby for standby in remaining if standby.ip]
     return sort_for_restart(remaining)
 

@@ -52,7 +52,7 @@ class Endpoint(Value, frozen=True, kw_only=True):
 
     @property
     def authority(self) -> str:
-        """Host and port, as in a URL."""
+        """The "host:port" of the address, as in a URL: an IPv6 address is in brackets."""
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     @property
@@ -89,7 +89,8 @@ def plain_http_warnings(addresses: Iterable[str], *, allow_insecure: bool) -> tu
 def plain_http_hint(endpoints: Iterable[Endpoint]) -> str:
     """Return a hint on how to reach these servers without TLS.
 
-    It replaces all of `spec.connection`, because a `service` always uses https.
+    The hint tells the user to replace all of `spec.connection`, because `spec.connection.service` always uses
+    https.
     """
     addresses = [f"http://{endpoint.authority}{endpoint.prefix}" for endpoint in endpoints]
     exposed = any(is_remote_plain_http(address) for address in addresses)

@@ -22,7 +22,11 @@ class LeaderPosition(Value, frozen=True, kw_only=True):
     raft_address: str = ""
 
     def is_missing_from(self, members: Iterable[str]) -> bool:
-        """Whether the leader is absent from the Raft `members`. A changed `cluster_addr` also causes that."""
+        """Whether the leader's Raft address is known, and is not among the addresses in `members`.
+
+        This suggests that `members` are those of another cluster, but also happens if the leader's
+        `cluster_addr` was changed.
+        """
         return bool(self.raft_address) and self.raft_address not in members
 
 
@@ -58,10 +62,12 @@ class LeaderCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
 def snapshot_index_problem(
     index: int, before: LeaderPosition, refetch_position: Callable[[], LeaderPosition]
 ) -> str:
-    """Return why a snapshot at Raft `index` cannot hold the leader's data, or "" if it does.
+    """Return why a snapshot at Raft `index` cannot hold the leader's data, or "" if the index is plausible.
 
-    The cluster's id is encrypted in a snapshot. But the index of this cluster's snapshot lies between the
-    leader's positions before and after the request, and that of another cluster only does so by chance.
+    The index must lie between the leader's position `before` the snapshot request and its position now, which
+    `refetch_position` reads only if necessary. A lower index means stale data, and a higher one another
+    cluster. The cluster id cannot be compared instead, because it is encrypted in a snapshot. Another
+    cluster's index lies in this range only by chance.
     """
     if index < before.applied:
         return f"its Raft index is {index}, but the leader had applied {before.applied}"

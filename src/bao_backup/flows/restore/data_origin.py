@@ -97,7 +97,10 @@ class EvidenceGatherer:
         return (self._why_not_compared, *no_marker)
 
     def announce_early(self, sample: HealthSample) -> None:
-        """Report if a leader that has not settled yet serves restored data. Does not affect the verdict."""
+        """Tell the user as soon as the marker shows restored data, even before the cluster has settled.
+
+        This is only a progress message. It does not affect the verdict.
+        """
         # A server that is about to seal itself may still look like a leader.
         if sample.leader is not None and not self._announced and not self._submitted.may_seal:
             self._announce(sample.leader, self._check_marker(sample, sample.leader))
@@ -125,7 +128,12 @@ class EvidenceGatherer:
         return self._evidence
 
     def _query_leader(self, sample: HealthSample, leader: Leader) -> Evidence:
-        """Check the cluster id and the marker, then compare records if a comparison is due."""
+        """Query the leader for evidence of whether it has the backup's data or its old data.
+
+        The cheap checks come first: the cluster id, the marker and the Raft index. Comparing records reads a
+        whole snapshot, so it is repeated with exponential backoff. In between, the previous evidence is
+        returned.
+        """
         indirect = evidence_from_cluster_id(self._submitted, leader) or self._check_marker(sample, leader)
         if indirect.origin is DataOrigin.BEFORE:
             return indirect
@@ -185,10 +193,11 @@ class EvidenceGatherer:
     def _handle_failed_comparison(
         self, sample: HealthSample, indirect: Evidence, error: BaoBackupError
     ) -> Evidence:
-        """Record a failed comparison, and return the evidence that remains.
+        """Count a failed comparison of records, and return the evidence that is available without it.
 
-        The `indirect` evidence (cluster id or marker) counts only if access is denied or the failure
-        persists.
+        `indirect` is the evidence from the cluster id or the marker. It suffices to confirm the restore only
+        if access to the records is denied, or comparisons keep failing. Otherwise the origin of the data is
+        unknown.
         """
         self._failed_comparisons += 1
         self._why_not_compared = f"its records could not be compared: {error.summary}"
@@ -211,9 +220,13 @@ class EvidenceGatherer:
         return evidence_from_marker(sample, found=has_marker)
 
     def _log_in(self, leader: Leader) -> None:
-        """Log in again if necessary, unless that has failed too often."""
+        """Log in again if the token is no longer valid.
+
+        After MAX_LOGIN_ATTEMPTS failures in a row, no further login is tried, and an invalid token raises
+        LoginError.
+        """
         if self._failed_logins < MAX_LOGIN_ATTEMPTS:
-            self._failed_logins += 1
+            self._failed_logins += 1  # counted in advance, because a failed login raises
             self._server.login.ensure(leader)
             self._failed_logins = 0
         elif self._server.bao.look_up_token(leader).valid is False:

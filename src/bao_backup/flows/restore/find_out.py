@@ -81,7 +81,7 @@ def find_out(
     trusted: Sequence[PublicKey] = (),
     retry: RestoreRetryPolicy | None = None,
 ) -> FindOutResult:
-    """Compare the server's records with those of the backup and of its neighbours.
+    """Check whether a past restore was applied, by comparing the server's records with the backup's.
 
     Args:
         settings: the restore's settings, which select the backup and the server.
@@ -99,14 +99,14 @@ def find_out(
     stored, location = BackupSource(settings, source, context, trusted=trusted).find()
     backup = StoredSnapshot(source, stored, context.identities)
     before = None
-    until = context.clock.now()
+    restore_time = context.clock.now()
     if former and safety is not None and settings.safety is not None:
         former = complete_key(safety, settings.safety.prefix, former, (), context.reporter)
         safety_object = safety.head(former)
         before = StoredSnapshot(safety, safety_object, context.identities)
-        until = read_backup_time(safety, former, safety_object.modified)
+        restore_time = read_backup_time(safety, former, safety_object.modified)
     server = RestoreServer(bao, context, retry or RestoreRetryPolicy())
-    neighbours = Neighbours(source, stored.key, former, until, context.identities)
+    neighbours = Neighbours(source, stored.key, former, restore_time, context.identities)
 
     def compare() -> tuple[Leader, RecordComparison, BetterMatch | None]:
         leader = server.find_leader()
@@ -136,28 +136,30 @@ def find_out(
 
     nodes: tuple[NodeCheck, ...] = ()
     stale = None
-    unchecked = ""
+    unchecked_warning = ""
     try:
         leader, comparison, better_match = server.retry(compare)
         if comparison.origin is not DataOrigin.BEFORE:
             try:
                 nodes, stale = server.retry(check_standbys)
             except (LeaderError, LeaderLostError, LoginError) as error:
-                unchecked = f"the standbys were not checked: {error.summary}"
+                unchecked_warning = f"the standbys were not checked: {error.summary}"
     finally:
         revoke_failure = server.login.release(may_be_gone=False)
     if better_match is not None or comparison.origin is DataOrigin.UNKNOWN:
         # An error is raised below, so no result will carry the checks.
-        _report_node_checks(nodes, stale, unchecked, context)
+        _report_node_checks(nodes, stale, unchecked_warning, context)
     _raise_unless_restored(f"compare {leader.address} with {location}", comparison, better_match)
-    unrevoked = f"the login token was not revoked: {revoke_failure}" if revoke_failure else ""
+    revoke_warning = f"the login token was not revoked: {revoke_failure}" if revoke_failure else ""
     return FindOutResult(
         location=location,
         leader=leader,
         comparison=comparison,
         nodes=nodes,
         stale_standbys=stale,
-        warnings=tuple(filter(None, (unrevoked, unchecked, comparison.caveat, *neighbours.warnings))),
+        warnings=tuple(
+            filter(None, (revoke_warning, unchecked_warning, comparison.caveat, *neighbours.warnings))
+        ),
     )
 
 
@@ -182,9 +184,11 @@ def _read_restore_changes(
     members: Sequence[str] | None,
     context: RunContext,
 ) -> RestoreChanges | None:
-    """Return what the restore changed, or None without a readable safety backup.
+    """Return the policies and mounts that the restore changed, or None without a readable safety backup.
 
-    Compares `backup` with `before`, or else with the newest safety backup of these servers in its folder.
+    Compares the restored `backup`, which is `key` in `store`, with the safety backup `before`. If `before` is
+    None, the folder of `key` is searched for the newest safety backup, skipping those that were taken from
+    other servers than the Raft `members`.
     """
     try:
         if before is None and store.location:
@@ -223,8 +227,9 @@ def _find_nodes_to_restart(
 ) -> StaleStandbys | None:
     """Return the nodes that need a restart, or None if no node is stale.
 
-    Normally these are the stale nodes. If one is cut off from the leader, or a partial restart could cut one
-    off, all nodes need a restart.
+    Normally only the stale standbys need one. All nodes, including the leader, need one if a standby no
+    longer receives the leader's writes, or if the backup may be from another cluster. In that case, restarted
+    nodes could get another Raft TLS key than the nodes that keep running.
     """
     stale = sort_for_restart(check.node for check in nodes if check.state is Freshness.STALE)
     if not stale:
@@ -234,7 +239,7 @@ def _find_nodes_to_restart(
     if behind or (changes := get_changes()) is None or changes.identity_changed:
         membership = read_membership(bao, leader, context.cancellation)
         standbys, leader_node = find_standbys_and_leader(bao, leader, bao.nodes(), membership)
-        # The quorum needs those that are behind while another node restarts.
+        # Restart the lagging standbys first: the quorum needs them while another node restarts.
         stale = tuple(sorted(standbys, key=lambda standby: (standby.address, standby.ip) not in behind))
     return StaleStandbys(
         nodes=stale,

@@ -162,9 +162,10 @@ class FirstNode:
         raise InitIncompleteError(f"restore into {self._name}", why, hint="its log says why")
 
     def _confirm_by_token(self) -> NodeStatus:
-        """Confirm a restore with an automatic seal: the node must stay unsealed, and lose its token.
+        """Confirm a restore with an automatic seal: the node must stay unsealed, and reject the root token.
 
-        The token is the throwaway root token from `initialize`.
+        That throwaway token was created by `initialize`, so it is invalid once the backup has replaced the
+        data. Raises RestoreSealedError if the node seals itself instead.
         """
 
         def has_applied(status: NodeStatus) -> bool:

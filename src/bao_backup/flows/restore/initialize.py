@@ -62,7 +62,7 @@ _DELAYS_AFTER_ACCEPTED_STEP = 10
 
 
 class CheckedKeys(NamedTuple):
-    """Just enough unseal keys to open a backup, and warnings about the other given ones."""
+    """The unseal keys needed to open a backup, and warnings about the further keys that the user gave."""
 
     shares: tuple[bytes, ...] = ()
     warnings: tuple[str, ...] = ()
@@ -86,7 +86,7 @@ class InitFlow:
     Args:
         settings: the restore's settings.
         servers: the new servers.
-        former: the servers at the cluster's former addresses. None may be initialised, or gets any secret.
+        former: the servers at the cluster's former addresses. They are only checked to be uninitialised.
         source: finds and reads the backup.
         check_keys: validates the unseal keys. None if no keys are given.
         context: the run's context.
@@ -343,13 +343,17 @@ class _Joiner:
         self._last_error = ""
 
     def advance(self) -> NodeStatus:
-        """Take the next step if it is due. Returns the status before it, with the last error appended."""
+        """Join or unseal the node, unless it is unsealed already or the retry delay has not passed.
+
+        Returns the node's status from before this attempt. If the latest attempt failed, its error is
+        appended to the description of the status.
+        """
         clock, cancellation, _, _ = self._context
         status = self._node.status()
         if status.is_unsealed:
             return status
         if clock.monotonic() >= self._next_attempt.get(status.state, 0.0):
-            delays = _DELAYS_AFTER_ACCEPTED_STEP
+            delay_factor = _DELAYS_AFTER_ACCEPTED_STEP
             try:
                 with cancellation.close_on_cancel(self._node.interrupt):
                     cancellation.raise_if_cancelled()
@@ -358,8 +362,8 @@ class _Joiner:
             # For a moment, a node with `retry_join` still has a challenge for the throwaway keys.
             except (KeysRefusedError, RestoreRefusedError, LeaderLostError, ServerUntrustedError) as error:
                 self._last_error = error.summary
-                delays = 1
-            self._next_attempt[status.state] = clock.monotonic() + delays * self._retry_delay
+                delay_factor = 1
+            self._next_attempt[status.state] = clock.monotonic() + delay_factor * self._retry_delay
         description = "; ".join(filter(None, (status.description, self._last_error)))
         return replace(status, description=description)
 

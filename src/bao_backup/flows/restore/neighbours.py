@@ -80,6 +80,7 @@ class Neighbours:
         return None
 
     def _list_newer_and_older(self) -> tuple[list[StoredBackup], ...]:
+        """List the backups newer than the restored one, and those older. Returns () if that is impossible."""
         prefix = self._key.rpartition("/")[0]
         if not self._store.location or parse_key(self._key, prefix) is None:
             return ()
@@ -90,7 +91,11 @@ class Neighbours:
             return ()
 
     def _candidates(self, side: list[StoredBackup]) -> Iterator[StoredBackup]:
-        """Yield up to MAX_NEIGHBOURS backups of `side` that predate the restore. Warns if there are more."""
+        """Yield up to MAX_NEIGHBOURS backups that predate the restore, and add a warning if there are more.
+
+        `side` holds either the backups newer than the restored one or those older, nearest first. The safety
+        backup is skipped.
+        """
         before_restore = (
             backup
             for backup in side

@@ -1,4 +1,7 @@
-"""Predicts whether the first backup after a restore will shrink, and records the cause for its run."""
+"""Predicts whether the first backup after a restore will have fewer records than the one before it.
+
+Also records the restore in the store, so that the next backup run can name it as the cause of that loss.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +39,11 @@ class NewestBackup(NamedTuple):
     receipt: Receipt
 
     def areas_lost_by(self, proposal: Proposal, percent: int) -> tuple[AreaChange, ...]:
-        """Return the areas that would lose more than `percent` of their records in the restore."""
+        """Return the inventory areas, such as mounts, that lose too many records in the proposed restore.
+
+        The restored data is compared with this backup, and with the earlier peaks in its receipt.
+        `drop_percent` is the percentage of its records that an area may lose without being returned.
+        """
         restored = proposal.contents.inventory
         since_newest = lost_areas(self.receipt.inventory, restored, percent)
         since_peaks = losses_since_peaks(self.receipt.peaks, restored, percent)
@@ -50,7 +57,11 @@ def find_newest_backup(store: Store, prefix: str) -> NewestBackup | None:
 
 
 def inventory_drop_warning(newest: NewestBackup, proposal: Proposal, percent: int) -> str:
-    """Return a warning if the restore will make the next backup shrink by over `percent`, or else ""."""
+    """Return a warning if the first backup after the restore will cause the finding InventoryDropped.
+
+    That happens if an area of the inventory loses more than `drop_percent` percent of its records. Returns ""
+    otherwise.
+    """
     areas = newest.areas_lost_by(proposal, percent)
     if not areas:
         return ""

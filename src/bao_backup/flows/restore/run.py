@@ -196,7 +196,12 @@ class RestoreFlow:
     def _find_nodes_to_restart(
         self, proposal: Proposal, leader: Leader, nodes: tuple[Node, ...]
     ) -> StaleStandbys | None:
-        """Return the nodes that need a restart, or None. Adds a warning if there may be unknown ones."""
+        """Return the nodes that need a restart after the restore, or None if no such node is known.
+
+        If the backup may be from other nodes, all nodes need one. Otherwise only the standbys that serve
+        reads do. If no standby is found and the Raft members are unknown, a general restart hint is added to
+        the warnings.
+        """
         membership = self._membership
         if membership is None:
             return None

@@ -139,10 +139,12 @@ class SafetyBackup:
     def _infer_recipients(
         self, store: Store, proposal: Proposal, location: BackupLocation
     ) -> tuple[str, ...]:
-        """Return the recipients of the restored backup for reuse, or () to store plaintext.
+        """Return the age recipients for the safety backup, or () to store it in plaintext.
 
-        A target given as a URL does not say whether it encrypts. Raises SafetyBackupError if the backup or
-        the target is encrypted, and no recipients can be verified.
+        This is needed if the target names no recipients: a target given as a URL does not say whether it
+        encrypts. If the backup to restore is encrypted and in the same `location`, its recipients are reused.
+
+        Raises SafetyBackupError if encryption seems to be in use, but no recipients can be confirmed.
         """
         why = "the backups there are encrypted, and the recipients for the safety backup are unknown"
         if location == self._settings.source and is_encrypted(proposal.stored.key):
@@ -169,7 +171,8 @@ class SafetyBackup:
         # Each restore by command gets a new key, even within the same second.
         moment = settings.accepted or now
         taken = moment.replace(microsecond=0)
-        # A document's restore keeps its key, even if "latest" is another backup at a second start.
+        # For an OpenBaoRestore, the safety backup's key must stay the same if the pod starts twice. So it
+        # must not depend on the restored backup: "latest" may select another one the second time.
         restored_key = "" if settings.accepted is not None else proposal.stored.key
         seed = f"{settings.uid}/{settings.restore}/{restored_key}/{moment.isoformat()}"
         backup_id = short_id(seed, taken, 1)

@@ -110,10 +110,9 @@ class RestoreServer:
 
 
 class RestoreLogin:
-    """Logs in only if necessary: some credentials work only once, and the safety backup uses the same login.
+    """The login that all steps of a restore share, including the safety backup.
 
-    Args:
-        bao: the cluster that is logged in to.
+    It logs in to `bao` again only if necessary, because some credentials work only once.
     """
 
     def __init__(self, bao: Bao) -> None:
@@ -121,9 +120,10 @@ class RestoreLogin:
         self._logged_in = False
 
     def ensure(self, leader: Leader) -> None:
-        """Log in, unless the earlier login is still valid for the next step, or its state is unknown.
+        """Log in, unless the token from an earlier login is still usable.
 
-        After an error, the earlier login stays. Raises LoginError, LeaderLostError.
+        A token counts as usable unless it is known to be invalid, or has fewer than MIN_TOKEN_USES uses left.
+        If the login fails, the earlier token is kept. Raises LoginError, LeaderLostError.
         """
         if self._logged_in:
             facts = self._bao.look_up_token(leader)

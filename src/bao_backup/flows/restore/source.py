@@ -162,11 +162,14 @@ class BackupSource:
         )
 
     def check_shared_folder(self, backup: VerifiedSource, cluster_id: str) -> tuple[str, ...]:
-        """Check whether clusters share the folder, if the selected backup is not from `cluster_id`.
+        """Guard against `latest` or `before` selecting another cluster's backup from a shared folder.
 
-        Raises BackupUnexpectedError if an older backup is from `cluster_id`, the server's cluster. Returns a
-        warning if one is from a third cluster. If clusters share both a folder and an automatic seal, only
-        this check keeps the data of one from replacing that of the other.
+        `cluster_id` identifies the cluster that is overwritten. If the selected `backup` is from a different
+        cluster, the receipts of the folder's other backups are read. Raises BackupUnexpectedError if one of
+        them is from `cluster_id`. Returns a warning if one is from a third cluster.
+
+        If two clusters share both a folder and an automatic seal, only this check keeps the data of one from
+        replacing that of the other.
         """
         choice = self._settings.choice
         folder = self._settings.source
@@ -235,10 +238,11 @@ class BackupSource:
     def _reject_ambiguous_if_unattended(
         self, fork: Fork | None, replacement: ClusterReplacement | None
     ) -> None:
-        """Raise if an unattended restore would have to make a choice that needs the user.
+        """Raise if the restore is unattended, and the newest backup may not be the one that the user wants.
 
-        Only the user may pick a side of a fork, or a new cluster's backup over a fuller one. They do so by
-        confirming the warning, or by setting the expected SHA-256 or cluster id.
+        With a `fork`, the cluster's history has split into two branches. With a `replacement`, the newest
+        backup is from a new cluster, and has less data than a backup of the previous one. Only the user may
+        decide these cases: by confirming the warning, or by setting the expected SHA-256 or cluster id.
         """
         settings = self._settings
         choice = settings.choice
@@ -295,9 +299,10 @@ class BackupSource:
             )
 
     def explain_mismatch(self, error: StoredDiffersError) -> ReadingsDifferError:
-        """Verify the object once more after `stream_verified` found a mismatch, and return the error.
+        """Find out why `stream_verified` read other bytes than `verify`, by reading the backup a third time.
 
-        If the stored object itself is damaged, raises the errors of `read_chunks` instead.
+        If the stored backup is intact, returns the error to report. If it is damaged, raises the error of
+        that third reading.
         """
         assert self._verified is not None  # noqa: S101 - `verify` ran first
         read_contents(self._verified)
@@ -430,8 +435,8 @@ class BackupSource:
                 continue
             if not taken_too_late(choice, receipt):
                 self._warnings += describe_skipped_newer(backup, backups, choice.before)
-                if fuller_warning := describe_missing_data(self._source, backup, backups):
-                    self._warnings.append(fuller_warning)
+                if missing_data_warning := describe_missing_data(self._source, backup, backups):
+                    self._warnings.append(missing_data_warning)
                 if fork := find_fork(self._source, backup, backups):
                     self._warnings.append(fork.warning)
                 replacement = find_replacement(self._source, backup, backups, self._trusted, receipt)

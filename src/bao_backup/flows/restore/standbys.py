@@ -115,22 +115,18 @@ def _read_leader_raft_address(bao: Bao, leader: Leader) -> str:
     Without this address, the leader is listed among the standbys too.
     """
     with suppress(*_NO_RESPONSE_ERRORS):
-        return str(
-            bao.read_without_forwarding(leader, "sys/leader", login=False).data.get(
-                "leader_cluster_address", ""
-            )
-        )
+        response = bao.read_without_forwarding(leader, "sys/leader", login=False)
+        return str(response.data.get("leader_cluster_address", ""))
     return ""
 
 
 def _forwards_reads(bao: Bao, node: Standby) -> bool:
     """Whether the node is known to forward all reads to the leader (`disable_standby_reads`)."""
+    if not node.available:
+        return False
     with suppress(*_NO_RESPONSE_ERRORS):
-        return (
-            node.available
-            and bao.read_without_forwarding(_as_endpoint(node), _READ_PROBE_PATH, login=False).status
-            == _REDIRECT
-        )
+        response = bao.read_without_forwarding(_as_endpoint(node), _READ_PROBE_PATH, login=False)
+        return response.status == _REDIRECT
     return False
 
 
@@ -150,9 +146,8 @@ def _check_replication(
     """Compare the node's Raft index with the leader's. Returns None if it keeps up, or else a verdict."""
 
     def applied_index(endpoint: Leader) -> int:
-        index = bao.read_without_forwarding(endpoint, "sys/leader", login=False).data.get(
-            "raft_applied_index"
-        )
+        response = bao.read_without_forwarding(endpoint, "sys/leader", login=False)
+        index = response.data.get("raft_applied_index")
         return index if isinstance(index, int) else 0
 
     leader_index = applied_index(leader)
@@ -236,9 +231,8 @@ class _StandbyChecker:
             why = "it is sealed, or does not respond as a standby"
             return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=why)
         for _ in range(_BALANCER_PROBES):
-            if self._bao.read_without_forwarding(_as_endpoint(node), "sys/leader", login=False).data.get(
-                "is_self"
-            ):
+            response = self._bao.read_without_forwarding(_as_endpoint(node), "sys/leader", login=False)
+            if response.data.get("is_self"):
                 return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=_BALANCER_MESSAGE)
         return _check_replication(self._bao, self._leader, node, self._cancellation)
 
@@ -262,7 +256,10 @@ class _StandbyChecker:
         return Freshness.FRESH, f"its own {compared} equal the leader's"
 
     def _comparable_paths(self, gaps: list[str]) -> Iterator[str]:
-        """Yield the paths that can be read on the leader. Appends what cannot be compared to `gaps`."""
+        """Yield the API paths to compare, omitting those that cannot be read on the leader.
+
+        For everything that the comparison does not cover, a message is appended to `gaps`.
+        """
         uncompared: list[str] = []
         changes = self._changes or RestoreChanges(frozenset(), frozenset())
         for count, path in enumerate(paths_to_compare(self._read_leader, changes, uncompared)):
@@ -285,7 +282,12 @@ class _StandbyChecker:
             gaps.append("without the safety backup (--former) it is unknown what the restore removed")
 
     def _still_differs(self, node: Standby, path: str, gaps: list[str]) -> bool:
-        """Whether the difference persists after the replication lag, with the leader's response unchanged."""
+        """Whether the standby's response for `path` still differs from the leader's after a short wait.
+
+        The wait lets a recent write reach the standby. If the leader's response changes meanwhile, or the
+        standby returns an unexpected status, the check is inconclusive: it appends a message to `gaps`, and
+        returns False.
+        """
         expected = self._bao.read_without_forwarding(self._leader, path)
         self._cancellation.wait(_REPLICATION_LAG_SECONDS)
         response = self._bao.read_without_forwarding(_as_endpoint(node), path)

@@ -176,7 +176,11 @@ def find_direct_leader(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
 
 
 def _prefer_direct_address(bao: Bao, leader: Leader, members: tuple[str, ...] | None) -> Leader | None:
-    """Prefer the first address that reaches only the leader, and return the leader there, or None."""
+    """Find an address that reaches only the leader, and make the client use it from now on.
+
+    Returns the leader at that address, or None if no address qualifies. `members` are the Raft members, if
+    known. Raises LeaderLostError if the cluster has no active node.
+    """
     nodes = bao.nodes()
     active = [node.leader for node in nodes if node.leader and node.leader.cluster_id == leader.cluster_id]
     if not active:

@@ -124,6 +124,7 @@ def _describe_observation(
     missing: tuple[str, ...],
     verdict: Verdict,
 ) -> str:
+    """Describe the leader and the evidence about its data, for progress and error messages."""
     leader_name = sample.leader.address if sample.leader is not None else "the leader"
     if verdict is Verdict.RESTORED:
         return f"{assessment.why}, and {evidence.text}"

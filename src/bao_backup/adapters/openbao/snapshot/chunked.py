@@ -52,7 +52,11 @@ class ChunkedBody:
         return parts
 
     def _read_line(self, received: bytearray, start: int, end: int) -> tuple[int, int]:
-        """Read an unusual or incomplete header. Returns its end, and the size of the chunk that follows."""
+        """Read a framing line: a chunk's size, the line end after its data, or a trailer.
+
+        An incomplete line is buffered until the next call. Returns the offset in `received` at which to
+        continue, and the size of the chunk that starts there, or 0 if none does.
+        """
         stop = received.find(b"\n", start, end) + 1 or end
         self._line += received[start:stop]
         if len(self._line) > _MAX_LINE_BYTES:
@@ -63,6 +67,10 @@ class ChunkedBody:
         return stop, self._line_handler(line)
 
     def _begin_chunk(self, size: int) -> int:
+        """Select the handler of the line after a chunk, and return `size`.
+
+        The size 0 marks the last chunk.
+        """
         self._line_handler = self._read_end if size else self._read_trailer
         return size
 

@@ -69,11 +69,15 @@ class HttpSnapshot:
             raise SnapshotError(self._doing, "the server sent an empty response")
 
     def close(self) -> None:
-        """Close the connection. A blocked read in another thread returns immediately."""
+        """Close the connection. A blocked read in another thread returns immediately.
+
+        During a read, the socket is only shut down: if it were closed, its file descriptor could be reused
+        while the other thread still reads from it.
+        """
         with self._lock:
             self._closed = True
             if self._reading:
-                shut_down(self._socket)  # the reader closes it: its descriptor must not be reused before
+                shut_down(self._socket)  # the reading thread closes it
             else:
                 self._release()
 
@@ -102,7 +106,8 @@ class HttpSnapshot:
             receive = self._socket.recv_into
             filled += count
             full = _CHUNK_BYTES - filled < _MAX_TLS_RECORD_BYTES
-            # The body ends with an empty line. Without it, more data may follow.
+            # Parse only if the buffer is full, or if the body may have ended, which it does with an empty
+            # line.
             if full or filled < len(_BODY_END) or buffer.endswith(_BODY_END, 0, filled):
                 parts += self._parse(body, buffer, parsed, filled)
                 parsed = filled
@@ -114,6 +119,7 @@ class HttpSnapshot:
                 parsed = 0
 
     def _receive_buffered(self, buffer: memoryview) -> int:
+        """Fill `buffer` with the bytes that http.client read past the headers. Returns their count."""
         if self._response.isclosed():
             return 0  # closed before the first read
         # Take all that http.client has read ahead, 128 KiB since Python 3.14. The socket has only the rest.

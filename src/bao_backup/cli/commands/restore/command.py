@@ -312,9 +312,10 @@ def _print_outcome(outcome: RestoreOutcome, lines: Sequence[str], output: str, *
 
 
 def _is_job(*, dry_run: bool) -> bool:
-    """Whether the environment configures the restore.
+    """Whether the command runs as the Job of an OpenBaoRestore, with its settings in RESTORE_CONFIG.
 
-    Raises ConfigurationError if there are also options: they would be ignored, without any prompt.
+    Raises ConfigurationError if there are also options, because a Job would ignore them and restore without
+    asking for confirmation.
     """
     if not os.environ.get(RESTORE_CONFIG_VARIABLE, "").strip():
         return False

@@ -48,7 +48,10 @@ def find_out(
     options: Mapping[str, Any],
     output: str,
 ) -> None:
-    """Compare the data, and print the result. Raises if the server does not have the backup's data."""
+    """Compare the server's data with the backup, and print the result and the state of each node.
+
+    Raises unless the server is shown to have the backup's data.
+    """
     _check_options(manager, options)
     former = options["former"]
     choice = with_server_from_environment(source, replace(choice, safety=bool(former)))

@@ -92,7 +92,7 @@ class InteractiveRestoreRequest(RestoreRequest):
         return self.settings
 
     def _check_manager(self, settings: RestoreSettings) -> None:
-        """Fail early if the manager on this machine is working on the cluster."""
+        """Set up `self.locks`, and fail early if the manager on this machine is working on the cluster."""
         overwritten = RestoreTarget(
             settings.namespace,
             settings.name,
@@ -102,7 +102,7 @@ class InteractiveRestoreRequest(RestoreRequest):
         if self.state_given:
             from bao_backup.cli.commands.manager.database import open_state
 
-            open_state(self.state).close()
+            open_state(self.state).close()  # only checks that the state directory is usable
         self.locks = RestoreLocks(self.state, overwritten)
         if not self.locks.check() and self.state_given:
             print_message(f"no lock is needed: the manager in {self.state} does not manage this cluster")
@@ -185,8 +185,8 @@ class InteractiveRestoreRequest(RestoreRequest):
             return []
         choice = self.settings.choice
         key = choice.key.rpartition("/")[2] or LATEST
-        holder = select_backups(self.source).describe_other_location(key, choice.before)
-        return [f"next: {holder}"] if holder else []
+        suggestion = select_backups(self.source).describe_other_location(key, choice.before)
+        return [f"next: {suggestion}"] if suggestion else []
 
 
 def _check_files(choice: RestoreChoice) -> None:

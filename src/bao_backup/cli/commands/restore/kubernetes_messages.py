@@ -52,9 +52,8 @@ def reword_for_cli(message: str, source: ClusterSelection) -> str:
 
 def format_result(status: RestoreStatus, source: ClusterSelection) -> str:
     """Format the message of a successful restore, without its next steps."""
-    return reword_for_cli(status.message.partition(NEXT_STEP_PREFIX)[0], source).replace(
-        f"; {LOGINS_GONE_HINT}", ""
-    )
+    message = reword_for_cli(status.message.partition(NEXT_STEP_PREFIX)[0], source)
+    return message.replace(f"; {LOGINS_GONE_HINT}", "")
 
 
 def format_next_steps(status: RestoreStatus) -> Iterator[str]:

@@ -96,13 +96,17 @@ def check_options() -> None:
 
 
 async def fit_to_crd(api: KubernetesApi, cluster: CachedCluster, document: Json) -> Json:
-    """Return the document, with the cluster's target added if the CRD requires one. Creates nothing.
+    """Return a form of the OpenBaoRestore `document` that the installed CRD accepts. Creates nothing.
 
-    Raises ConfigurationError if the API server would drop a field, and with it an option of the user.
+    The document is tried in a server-side dry run. If that fails, it is tried again with the cluster's target
+    as `spec.source.target`, which the CRD may require.
+
+    Raises ConfigurationError if the CRD lacks one of the fields, because an option of the user would then be
+    ignored.
     """
     kind = (cluster.api_version, RESTORES[1])
     spec = document["spec"]
-    with suppress(KubernetesRefusedError):  # any other cause is raised below
+    with suppress(KubernetesRefusedError):  # if the target was not the cause, the retry raises
         await api.dry_run(kind, cluster.namespace, document)
         return document
     source = spec["source"] | {"target": decode_object(cluster.spec)["backup"]["target"]}

@@ -191,10 +191,11 @@ def _invalid_request_error(doing: str, problems: Sequence[Problem]) -> DocumentE
 
 
 def _problem_as_option(problem: Problem) -> Problem:
+    """Reword a problem with a document field so that it names the option that set the field, if any."""
     path = fields_to_options(problem.path)
     if not path.startswith("--"):
         return problem
-    option = path.partition(".")[0]  # --identity-secret sets a field below its own
+    option = path.partition(".")[0]  # drop a subfield, as in "--identity-secret.name"
     return Problem(option, "expected 64 hex digits" if option == "--expect-sha256" else problem.expected)
 
 
@@ -246,9 +247,8 @@ def _format_proposal(cluster: _ClusterToRestore, document: Json, now: datetime) 
         yield f"warning: {NO_SAFETY_BACKUP_WARNING}"
     cluster_spec = cluster.document.spec
     if cluster_spec.connection is not None or cluster_spec.replicas > 1:
-        restart = (
-            RESTART_ALL_NODES_HINT if spec.get("force") else RESTART_ANY_STANDBYS_HINT
-        )  # another cluster's backup needs force
+        # Only a forced restore is assumed to be of another cluster's backup.
+        restart = RESTART_ALL_NODES_HINT if spec.get("force") else RESTART_ANY_STANDBYS_HINT
         yield f"warning: {restart}; without an automatic seal, each must then be unsealed"
 
 

@@ -45,7 +45,10 @@ class RestoreRequest(ABC):
         return nullcontext()
 
     def record_warnings(self, outcome: RestoreOutcome) -> Sequence[str]:  # noqa: ARG002
-        """Save the warnings for a manager that does not read the result. Returns any failure messages."""
+        """Save the restore's warnings in the state of the local manager. Returns any failure messages.
+
+        The default saves nothing, because the manager of a Job reads the warnings from the Job's result.
+        """
         return ()
 
     def key_checker(self, reporter: ScopedReporter) -> CheckKeys | None:  # noqa: ARG002

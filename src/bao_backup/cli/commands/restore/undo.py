@@ -112,7 +112,10 @@ def format_find_out_command(
 
 
 def _other_options() -> list[str]:
-    """Return the options of the current command line that are repeated as typed."""
+    """Return the remaining options of the current command line, for a suggested command to repeat.
+
+    Omits the options that must not be repeated, and those that the caller adds with their resolved values.
+    """
     line = CommandLine.current()
     return line.options(line.parameters - _NOT_REPEATED - _RESOLVED)
 
@@ -126,6 +129,7 @@ def _identity_options(source: ClusterSelection) -> list[str]:
 
 
 def _format_restore_command(arguments: Sequence[str]) -> str:
+    """Format a `restore` command line, passing the value of each file option through `_display_path`."""
     displayed = (
         _display_path(argument) if previous in _FILE_OPTIONS else argument
         for previous, argument in pairwise(["", *arguments])

@@ -79,7 +79,12 @@ _SUSPENDED_MESSAGE = (
 
 
 def decide_restore(observed: ObservedRestore, now: datetime) -> RestoreDecision:
-    """Decide what to write, what to do, and when to decide again."""
+    """Decide the manager's next step for one OpenBaoRestore.
+
+    The decision holds the status and the operation lock to write, the actions to execute, and when to
+    reconcile again. A run is created held, that is suspended, and is released once the phase Running has been
+    written.
+    """
     if observed.status.phase in FINAL_PHASES:
         return _clean_up(observed)
     if _is_run_by_other_manager(observed):
@@ -108,9 +113,10 @@ def _is_run_by_other_manager(observed: ObservedRestore) -> bool:
 
 
 def _is_different_run(status: RestoreStatus, run: Run) -> bool:
-    """Whether `run` has a different uid than the run that was released.
+    """Whether `run` has a different uid than the run that the status records as released.
 
-    A manager may have created it before it noticed that it lost the leadership.
+    A former leader among the managers may have created such a second run, before it noticed that it no longer
+    leads.
     """
     return bool(status.run_uid and run.uid) and run.uid != status.run_uid
 
@@ -152,7 +158,11 @@ def _validate_and_start(
 
 
 def _rejection_reason(observed: ObservedRestore, now: datetime) -> tuple[str, str] | None:
-    """Return (reason, message) if the restore may no longer do what its author intends, or else None."""
+    """Return the (reason, message) with which the restore must fail before it starts, or None.
+
+    A restore is rejected if it may no longer do what its author intended: its document was changed, was
+    copied from elsewhere, has lost `spec.initialize`, or has waited too long.
+    """
     if _was_changed(observed):
         return DOCUMENT_CHANGED, _CHANGED_MESSAGE
     if observed.copied and observed.status.phase is RestorePhase.PENDING:
@@ -202,7 +212,11 @@ def _wait(
     blocked: Blocked,
     now: datetime,
 ) -> RestoreDecision:
-    """Wait for the blocker. Releases the lock and discards a held run, so that the blocker can proceed."""
+    """Return the decision for a restore that must wait, for the reason in `blocked`.
+
+    The restore releases the operation lock and discards its own suspended run, so that other operations can
+    proceed. A run of an earlier document with the same name is discarded too, if it is suspended or finished.
+    """
     already_reported = observed.status.reason == blocked.reason
     status = replace(status, reason=blocked.reason, message=f"waiting: {blocked.message}")
     status = _mark_incomplete(observed, status, blocked.reason, now)
@@ -216,19 +230,28 @@ def _wait(
         and (conflict.held or conflict.state is RunState.FINISHED)
     ):
         actions += (DiscardRun(name=conflict.name),)
-    wake = now + (REQUEUE_AFTER_ACTION if actions else REQUEUE_AFTER)
+    requeue_at = now + (REQUEUE_AFTER_ACTION if actions else REQUEUE_AFTER)
     return RestoreDecision(
-        status=status, events=events, lock=_lock_after_release(observed), actions=actions, requeue_at=wake
+        status=status,
+        events=events,
+        lock=_lock_after_release(observed),
+        actions=actions,
+        requeue_at=requeue_at,
     )
 
 
 def _take_lock(
     observed: ObservedRestore, status: RestoreStatus, previous: OperationLock | None, now: datetime
 ) -> tuple[RestoreStatus, OperationLock, tuple[RestoreAction, ...]]:
-    """Take the operation lock. If it has a holder (`overrideOperationLock`), report the override."""
+    """Take the cluster's operation lock, and return the updated status, the new lock and the actions.
+
+    `previous` is the lock of another holder, which `overrideOperationLock` allows this restore to replace.
+    Such an override is reported in a condition and a warning event.
+    """
     lock = _new_lock(observed, now)
     if previous is None:
-        # The other holder released the lock before it was overridden.
+        # Drop the condition that an earlier attempt may have set: the other holder released the lock before
+        # it was overridden.
         kept = tuple(condition for condition in status.conditions if condition.type != LOCK_OVERRIDE)
         return replace(status, conditions=kept), lock, ()
     message = f"the operation lock of {previous.holder} for {previous.operation} was taken by force"
@@ -248,14 +271,14 @@ def _track_run(observed: ObservedRestore, run: Run, now: datetime) -> RestoreDec
     if observed.cluster is not None and lock is None:
         lock = _new_lock(observed, now)  # somebody removed the lock
     actions: tuple[RestoreAction, ...] = ()
-    wake = None
+    requeue_at = None
     reason = ""
     message = f"the run {run.name} is under way"
     if run.held and lock is not None and lock.holder == restore_lock_holder(observed.name):
         actions = (ReleaseRun(name=run.name, uid=run.uid),)
-        wake = now + REQUEUE_AFTER_ACTION
+        requeue_at = now + REQUEUE_AFTER_ACTION
     elif run.held:
-        wake = now + REQUEUE_AFTER
+        requeue_at = now + REQUEUE_AFTER
         message = f"the run {run.name} waits for the cluster's operation lock"
     elif run.suspended:
         message = f"the Job {run.name} was suspended{_SUSPENDED_MESSAGE}"
@@ -280,7 +303,7 @@ def _track_run(observed: ObservedRestore, run: Run, now: datetime) -> RestoreDec
         events=events,
         lock=lock,
         actions=actions,
-        requeue_at=wake,
+        requeue_at=requeue_at,
     )
 
 
@@ -320,9 +343,10 @@ def _new_lock(observed: ObservedRestore, now: datetime) -> OperationLock:
 
 
 def _lock_after_release(observed: ObservedRestore) -> OperationLock | None:
-    """Return the cluster's lock after this restore lets go of it.
+    """Return the value of the cluster's operation lock after this restore releases it. None means unlocked.
 
-    Another holder's lock is kept. So is our own while a run of this name is unfinished: its end releases it.
+    The lock stays unchanged if another operation holds it. It also stays while this restore's run is
+    unfinished, and is released when that run ends.
     """
     cluster = observed.cluster
     if cluster is None:
@@ -335,6 +359,7 @@ def _lock_after_release(observed: ObservedRestore) -> OperationLock | None:
 def _mark_incomplete(
     observed: ObservedRestore, status: RestoreStatus, reason: str, now: datetime
 ) -> RestoreStatus:
+    """Return `status` with the condition RestoreComplete set to False, for `reason`."""
     condition = _condition(observed, RESTORE_COMPLETE, "False", reason, status.message, now)
     return replace(status, conditions=merge_condition(status.conditions, condition))
 

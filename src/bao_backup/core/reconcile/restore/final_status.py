@@ -128,7 +128,10 @@ def _unknown_outcome_message(observed: ObservedRestore) -> str:
 
 
 def _append_undo_hint(message: str, observed: ObservedRestore) -> str:
-    """Append how to undo the restore or, if its safety backup's key is unknown, how to find that."""
+    """Append to `message` how to undo the restore from its safety backup.
+
+    If the run did not report a safety backup but may have taken one, append how to search for it instead.
+    """
     if observed.status.safety_backup_key:
         return f"{message}; {describe_undo(observed)}"
     document = observed.document
@@ -164,9 +167,10 @@ def _final_status(
     finished: datetime,
     complete: tuple[str, str],
 ) -> RestoreStatus:
-    """Build the status of an ended restore, appending the full --find-out command if it is suggested.
+    """Build the status of a restore that has ended.
 
-    `complete` is the (status, reason) of the condition `RestoreComplete`.
+    `complete` is the (status, reason) of the condition `RestoreComplete`. If the message or a warning
+    mentions `restore --find-out`, that command is appended to the message with all its options.
     """
     suggests_find_out = any(FIND_OUT_COMMAND in text for text in (message, *status_warnings(observed.status)))
     if suggests_find_out and (command := find_out_command(observed)):

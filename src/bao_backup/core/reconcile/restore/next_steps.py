@@ -123,6 +123,7 @@ def summarize_action(action: Condition) -> str:
 
 
 def _restored_pod(observed: ObservedRestore, result: Result) -> Pod | None:
+    """Return the pod of the server that received the backup, or None if it is unknown."""
     node = result.restored_node
     if node is None:
         return None
@@ -242,5 +243,6 @@ def _target_suffix(name: str) -> str:
 
 
 def _uses_source_target(observed: ObservedRestore) -> bool:
+    """Whether the cluster has no `spec.backup`, so that the restore must use `spec.source.target`."""
     cluster = observed.cluster_document
     return cluster is not None and cluster.spec.backup is None

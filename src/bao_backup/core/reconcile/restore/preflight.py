@@ -95,12 +95,17 @@ def _check_no_backup_running(cluster: Observed) -> Blocked | None:
 
 
 def _check_no_operation(observed: ObservedRestore) -> Blocked | None:
+    """Block while the cluster's status shows an operation of the OpenBao operator."""
     return check_operator_status(observed.cluster_document, field_suffix=" of the cluster")
 
 
 def _check_lock_free(
     observed: ObservedRestore, document: OpenBaoRestore, cluster: Observed
 ) -> Blocked | None:
+    """Block while another operation holds the cluster's lock.
+
+    `overrideOperationLock` lifts this block, unless the holder is another unfinished restore.
+    """
     lock = cluster.lock
     if lock is None or lock.holder == restore_lock_holder(observed.name):
         return None

@@ -55,9 +55,10 @@ def warning_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
 
 
 def command_warnings(result: Result) -> RunWarnings:
-    """Convert the warnings of a restore by command to an entry for the status of `serve`.
+    """Convert the warnings of a command-line restore to a `runWarnings` entry in the cluster's status.
 
-    The entry's name contains the time, so that each restore's warnings count as new.
+    The manager that `bao-backup serve` runs reports them from there. The entry's name contains the time, so
+    that each restore's warnings count as new.
     """
     warnings = (text for text in result.warnings if not text.startswith(NOT_CHECKED_PREFIX))
     work = f"{_RESTORE_WORK_PREFIX}{result.finished:%Y-%m-%dT%H:%M:%SZ}"
@@ -65,5 +66,5 @@ def command_warnings(result: Result) -> RunWarnings:
 
 
 def is_restore_work(work: str) -> bool:
-    """Whether this entry of `runWarnings` comes from `command_warnings`."""
+    """Whether `work`, the name of a `runWarnings` entry, stands for a command-line restore."""
     return work.startswith(_RESTORE_WORK_PREFIX)
