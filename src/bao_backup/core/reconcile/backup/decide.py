@@ -162,7 +162,8 @@ def _try_to_start(context: ReconcileContext, due: DueRun) -> datetime | None:
 def _final_probe_times(context: ReconcileContext, slot_deadline: datetime) -> list[datetime]:
     """Return the future times for the final probes of a server that is not ready.
 
-    Probing then ensures that a slot is not reported or missed because of a stale probe result.
+    One is just before the slot expires. The other is just before `RETRY_GRACE` ends and users are notified.
+    This way, a stale probe result causes neither a missed slot nor a notification.
     """
     status = context.status
     ready = status.condition("BackupReady")
