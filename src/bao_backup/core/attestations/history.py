@@ -56,7 +56,11 @@ class _RecordVersion(msgspec.Struct):
 
 
 def encode_records(entries: Iterable[HistoryEntry], now: datetime, days: int, tool: str) -> dict[str, bytes]:
-    """Encode the entries of one folder as history records. Returns each record's body by its key."""
+    """Encode the entries of one folder as history records, and return each record's body by its key.
+
+    `days` is how long the records must be kept, and becomes part of their keys. `tool` is this program's name
+    and version.
+    """
     records = {}
     for batch in _batch_by_size(entries):
         record = HistoryRecord(time=now, tool=tool, backups=batch)
@@ -98,9 +102,11 @@ def decode_record(body: bytes, name: HistoryName) -> HistoryRecord:
 
 
 def expired_records(keys: Iterable[str], folder: str, now: datetime, days: int) -> list[str]:
-    """Return the keys of records that are older than both `days` and the days in their own names.
+    """Return the keys of the expired history records in `folder`, oldest first, up to a limit per prune.
 
-    A prune that runs without the document therefore deletes nothing that the document meant to keep.
+    A record's key contains the retention period with which it was written. The record expires once it is
+    older than both that period and `days`. So a prune that runs without the cluster's document deletes
+    nothing that the document meant to keep.
     """
     names = (name for key in keys if (name := parse_history_key(key, folder)))
     expired = (name for name in names if now - name.moment > timedelta(days=max(days, name.days)))

@@ -58,7 +58,7 @@ class DamagedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class UndoneBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`undone`: it was the cluster's newest backup when a restore removed data that it holds."""
+    """`undone`: a restore removed data that this backup holds. It was the newest backup at that time."""
 
     #: The end of the restore.
     time: Moment
@@ -111,7 +111,10 @@ class ForkedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class FallbackBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`fallback` and `relayed`: a fallback target took the backup. Both take effect by their keys alone."""
+    """`fallback` and `relayed`: a fallback target took the backup.
+
+    Both attestations take effect as soon as their keys appear in a listing, whatever their content.
+    """
 
     #: The end of that run.
     time: Moment

@@ -35,7 +35,7 @@ class VerifyLevel(StrEnum):
 
 
 class KeysState(StrEnum):
-    """Whether the keys that opened the last proven backup also open another backup."""
+    """Whether the unseal keys that the last `prove` used on one backup also open another backup."""
 
     COVERED = "Covered"
     #: The unseal keys were changed between the two backups.
@@ -54,7 +54,7 @@ class KeysProof(Value, frozen=True, kw_only=True):
 
 
 class StoredBackup(Value, frozen=True, kw_only=True):
-    """One of our `.snap` objects, as a single LIST shows it."""
+    """A backup and its state, as far as the store's listing shows them. No object has been read."""
 
     key: str
     #: The slot, in UTC, from the key.

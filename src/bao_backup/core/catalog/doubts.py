@@ -25,7 +25,7 @@ class Doubt(Value, frozen=True, kw_only=True):
 def find_doubt(
     backup: StoredBackup, receipt: Receipt, *, cluster_id: str = "", count_adopted: bool = False
 ) -> Doubt | None:
-    """Compare a backup with its receipt. Returns None if the backup counts.
+    """Return the reason why retention must not count a backup as good, or None if its receipt gives none.
 
     Args:
         backup: the backup from the store's listing.

@@ -44,10 +44,10 @@ def build_catalog(objects: Iterable[Stored], prefix: str) -> tuple[StoredBackup,
 
 
 def build_cluster_catalogs(objects: Iterable[Stored], path_prefix: str) -> tuple[ClusterBackups, ...]:
-    """Group the backups in one LIST of `path_prefix` by cluster, sorted by name.
+    """Group the backups in a listing of `path_prefix` by cluster.
 
-    A deeper folder may belong to a longer path prefix. It is returned with that prefix, after those of
-    `path_prefix` itself.
+    The clusters directly below `path_prefix` come first, sorted by namespace and name. Clusters in deeper
+    folders follow, each with its own, longer path prefix.
     """
     by_folder = _backups_by_folder(
         objects, lambda folder: _split_cluster_folder(folder, path_prefix) is not None
@@ -80,7 +80,11 @@ def _split_cluster_folder(folder: str, path_prefix: str) -> tuple[str, str, str]
 def _backups_by_folder(
     objects: Iterable[Stored], include_folder: Callable[[str], bool]
 ) -> dict[str, tuple[StoredBackup, ...]]:
-    """Map each included folder to its backups, newest first, in a single pass over the objects."""
+    """Build the catalog of each folder that `include_folder` accepts: its backups, newest first.
+
+    A single pass sorts the objects into snapshots, receipts, attestations and unknown companion objects. A
+    receipt without a snapshot becomes a lost backup.
+    """
     by_folder: dict[str, list[StoredBackup]] = {}
     receipts: dict[str, Stored] = {}
     attestations: dict[str, list[AttestationName]] = {}
@@ -156,7 +160,10 @@ def _add_lost_backup(by_folder: dict[str, list[StoredBackup]], key: str, modifie
 def _with_attestations(
     backup: StoredBackup, has_receipt: bool, attestations: list[AttestationName]
 ) -> StoredBackup:
-    """Return the backup with the marks, check times and pin that the keys of its attestations record."""
+    """Return the backup with its state filled in: its marks, its pin, and the times of its checks.
+
+    The key of an attestation contains its kind and time, so no attestation has to be read.
+    """
     times_by_kind: dict[str, list[datetime]] = {}
     for attestation in attestations:
         times_by_kind.setdefault(attestation.kind, []).append(attestation.moment)

@@ -101,17 +101,22 @@ def _is_loose_match(text: str, backup: StoredBackup) -> bool:
 
 
 def _is_prefix_or_suffix(text: str, stem: str) -> bool:
+    """Whether `text` starts the file name `stem`, or ends it after a dash.
+
+    A very short text never matches.
+    """
     return len(text) >= _MIN_NAME_PREFIX and (stem.startswith(text) or stem.endswith(f"-{text}"))
 
 
 def _stem(key: str) -> str:
+    """Return the file name in a key, without ".snap" and ".age"."""
     return plain_key(key).rpartition("/")[2].removesuffix(SNAPSHOT_SUFFIX)
 
 
 def _without_break_glass_copies(matches: Sequence[StoredBackup]) -> tuple[StoredBackup, ...]:
-    """Drop each break-glass copy whose original also matches.
+    """Drop each break-glass copy whose original backup is also among the matches.
 
-    A copy shares the time and the hex digits of its original, and these select the original.
+    A copy has the same time and hex digits as its original. A user who gives only those means the original.
     """
     copy_ids = {f"{BREAK_GLASS_KIND}-{display_id(backup.key)}" for backup in matches}
     return tuple(backup for backup in matches if display_id(backup.key) not in copy_ids)

@@ -174,9 +174,10 @@ def stored_key(key: str, *, encrypted: bool) -> str:
 
 
 def companion_key_for(backup: str, key: str) -> str:
-    """Translate the `key` of a receipt or attestation for `backup`, the same backup in another target.
+    """Return the key that a receipt or attestation has in another target, which may differ in encryption.
 
-    The two may differ in the encryption suffix.
+    `backup` is the backup's key in that target, and `key` is the key to translate. For example, "a.snap.age"
+    and "a.snap.json" give "a.snap.age.json".
     """
     suffix = key.removeprefix(plain_key(backup))
     if suffix.startswith(f"{_AGE_SUFFIX}."):
@@ -328,7 +329,10 @@ def check_run_name(cluster: str, digits: str) -> str:
 
 
 def task_run_name(task: Task, cluster: str, slot: datetime, target: str = "") -> str:
-    """Build a scheduled task's run name: `<task>-<cluster>-<YYYYMMDD-HHMMSS>[-<target>]`, shortened."""
+    """Build the name of a scheduled task's run: `<task>-<cluster>-<YYYYMMDD-HHMMSS>[-<target>]`.
+
+    A long cluster name is shortened, as in `run_name`.
+    """
     return _build_task_run_name(task, cluster, f"{_to_utc(slot):-%Y%m%d-%H%M%S}-{target}".rstrip("-"))
 
 

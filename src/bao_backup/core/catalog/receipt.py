@@ -76,7 +76,7 @@ def stored_fingerprint(contents: Contents) -> Fingerprint:
 
 
 class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """The stored object, its digests, and its contents."""
+    """The record of a completed backup: its size and digests, its cluster, and a summary of its contents."""
 
     receipt: int = RECEIPT_VERSION
     key: str
@@ -119,7 +119,10 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     @property
     def moved(self) -> bool:
-        """Whether the backup comes from another path prefix, which may be all that separates two clusters."""
+        """Whether the backup was moved here from another path prefix.
+
+        Such a backup may belong to another cluster that has the same namespace and name.
+        """
         return self.moved_from is not msgspec.UNSET
 
     def as_written(self) -> Receipt:
@@ -130,7 +133,10 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     @property
     def taken(self) -> datetime | None:
-        """The time of the data, as precisely as it is known: a run may wait for a leader, and retry."""
+        """When the snapshot's stream started or, if that is unknown, when the run started.
+
+        The stream may start much later than the run, which may wait for a leader and retry.
+        """
         return self.stream_started or self.started
 
     @property
@@ -157,7 +163,11 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
         return replace(self, key=plain_key(self.key), size=size, sha256=sha256, encryption=None)
 
     def of_object(self, contents: Contents) -> Receipt:
-        """Adapt this receipt of a plain snapshot to the object, possibly encrypted, that holds `contents`."""
+        """Return this receipt with the key, size and digest of the encrypted object in `contents`.
+
+        The receipt must be that of the plaintext snapshot. It is returned unchanged if `contents` is not
+        encrypted.
+        """
         if not isinstance(contents, EncryptedContents):
             return self
         size, sha256 = contents.stored
@@ -226,7 +236,11 @@ def parse_lock_expiry(body: bytes) -> datetime | None:
 
 
 def decode_receipt(body: bytes, key: str) -> Receipt:
-    """Decode the receipt of the backup `key`, which may be moved. Raises VerificationError if invalid."""
+    """Decode the receipt of the backup `key`. Raises VerificationError if it is invalid.
+
+    If the backup was moved from another path prefix, the result has the current keys, and `moved_from` names
+    the original folder.
+    """
     doing = f"read the receipt of {key}"
     hint = "delete the receipt; bao-backup verify then reads the backup and writes a new one"
     if len(body) > MAX_RECEIPT_BYTES:

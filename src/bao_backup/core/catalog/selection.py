@@ -165,15 +165,18 @@ class Selection(Value, frozen=True, kw_only=True):
 
 
 def newest_good(backups: Iterable[StoredBackup], *, any_class: bool = False) -> tuple[StoredBackup, ...]:
-    """Return the first of `good_backups` as a tuple, which is empty if there is none."""
+    """Return a tuple with the newest good backup, or an empty tuple.
+
+    `backups` must be sorted newest first.
+    """
     return tuple(islice(good_backups(backups, any_class=any_class), 1))
 
 
 def good_backups(backups: Iterable[StoredBackup], *, any_class: bool = False) -> Iterator[StoredBackup]:
-    """Yield the backups that "latest" may select, in the given order.
+    """Yield the good backups that "latest" may select, in the given order.
 
-    "latest" never selects a `pre-restore` backup, which holds the data that a restore replaced, nor a
-    `break-glass` backup, which other keys open.
+    Unless `any_class` is set, two classes are skipped: a `pre-restore` backup holds the data that a restore
+    replaced, and a `break-glass` backup needs other unseal keys.
     """
     return (
         backup for backup in backups if backup.good and (any_class or backup.kind not in EXPLICIT_ONLY_KINDS)

@@ -120,6 +120,10 @@ def foreign_snapshots(objects: Iterable[Stored]) -> Iterator[Stored]:
 
 
 def foreign_key_candidates(text: str, *folders: str) -> tuple[str, ...]:
-    """Return the keys of foreign objects that `text` may mean: relative to a folder, or as a full key."""
+    """Return the keys to try if the user's `text` names a snapshot that another tool stored.
+
+    The text is tried relative to each of `folders`, and then as a full key. Keys that have the form of
+    bao-backup's own backups are omitted.
+    """
     keys = dict.fromkeys(f"{folder}/{text}" if folder else text for folder in (*folders, ""))
     return tuple(key for key in keys if not is_backup_key(key))

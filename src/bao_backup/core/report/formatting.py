@@ -67,6 +67,7 @@ def summary_rows(report: Report) -> Iterator[tuple[str, str]]:
 
 
 def _recovery_point_rows(report: Report, point: RecoveryPoint) -> Iterator[tuple[str, str]]:
+    """Yield the summary's rows about the RPO: the longest gap, the period covered, and the last backup."""
     longest = f"{'' if point.measured else 'at most '}{_format_seconds(point.seconds)}"
     span = f"{format_time(point.start)} to {format_time(point.end)}"
     caveat = " in the covered period only" if point.uncovered_seconds or point.unknown else ""
@@ -83,6 +84,7 @@ def _recovery_point_rows(report: Report, point: RecoveryPoint) -> Iterator[tuple
 
 
 def _format_coverage(report: Report, point: RecoveryPoint) -> str:
+    """Describe the part of the report period for which the RPO could be measured."""
     if not point.uncovered_seconds:
         return "the whole period" + (", except for the unknown parts" if point.unknown else "")
     covered = humanize_duration(report.until - point.covered_since)
@@ -98,10 +100,10 @@ def deleted_check_rows(report: Report) -> list[tuple[str, ...]]:
     The columns are time, check, result, backup and message.
     """
     return [
-        (format_time(finding.time), finding.kind, format_check_result(finding), backup.key, finding.message)
+        (format_time(check.time), check.kind, format_check_result(check), backup.key, check.message)
         for backup in report.deleted
-        for finding in backup.findings
-        if finding.kind is not AttestationKind.VERIFIED or not finding.passed
+        for check in backup.findings
+        if check.kind is not AttestationKind.VERIFIED or not check.passed
     ]
 
 
@@ -117,7 +119,7 @@ def extra_tables(report: Report) -> Iterator[tuple[str, tuple[str, ...], list[tu
 
 def backup_row(backup: ReportedBackup) -> tuple[str, ...]:
     """Return a backup's table row, in the order of `BACKUP_COLUMNS`."""
-    failures = [f"{finding.kind}: {finding.message}" for finding in backup.findings if not finding.passed]
+    failures = [f"{check.kind}: {check.message}" for check in backup.findings if not check.passed]
     if backup.good:
         good = "yes"
     elif backup.unknown:
@@ -147,7 +149,7 @@ def format_check_result(finding: ReportedCheck) -> str:
 
 def _format_last_check(backup: ReportedBackup, kind: str) -> str:
     """Format the date of the last check of this kind, plus its result unless that is just "passed"."""
-    checks = [finding for finding in backup.findings if finding.kind == AttestationKind(kind)]
+    checks = [check for check in backup.findings if check.kind == AttestationKind(kind)]
     if not checks:
         return "-"
     result = format_check_result(checks[-1])

@@ -166,15 +166,15 @@ class Report(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 def merge_checks(backup: ReportedBackup, other: ReportedBackup) -> ReportedBackup:
     """Return `backup` with the checks from another record of the same backup added."""
-    findings = {(check.time, check.kind): check for check in (*other.findings, *backup.findings)}
-    return replace(backup, findings=tuple(findings[key] for key in sorted(findings)))
+    checks = {(check.time, check.kind): check for check in (*other.findings, *backup.findings)}
+    return replace(backup, findings=tuple(checks[key] for key in sorted(checks)))
 
 
 def count_totals(backups: Iterable[ReportedBackup], since: datetime) -> Totals:
     """Count the backups and their checks. Of a backup taken before `since`, only the checks count."""
     backups = tuple(backups)
     taken = [backup for backup in backups if backup.taken >= since]
-    findings = [finding for backup in backups for finding in backup.findings]
+    checks = [check for backup in backups for check in backup.findings]
 
     def count_passed(kind: AttestationKind) -> int:
         return sum(
@@ -187,14 +187,19 @@ def count_totals(backups: Iterable[ReportedBackup], since: datetime) -> Totals:
         verified=count_passed(AttestationKind.VERIFIED),
         opened=count_passed(AttestationKind.OPENED),
         drilled=count_passed(AttestationKind.DRILLED),
-        failed=sum(not finding.passed for finding in findings),
+        failed=sum(not check.passed for check in checks),
     )
 
 
 def measure_recovery_point(
     backups: Sequence[ReportedBackup], since: datetime, now: datetime
 ) -> RecoveryPoint | None:
-    """Measure the RPO from stored and deleted backups. None if no good one is stored."""
+    """Measure the RPO, the longest gap between good backups, from both stored and deleted backups.
+
+    Each receipt names the previous good backup. If these links do not connect two neighbours, backups in
+    between may have been deleted without a record, so that gap counts as unknown. Returns None if no good
+    backup is still stored.
+    """
     good = [backup for backup in backups if backup.good and backup.taken <= now]
     good = [backup for backup in good if _parse_class_and_slot(backup.key)[0] not in EXPLICIT_ONLY_KINDS]
     good.sort(key=lambda backup: backup.taken)
@@ -256,7 +261,10 @@ def recovery_point_from_times(
 def _unknown_periods(
     gaps: Iterable[tuple[datetime, datetime]], unrecorded: Container[datetime]
 ) -> Iterator[UnknownPeriod]:
-    """Merge consecutive unrecorded gaps into periods."""
+    """Merge consecutive gaps in which backups may have vanished without a record into periods.
+
+    Each gap is the (start, end) between two good backups. `unrecorded` has the ends of the gaps in question.
+    """
     for is_unrecorded, group in groupby(gaps, key=lambda gap: gap[1] in unrecorded):
         if is_unrecorded:
             consecutive = list(group)
@@ -267,11 +275,14 @@ def _unknown_periods(
 
 
 def measure_recovery_time(backups: Iterable[ReportedBackup]) -> RecoveryTime | None:
-    """Measure the RTO: the longest passed drill, preferring those beyond `Loaded`. None if none passed."""
+    """Measure the RTO: the duration of the slowest drill that passed. Returns None if none passed.
+
+    A drill that only reached the level `Loaded` counts only if no drill got further.
+    """
     drills = [
         RecoveryTime(seconds=drill.seconds, key=backup.key, time=drill.time, level=drill.level)
         for backup in backups
-        for drill in (finding.drill for finding in backup.findings)
+        for drill in (check.drill for check in backup.findings)
         if drill is not None and drill.passed
     ]
     return max(drills, key=lambda drill: (drill.level != "Loaded", drill.seconds), default=None)

@@ -63,9 +63,11 @@ def break_from_mark(key: str, mark: Mark) -> ContinuityBreak:
 
 
 def is_certainly_earlier(before: Receipt, after: Receipt) -> bool:
-    """Whether the server chose the Raft index of `before` earlier than `after` was requested.
+    """Whether the snapshot of `before` was certainly created earlier than the snapshot of `after`.
 
-    Runs may overlap, and then their streams may start in the opposite order to their indexes.
+    A server fixes a snapshot's Raft index some time before the stream starts. If two runs overlap, their
+    streams may therefore start in the opposite order to their indexes. Returns False if a needed time is
+    unknown.
     """
     index_chosen_by = before.stream_started or before.finished
     if index_chosen_by is None or after.started is None:
@@ -121,7 +123,11 @@ def loss_hint(loss: str) -> str:
 
 
 def is_caused_by_restore(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, percent: int) -> bool:
-    """Whether the restore overwrote the servers of the backup `after`, and accounts for its whole loss."""
+    """Whether a restore explains the whole loss that a `shrunk` mark records.
+
+    `undone` records what the restore removed, and from which servers. `after` is the receipt of the marked
+    backup. A remaining loss of up to `percent` of an area's entries is ignored.
+    """
     servers = {server.address for server in after.snapshot.servers}
     if undone.servers and servers and servers.isdisjoint(undone.servers):
         return False  # a trial restore into other servers
@@ -130,7 +136,12 @@ def is_caused_by_restore(mark: ShrunkBackup, undone: UndoneBackup, after: Receip
 
 
 def is_explained(detected: ContinuityBreak, known_breaks: Iterable[ContinuityBreak], percent: int) -> bool:
-    """Whether the known breaks account for the detected one, leaving at most a loss too small to mark."""
+    """Whether a detected loss or fork is only a repetition of `known_breaks`.
+
+    At least one known break must be the same event. If the sizes of all losses are on record, the known
+    losses must also cover the detected loss. A remainder of up to `percent` of an area's entries is ignored,
+    since it would not be marked on its own.
+    """
     related = [other for other in known_breaks if is_same_event(detected, other)]
     if not detected.areas or not all(other.areas for other in related):
         return bool(related)
@@ -155,7 +166,10 @@ def _subtract_explained_losses(area: AreaChange, related: Sequence[ContinuityBre
 
 
 def is_same_event(first: ContinuityBreak, second: ContinuityBreak) -> bool:
-    """Whether two breaks may be the same event: they have the same kind, and their periods overlap."""
+    """Whether two breaks may be the same event: they have the same kind, and their periods overlap.
+
+    A break's period runs from the slot of the previous backup to the slot of the marked backup.
+    """
     if first.kind != second.kind:
         return False
     if plain_key(first.backup) == plain_key(second.backup):

@@ -142,11 +142,12 @@ def marked_backups(backups: Iterable[StoredBackup], now: datetime) -> list[Store
 
 
 def is_held_by(marked: StoredBackup, backup: StoredBackup) -> bool:
-    """Whether the marks on `marked` protect `backup`, which may be the marked backup itself.
+    """Whether the marks on the backup `marked` keep retention from deleting `backup`.
 
-    A fork holds all backups, since it is unknown which side the later ones belong to. A loss holds the
-    earlier ones, which alone have the data. A retried backup may be newer than its slot, so the mark's time
-    counts, too.
+    A `forked` mark protects all backups, since it is unknown which side of the fork the later ones belong to.
+    A `shrunk` mark protects the marked backup and all earlier ones, since only earlier ones have the lost
+    data. A retried run may take its snapshot long after its slot, so any slot before the mark's own time also
+    counts as earlier.
     """
     if marked.forked or age_sort_key(backup) <= age_sort_key(marked):
         return True

@@ -168,6 +168,7 @@ def policies_by_class(policy: RetentionPolicy) -> dict[str, ClassPolicy | None]:
 
 
 def _keep_if_pinned(decision: RetentionDecision, now: datetime) -> RetentionDecision:
+    """Turn a decision to delete into one to keep, if the backup has a pin that has not expired."""
     until = decision.backup.pinned_until
     if decision.keep or until is None or until <= now:
         return decision
@@ -176,6 +177,10 @@ def _keep_if_pinned(decision: RetentionDecision, now: datetime) -> RetentionDeci
 
 
 def _keep_if_unknown_companion(decision: RetentionDecision) -> RetentionDecision:
+    """Turn a decision to delete into one to keep, if the backup has an attestation of an unknown kind.
+
+    A later version may have written it as a new kind of hold.
+    """
     if decision.keep or not decision.backup.unknown:
         return decision
     name = decision.backup.unknown[0].rpartition("/")[2]
@@ -183,7 +188,7 @@ def _keep_if_unknown_companion(decision: RetentionDecision) -> RetentionDecision
 
 
 def _keep_if_held(marked: Sequence[StoredBackup], decision: RetentionDecision) -> RetentionDecision:
-    """Keep a marked backup, and the backups that may still have its missing data."""
+    """Turn a decision to delete into one to keep, if a mark on one of `marked` protects the backup."""
     if decision.keep:
         return decision
     holder = next((backup for backup in marked if is_held_by(backup, decision.backup)), None)
@@ -241,7 +246,11 @@ def _plan_class(
 
 
 def _keep_rule_reasons(backups: Sequence[StoredBackup], policy: ClassPolicy) -> dict[str, list[str]]:
-    """Map each key to the keep rules that select it. The first backup listed in each hour, day, ... wins."""
+    """Map each backup's key to the keep rules that select it, such as "weekly for 2026-W47".
+
+    A rule divides time into buckets (hours, days, weeks, ...), and keeps one backup in each of its newest
+    buckets. Within a bucket, the backup that comes first in `backups` is selected.
+    """
     rule_reasons: dict[str, list[str]] = {backup.key: [] for backup in backups}
     zone = _load_time_zone(policy.time_zone)
     for name, count, bucket_name in policy.keep_rules:
@@ -283,7 +292,11 @@ def _decide_good(
 def _decide_relayed(
     backup: StoredBackup, good: Sequence[StoredBackup], policy: ClassPolicy, now: datetime
 ) -> RetentionDecision:
-    """Decide on a relayed backup as if only it and the good backups (newest first) existed."""
+    """Decide whether to keep a relayed backup, which came unsigned from a fallback target.
+
+    The backup is ranked only against `good`, the target's other good backups without relayed ones, newest
+    first. It never justifies the deletion of another backup.
+    """
     newer = [other for other in good if age_sort_key(other) > age_sort_key(backup)]
     # Older backups cannot displace it in any rule.
     reasons = _keep_rule_reasons([*newer, backup], policy)[backup.key]
@@ -351,6 +364,9 @@ def _keep(backup: StoredBackup, why: str) -> RetentionDecision:
 
 def count_deferred_deletions(backups: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime) -> int:
     """Return how many deletions can be left to a later run. 0 means that the policy must be applied now.
+
+    Before deleting anything, a prune reads the receipts of the backups that justify the deletion. If there
+    are hundreds of these, a few deletions are not worth the reads, and wait until more are due.
 
     A backup older than `max_age` is never deferred: somebody may have promised that such data is gone.
     """

@@ -41,11 +41,14 @@ def missing_copies(
 def keys_to_decrypt(
     missing: Iterable[StoredBackup], copies: Iterable[StoredBackup], *, repairs_primary: bool
 ) -> frozenset[str]:
-    """Return the keys of the encrypted backups that must be decrypted for a target without recipients.
+    """Return the keys of the `missing` backups that must be decrypted while they are copied.
 
-    These are the backups whose plaintext copy in the target is broken: an encrypted copy next to it would
-    repair nothing. A primary target gets all its backups back in their original form, so that its next backup
-    does not look as if encryption had stopped.
+    The destination has no recipients, and holds `copies`. An encrypted backup is decrypted if the destination
+    originally had it in plaintext:
+
+    Either the destination still has a broken plaintext copy, which an encrypted copy next to it would not
+    repair. Or the destination is the primary target (`repairs_primary`), which gets its own backups back in
+    their original form, so that its next backup does not look as if encryption had stopped.
     """
     copy_keys = {copy.key for copy in copies}
 
@@ -59,10 +62,11 @@ def keys_to_decrypt(
 
 
 def as_copies_in_plain_target(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
-    """Flag a fallback's encrypted backups as `relayed`, as they count in a target without recipients.
+    """Return the backups with the state that their copies would have in a target without encryption.
 
-    This applies even to signed ones. They say nothing about that target's encryption, and a backup that needs
-    a private key must not justify deleting one that does not.
+    Each encrypted backup that a fallback target took becomes `relayed`, even if it is signed. Such a copy
+    says nothing about the destination's encryption, and a backup that needs a private key must not justify
+    deleting one that does not.
     """
     return tuple(
         replace(backup, relayed=True) if backup.taken_by_fallback and is_encrypted(backup.key) else backup
@@ -71,9 +75,10 @@ def as_copies_in_plain_target(backups: Iterable[StoredBackup]) -> tuple[StoredBa
 
 
 def as_copies(backups: Iterable[StoredBackup], *, signed: bool) -> tuple[StoredBackup, ...]:
-    """Flag the backups that a fallback took as `relayed`, as they count in another target.
+    """Return the backups with the state that their copies would have in another target.
 
-    Nothing is flagged with `signed`, which means that every backup needs a trusted signature.
+    Each backup that a fallback target took becomes `relayed`, so that it justifies no deletion. That is not
+    needed if every backup must have a trusted signature (`signed`).
     """
     return tuple(
         replace(backup, relayed=True) if backup.taken_by_fallback and not signed else backup
@@ -84,12 +89,13 @@ def as_copies(backups: Iterable[StoredBackup], *, signed: bool) -> tuple[StoredB
 def offered_by_fallback(
     backups: Iterable[StoredBackup], copies: Iterable[StoredBackup], *, signed: bool
 ) -> tuple[StoredBackup, ...]:
-    """Return the backups that a target holding `copies` accepts from a fallback target.
+    """Return those of a fallback target's `backups` that may be copied to a target holding `copies`.
 
-    Only backups that the fallback took itself qualify, but anyone who can write to it can claim that for any
-    key. So a backup of a class that retention never deletes is not copied, and an unsigned one never replaces
-    a copy from elsewhere. Of the attestations, only signatures and pins are copied, and a hold in the
-    fallback never brings back a backup that the other target has pruned.
+    Only backups that the fallback took itself qualify. Anyone with write access to the fallback can forge
+    that claim, so there are further limits. A backup of a class that retention never deletes is not copied.
+    Unless trusted signatures are required (`signed`), a backup never replaces a copy that came from
+    elsewhere. Of the attestations, only signatures and pins are copied, and a hold in the fallback never
+    brings back a backup that the destination has pruned.
     """
     protected_keys = set() if signed else {plain_key(copy.key) for copy in copies if not copy.relayed}
     offered = (
@@ -109,10 +115,11 @@ def wanted_copies(
     policy: RetentionPolicy | None,
     now: datetime,
 ) -> tuple[StoredBackup, ...]:
-    """Return the selected backups that the policy would keep, plus marked ones newer than the oldest copy.
+    """Return the source's `backups` that a destination holding `copies` should have.
 
-    A later backup may have caught up with a fork's index, so only the marked one shows the fork. All
-    sequences are newest first.
+    These are the backups in `selection` that the destination's retention `policy` would keep. Marked backups
+    between the oldest copy and the newest wanted backup are added: after a fork, the Raft index of later
+    backups may have caught up, so that only the marked one shows it. All sequences are newest first.
     """
     wanted = selection.apply(backups)
     if policy is not None:

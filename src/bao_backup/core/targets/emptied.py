@@ -57,10 +57,12 @@ def is_primary_emptied(holdings: Sequence[KnownHoldings]) -> bool:
 def summarize_holdings(
     location: str, prefix: str, backups: Sequence[StoredBackup], *, was_empty: bool, by_slot: bool = False
 ) -> Holdings:
-    """Summarize a target's listing as the time range of its backups.
+    """Summarize a target's listing as the times of its oldest and its newest backup.
 
-    A copy is dated by when it was stored: a run refills an empty target, but only with what the source still
-    has. The primary target uses `by_slot`, so that a manual refill brings the original range back.
+    By default, these are the times at which the objects were stored. A secondary target that a copy run has
+    refilled then still shows the loss, since it only gets what the source still has. With `by_slot`, which
+    the primary target uses, the oldest time may be a backup's slot, so that copying the backups back by hand
+    restores the original range.
     """
     stored_times = [backup.modified for backup in backups]
     slots = [backup.taken + timedelta(seconds=1) for backup in backups] if by_slot else []  # rounded up
@@ -80,10 +82,13 @@ def update_known_holdings(
     *,
     after_failure: bool,
 ) -> tuple[KnownHoldings, ...]:
-    """Return the saved holdings, updated with what a run observed in `target`. A loss sets `lost_at`.
+    """Return the `saved` holdings of all targets, with the entry of `target` updated from a run's listing.
 
-    `after_failure` means that the previous run failed. A user may then have recreated the folder and taken a
-    manual backup, so the target is no longer empty.
+    If all previously known backups are gone and the run found the target empty, the entry gets `lost_at`. It
+    stays so until an earlier backup is back, or `LOSS_ALERT_PERIOD` has passed.
+
+    If the previous run failed (`after_failure`), the target need not be empty for that: a user may have
+    recreated the folder and taken a manual backup in the meantime.
     """
     if observed is None:
         return tuple(saved)

@@ -53,9 +53,10 @@ def run_backups(
     retry: RetryPolicy | None,
     targets: TargetLog,
 ) -> RunOutcome:
-    """Execute a backup as this process's last work, and write its result.
+    """Execute the backup that `load` describes, and write its result. The process exits afterwards.
 
-    From cron, this includes the fallback attempts and the copies. A manager starts each of those itself.
+    From cron, `load` returns `SlotRuns`: the fallback targets are then tried if needed, the copies are made,
+    and `targets` collects each target's result. A manager starts each of those as a separate run.
     """
 
     def run(loaded: RunSettings | SlotRuns, context: RunContext) -> RunOutcome:
@@ -142,7 +143,10 @@ def _back_up_and_copy(
 
 
 def _with_retries_due(runs: SlotRuns, targets: TargetLog) -> SlotRuns:
-    """Make each previously failed copy due now: only a copy shows that its target has recovered."""
+    """Return `runs` without the schedule of each copy that failed last time, so that it runs now.
+
+    Only a successful copy can show that its target has recovered.
+    """
     to_retry = targets.failed_before() if any(run.schedule for run in runs.copies.values()) else ()
     copies = {
         name: run._replace(schedule=None) if name in to_retry else run for name, run in runs.copies.items()

@@ -81,10 +81,13 @@ class RouteOutcome:
 
 
 def execute_route(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
-    """Copy the missing backups to the destination. A copy that lost over `percent` of a mount is marked.
+    """Copy the missing backups from the route's source to its destination, and collect the warnings.
 
-    A `routine` copy omits the warning that a new recipient cannot decrypt earlier copies, which would repeat
-    for months.
+    A copy is marked as shrunk if one of its mounts has lost more than `percent` of its entries, compared with
+    the backups in the destination.
+
+    `routine` means an automatic copy. It omits the warning that a new recipient cannot decrypt earlier
+    copies, which would otherwise repeat for months.
     """
     source = route.source
     destination = route.destination
@@ -100,7 +103,7 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
         warnings.append(f"skipped: {format_count(broken, 'damaged or lost backup')} (see bao-backup list)")
     if len(skipped) > broken:
         context.reporter.report(describe_skipped(len(skipped)))
-    authority = None if route.role is SourceRole.FALLBACK else source.store
+    acceptance_source = None if route.role is SourceRole.FALLBACK else source.store
     flow = CopyFlow(
         source.store,
         destination.store,
@@ -118,7 +121,7 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
             percent,
             source.trusted,
             context.reporter,
-            authority,
+            acceptance_source,
         ),
         decrypt_keys=route.decrypt_keys,
     )
@@ -179,7 +182,11 @@ def _describe_broken_plain_copies(route: Route, copied: Sequence[str]) -> Iterat
 
 
 def _run_copy_steps(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:
-    """Copy the backups, and unless the source is a fallback, attestations and damage. Yields verdicts."""
+    """Copy the missing backups, and yield the verdicts.
+
+    Unless the source is a fallback target, existing copies are also checked for their size, and get their
+    originals' new attestations and `damaged` marks.
+    """
     if route.role is SourceRole.FALLBACK:
         return flow.copy_all(route.missing)
     return chain(
@@ -192,7 +199,10 @@ def _run_copy_steps(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:
 
 
 def _propagate_releases(route: Route, percent: int, context: RunContext) -> list[str]:
-    """Repeat `accept` and `unpin` in the destination. Returns warnings."""
+    """Repeat the source's `accept` and `unpin` in the destination. Returns warnings.
+
+    `percent` is the share of its entries that a mount may lose without a `shrunk` mark.
+    """
     source = route.source
     store = route.destination.store
     warnings = list(propagate_releases(source.store, store, route.copies, source.trusted, context))

@@ -12,9 +12,10 @@ from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 def resolve_destination(
     origin: SelectedBackups, into: OpenTarget, spec: BackupSpec | None = None
 ) -> OpenTarget:
-    """Return `into` with the recipients that its backups must be encrypted to.
+    """Return the target `into` with the recipients that backups from `origin` must be encrypted to.
 
-    `spec` is the whole document's, with all its targets.
+    `spec` is the `spec.backup` of the cluster's document, if there is one. It must have all targets, not only
+    the selected one.
     """
     document_targets = [spec.for_target(name).target for name in spec.target_names] if spec else []
     return replace(into, target=with_recipients(into.target, origin.target.target, document_targets))

@@ -59,9 +59,10 @@ def location_url(target: Target, folder: str) -> str:
 
 
 def find_enclosing_target(opened: OpenTarget) -> EnclosingTarget | None:
-    """Return the enclosing target, if `opened` is really a cluster's or a namespace's folder.
+    """Return the real target, if the user gave a cluster's or a namespace's folder as the target `opened`.
 
-    That is so if it has backups less than two levels deep. Costs one LIST.
+    A target keeps backups two levels deep, in NAMESPACE/NAME. So backups directly in `opened` indicate a
+    cluster's folder, and backups one level deep a namespace's. Returns None otherwise. Costs one LIST.
     """
     root = opened.path_prefix
     if opened.target.provider.facts.remote and not root:
@@ -91,7 +92,11 @@ def find_enclosing_target(opened: OpenTarget) -> EnclosingTarget | None:
 
 
 def check_not_cluster_folder(opened: OpenTarget) -> None:
-    """Raise ConfigurationError if a backup would start to nest folders inside a cluster's folder."""
+    """Raise ConfigurationError if the target of a backup is really a cluster's folder.
+
+    The backup would land in NAMESPACE/NAME/NAMESPACE/NAME. That is allowed if earlier runs have already
+    nested backups there.
+    """
     with suppress(TimeoutError):  # the backup itself reports a store that does not respond
         enclosing = call_with_timeout(PROBE_TIMEOUT_SECONDS, lambda: find_enclosing_target(opened))
         if enclosing and enclosing.is_cluster and enclosing.confirmed and not enclosing.has_nested:
@@ -122,9 +127,11 @@ def infer_original_target(opened: OpenTarget, folder: str, backups: Sequence[Sto
 
 
 def _target_for_cluster_folder(target: Target, folder: str, prefix: str) -> Target:
-    """Return the target in which `folder` is a cluster's folder.
+    """Return the target in which `folder` is a cluster's folder, PREFIX/NAMESPACE/NAME.
 
-    On a disk, `prefix` is the end of the path that belongs to the keys.
+    On a disk, the folder's full path must be split into the target's path and the keys' `prefix`. For
+    example, "/mnt/team/default/vault" with "team/default/vault" gives the path "/mnt" and the path prefix
+    "team".
     """
     if target.provider.facts.remote:
         return replace(target, path_prefix=_strip_cluster_name(folder))

@@ -136,6 +136,7 @@ def hint_at_unmounted_targets(settings: RestoreSettings) -> Iterator[None]:
 
 
 def _unmounted_targets(settings: RestoreSettings) -> list[str]:
+    """Return the names of the targets on volumes that the Job of an OpenBaoRestore does not mount."""
     return [
         other.name for other in settings.other_sources if settings.restore and not other.is_mounted_in_job
     ]

@@ -120,7 +120,7 @@ class SelectedBackups:
         return read_signing_key(Path(self.signing_file))
 
     def backups(self, reporter: Reporter | None = None) -> tuple[StoredBackup, ...]:
-        """Return the cluster's backups, newest first, from one LIST. A long wait goes to `reporter`."""
+        """Return the cluster's backups, newest first. If listing them takes long, `reporter` is notified."""
         if self.listed is not None:
             return self.listed
         with self.target.report_slow_listing(reporter) if reporter else nullcontext():
@@ -165,7 +165,10 @@ class SelectedBackups:
         return lookup.describe_repair(key, self.target_name) if lookup else ""
 
     def _find(self, find: Callable[..., StoredBackup], key: str, reporter: Reporter) -> StoredBackup:
-        """Resolve `key` with `find`. After a StorageError, add another target that has it to the hint."""
+        """Find the backup `key` in this target, by calling `find_backup` or a function like it.
+
+        If that raises StorageError and another target has the backup, the error's hint names that target.
+        """
         if key in self.resolved:
             return self.resolved[key]
         self.check_url_matches_store(key)

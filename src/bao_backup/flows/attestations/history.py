@@ -78,14 +78,17 @@ def collect_history_entry(
 
 
 def _texts_by_suffix(backup_key: str, bodies: Mapping[str, bytes]) -> dict[str, str]:
-    """Decode the bodies for an entry, by key suffix. A body that is not UTF-8 is invalid, and stays so."""
+    """Convert objects to the form in a history entry: as text, keyed by what follows the backup's key.
+
+    Bytes that are not UTF-8 are replaced. Such an object was invalid anyway.
+    """
     return {
         key.removeprefix(backup_key): body.decode(errors="replace") for key, body in sorted(bodies.items())
     }
 
 
 def write_history_entries(store: Store, entries: Iterable[HistoryEntry], now: datetime, days: int) -> None:
-    """Write the entries of one folder into its history. Raises StorageError."""
+    """Write the entries of one folder into its history, to be kept for `days`. Raises StorageError."""
     for key, body in encode_records(entries, now, days, f"bao-backup {__version__}").items():
         with suppress(ObjectExistsError):  # the key has the digest of the body
             store.create(key, body)

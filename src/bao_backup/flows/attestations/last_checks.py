@@ -53,10 +53,10 @@ def find_last_drill(
 def _newest_attestations(
     backups: Iterable[StoredBackup], kind: AttestationKind, now: datetime
 ) -> list[AttestationName]:
+    """Return the names of the few newest attestations of this kind, newest first, except future ones."""
     keys = (key for backup in backups for key in backup.attestations if f".{kind}-" in key)
-    return [name for name in reversed(parse_attestation_keys(keys, {kind})) if name.moment <= now][
-        :_MAX_ATTESTATIONS_READ
-    ]
+    names = [name for name in reversed(parse_attestation_keys(keys, {kind})) if name.moment <= now]
+    return names[:_MAX_ATTESTATIONS_READ]
 
 
 def _first_valid_result(
@@ -70,5 +70,5 @@ def _first_valid_result(
                     return result
         except StorageError as error:
             if error.transient:
-                break  # safe: an unknown result resolves no finding
+                break  # giving no result is safe: it cannot clear a health finding
     return None

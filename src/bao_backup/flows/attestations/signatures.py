@@ -42,9 +42,10 @@ def verify_receipt_signature(store: Readable, receipt: Receipt, trusted: Sequenc
 
 
 def describe_previous(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> str:
-    """Name the predecessor of a signed backup, noting if its receipt was deleted or changed since.
+    """Return the key of a signed backup's predecessor, with a note if that was deleted or changed since.
 
-    If it is gone and retention did not delete it, somebody else did. Raises like `verify_receipt_signature`.
+    This lets a user notice a deletion that retention does not explain. Returns "" if there is no predecessor
+    to check. Raises like `verify_receipt_signature`.
     """
     signed = _read_signed_receipt(store, receipt, trusted).predicate
     previous = signed.previous

@@ -97,7 +97,7 @@ def record_fallback(store: Store, kind: AttestationKind, key: str, receipt: Rece
 
     Raises StorageError.
     """
-    with suppress(ObjectExistsError):  # only its key matters
+    with suppress(ObjectExistsError):  # readers only check that the key exists
         attest(
             store,
             kind,

@@ -69,7 +69,7 @@ NO_LOCK_WARNING = (
 
 
 class BackupObject:
-    """The object at the settings' key, and its receipt."""
+    """The stored snapshot of one backup run. Checks it after the upload, and writes its receipt."""
 
     def __init__(
         self,
@@ -173,7 +173,10 @@ class BackupObject:
             raise ObjectChangedError(doing, "the object was replaced after the upload")
 
     def _delete_own_object(self, stored: Stored, why: str) -> None:
-        """Delete the object that this run stored, if it still exists. `why` is the reason."""
+        """Delete the object that this run uploaded, unless another instance of the run has replaced it.
+
+        A failure becomes a warning, in which `why` follows the key, as in "KEY is damaged".
+        """
         try:
             self._store.delete_if_unchanged(stored)
         except ObjectChangedError:
@@ -191,7 +194,11 @@ class BackupObject:
         stream_started: datetime,
         leader_check: LeaderCheck,
     ) -> Receipt:
-        """Write the backup's receipt, which is the last step. `started` and `stream_started` are the run's.
+        """Write and return the backup's receipt. This is the last step, and makes the backup count.
+
+        `started` is when the run started, and `stream_started` when the server began to send the snapshot. If
+        another instance of this run replaces the object meanwhile, the receipt is rewritten for the new
+        object.
 
         Receipts are never deleted here, only created or replaced conditionally, so another instance's receipt
         is never lost.
@@ -258,7 +265,11 @@ class BackupObject:
         return receipt
 
     def _verify_replacement(self, stored: Stored, receipt: Receipt) -> None:
-        """Verify the new object and attest that. Until then, the old one's `damaged` marks apply to it."""
+        """Read back an object that replaced an earlier one under the same key, and attest that it is intact.
+
+        Without that attestation, any `damaged` mark of the earlier object would still apply. A failure is
+        only a warning.
+        """
         try:
             check_against_receipt(receipt, read_fingerprint(self._store, stored, self._context))
             now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead

@@ -73,9 +73,9 @@ class CompletedBackup(Value, frozen=True, kw_only=True):
 class BackupFlow:
     """Takes one backup: `take` returns it, or raises a BaoBackupError.
 
-    With `log_in`, the login belongs to the caller: the function logs in if necessary, and this flow does not
-    revoke the login. With `find_leader`, the caller waits for the leader, too. `watch` compares the backup
-    with those before it.
+    A caller that has its own session can pass `log_in`, which is called instead of `bao.login`. The flow then
+    does not revoke the token. Likewise, `find_leader` replaces the flow's own wait for a leader. `watch`
+    compares the new backup with earlier ones, to detect a loss or a fork.
     """
 
     def __init__(  # noqa: PLR0913 - all but one are keyword-only
@@ -173,6 +173,7 @@ class BackupFlow:
     def _explain_truncation(
         self, error: SnapshotError | ArchiveError, leader: Leader | None
     ) -> BaoBackupError:
+        """Replace the error of a truncated snapshot by a diagnosis of its cause. Other errors stay."""
         if leader is not None and isinstance(error, ArchiveTruncatedError):
             return diagnose_truncation(error, self._bao, leader)
         return error

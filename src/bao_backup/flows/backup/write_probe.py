@@ -16,7 +16,7 @@ CONDITION_IGNORED_WARNING = (
 
 
 def probe_empty_folder(store: Store, prefix: str, number: int, earlier: str = "") -> str:
-    """Write a probe into an empty folder, and delete it. Returns a warning, or "".
+    """If the folder is empty, test conditional writes with a temporary object. Returns a warning, or "".
 
     Args:
         store: where the backup will be.
@@ -60,9 +60,8 @@ def enforces_conditional_create(store: Store, key: str) -> bool:
     with suppress(ObjectExistsError):
         store.create(key, PROBE_CONTENT)
     try:
-        store.create(
-            key, PROBE_CONTENT.upper()
-        )  # a retried request with the same bytes would count as written
+        # Use other bytes: the same ones would look like a retried request, and count as written.
+        store.create(key, PROBE_CONTENT.upper())
     except ObjectExistsError:
         return True
     store.create(key, PROBE_CONTENT)

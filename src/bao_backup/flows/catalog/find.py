@@ -139,8 +139,9 @@ def read_candidate_receipts(
 ) -> Iterator[tuple[StoredBackup, Receipt | BaoBackupError]]:
     """Yield the candidates for "latest", each with its receipt or the error from reading it.
 
-    Moved backups come last, since a prefix may be all that separates two clusters. `warn` is called when the
-    first of them is skipped, and for each that is yielded.
+    Backups that were moved here from another path prefix come last, since they may belong to another cluster
+    of the same name. `warn` is called once if moved backups are passed over, and for each moved backup that
+    is yielded.
     """
     moved: list[tuple[StoredBackup, Receipt]] = []
     warned = False
@@ -179,10 +180,10 @@ def require_valid_receipt(
 def complete_key(
     store: Readable, prefix: str, key: str, trusted: Sequence[PublicKey], reporter: Reporter
 ) -> str:
-    """Resolve `key` to a full key. It may end in a partial name, such as "PREFIX/5c7ad90e".
+    """Resolve the user's name for a backup, such as "5c7ad90e" or "PREFIX/5c7ad90e", to a full key.
 
-    Only a partial name needs a LIST. It may also name another tool's snapshot, as in `find_foreign_object`.
-    Raises like `find_backup`.
+    `prefix` is the cluster's folder, which is listed only if the name is incomplete. The name may also be
+    that of another tool's snapshot, as in `find_foreign_object`. Raises like `find_backup`.
     """
     if "/" in key or not _exists(store, key):  # an OpenBaoRestore may give the name alone
         key = qualify_key(prefix, key).removeprefix(f"{store.location}/")
@@ -330,9 +331,10 @@ def _select_by_keyword(
 def _select_latest(
     store: Readable, good: Iterable[StoredBackup], trusted: Sequence[PublicKey], reporter: Reporter
 ) -> tuple[StoredBackup, ...]:
-    """Select the newest trusted backup, preferring one that was not moved. Empty if there is none.
+    """Return a tuple with the newest trusted backup among `good`, or an empty tuple.
 
-    Without trusted keys, a backup with an unreadable receipt qualifies, too: its reader reports the problem.
+    A backup that was moved here from another folder is the last resort. Without trusted keys, a backup with
+    an unreadable receipt qualifies too: the command that reads it reports the problem.
     """
     for backup, result in read_candidate_receipts(
         store, good, lambda warning: reporter.report(f"warning: {warning}")
@@ -350,6 +352,7 @@ def _select_latest(
 def _first_trusted(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], reporter: Reporter
 ) -> tuple[StoredBackup, ...]:
+    """Return a tuple with the first backup that a trusted key signed, or an empty tuple."""
     for backup in backups:
         try:
             verify_receipt_signature(store, read_receipt(store, backup.key), trusted)
@@ -361,7 +364,10 @@ def _first_trusted(
 
 
 def backups_by_folder(store: Readable, prefix: str) -> dict[str, tuple[StoredBackup, ...]]:
-    """Group the backups at the start of one LIST by folder. If the LIST fails, the result is partial."""
+    """List the backups below `prefix`, grouped by folder.
+
+    The result may be incomplete: the listing stops after `_MAX_LISTED_OBJECTS` objects, or at an error.
+    """
     objects: dict[str, list[Stored]] = defaultdict(list)
     with suppress(StorageError):  # least-privilege credentials list only their own folder
         for stored in islice(store.list(prefix), _MAX_LISTED_OBJECTS):
@@ -372,7 +378,10 @@ def backups_by_folder(store: Readable, prefix: str) -> dict[str, tuple[StoredBac
 
 
 def describe_nearby_folders(store: Readable, prefix: str, name: str = "") -> str:
-    """Return a hint naming other folders with the backup `name` (by default: any backup). May be empty."""
+    """Return a hint that names the other folders that have the backup `name`, or "" if none has it.
+
+    The search covers the path prefix above the cluster's folder `prefix`. Without `name`, any backup counts.
+    """
     path_prefix = "/".join(prefix.split("/")[:-2])
     folders = [
         folder

@@ -19,7 +19,10 @@ class LookupHints(Protocol):
         ...
 
     def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:
-        """Return how to copy the backup from `source` to `into`. With `decrypts`, that needs an identity."""
+        """Return how to repair the backup in the target `into` by copying it from the target `source`.
+
+        `decrypts` means that the copy must be decrypted on the way, which needs an age identity.
+        """
         ...
 
 

@@ -121,10 +121,13 @@ def find_replacement(
     trusted: Sequence[PublicKey],
     receipt: Receipt | None = None,
 ) -> ClusterReplacement | None:
-    """Detect that `chosen` comes from a new cluster that is missing its predecessor's data.
+    """Detect that `chosen` comes from a newly initialised cluster, and lacks the former cluster's data.
 
-    `backups` are one target's, newest first. Sends no request if none is marked. `receipt` is that of
-    `chosen`, which may be in another target. Returns None once a restore has brought the data back.
+    The sign is a `shrunk` mark at or before `chosen` at which the cluster id also changed. Returns None if
+    there is no such mark, or if a restore has brought the data back.
+
+    `backups` are one target's, newest first. If none is marked, the store is not read. `receipt` is that of
+    `chosen`, which may be in another target.
     """
     losses = list(_shrunk_with_predecessors(chosen, backups))
     if not losses:
@@ -177,11 +180,12 @@ def _first_valid_receipt(
 
 
 def _is_data_restored(before: Receipt, shrunk: Receipt, later: Receipt) -> bool:
-    """Whether the inventories show the loss, and show that a later backup has the data again."""
+    """Whether `shrunk` lost data that `before` had, and `later` has it again, going by the inventories."""
     return later.inventory.complete and _count_lost(before, shrunk) > 0 and not _count_lost(before, later)
 
 
 def _count_lost(before: Receipt, after: Receipt) -> int:
+    """Count the entries lost between two backups, in the areas whose loss exceeds the default threshold."""
     return sum(area.lost for area in lost_areas(before.inventory, after.inventory, DEFAULT_DROP_PERCENT))
 
 

@@ -56,7 +56,12 @@ def find_unmanaged(
     cluster_id: str,
     trusted: Sequence[PublicKey],
 ) -> list[UnmanagedBackups]:
-    """Find unmanaged backups among `backups`, which are at `prefix`, and elsewhere. Raises StorageError."""
+    """Describe the backups that the cluster's current document no longer manages. Raises StorageError.
+
+    In the cluster's folder `prefix`, these are the `backups` that belong to another cluster, are untrusted,
+    or may not be read. In other folders, they are the same server's backups under a former name or path
+    prefix.
+    """
     cluster_id = cluster_id or read_cluster_id(store, backups)
     return [
         *_find_mismatches(store, backups, cluster_id, trusted),
@@ -67,10 +72,11 @@ def find_unmanaged(
 def find_unmanaged_after_change(
     store: Readable, receipt: Receipt, backups: Sequence[StoredBackup], trusted: Sequence[PublicKey]
 ) -> list[UnmanagedBackups]:
-    """Find unmanaged backups after a run, if its receipt suggests that the document changed.
+    """Find unmanaged backups after a run, if the run's `receipt` suggests that the document changed.
 
-    That is so if it is the folder's first, if its cluster id or trusted keys differ from the previous
-    receipt's, or if access to that is denied. Otherwise this costs one request. Raises StorageError.
+    If the new backup is the first in its folder, other folders are searched. The folder's own `backups` are
+    checked if the cluster id or the trusted keys differ from those in the previous receipt, or if that
+    receipt may not be read. Otherwise this costs one request. Raises StorageError.
     """
     if receipt.previous is None:
         return []
@@ -127,7 +133,10 @@ def _find_mismatches(
 def _find_left_behind(
     store: Readable, prefix: str, backups: Sequence[StoredBackup], cluster_id: str
 ) -> Iterator[UnmanagedBackups]:
-    """Describe the same server's other folders whose backups ended before those at `prefix` began."""
+    """Describe the other folders in which this cluster's backups were stored before it moved to `prefix`.
+
+    Such a folder has the same cluster id, and got no new backup after the first of `backups` was stored.
+    """
     if not cluster_id:
         return
     first_stored = min((backup.modified for backup in backups), default=None)

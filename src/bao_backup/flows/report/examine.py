@@ -111,25 +111,25 @@ class Examiner:
 
     def examine(self, backup: StoredBackup) -> tuple[ReportedBackup, list[RejectedAttestation]]:
         """Return the backup's report entry with its checks, and its rejected attestations."""
-        damages, rejected = self._checks_from_damage_marks(backup)
-        if backup.damaged and not damages and not self._is_stored:
+        damage_checks, rejected = self._checks_from_damage_marks(backup)
+        if backup.damaged and not damage_checks and not self._is_stored:
             backup = replace(backup, damaged=False, proven=True)
         why, receipt, signed_by = self._evaluate(backup)
-        findings: list[ReportedCheck] = []
+        checks: list[ReportedCheck] = []
         if receipt is not None and receipt.verification.level is VerifyLevel.FULL and not why:
             time = receipt.verification.time
-            findings.append(ReportedCheck(kind=AttestationKind.VERIFIED, time=time, signed_by=signed_by))
+            checks.append(ReportedCheck(kind=AttestationKind.VERIFIED, time=time, signed_by=signed_by))
         for name in self._attestations_in_period(backup):
             try:
-                findings.append(self._read_valid_check(name, receipt))
+                checks.append(self._read_valid_check(name, receipt))
             except REJECTION_ERRORS as error:
                 rejected.append(RejectedAttestation(key=attestation_key(*name), why=error.why))
-        if backup.damaged and damages and damages[-1].kind is not AttestationKind.VERIFIED:
+        if backup.damaged and damage_checks and damage_checks[-1].kind is not AttestationKind.VERIFIED:
             why = "it is marked as damaged"
-        for damage in damages:
-            already_listed = any(finding.kind is damage.kind and not finding.passed for finding in findings)
+        for damage in damage_checks:
+            already_listed = any(check.kind is damage.kind and not check.passed for check in checks)
             if damage.time >= self._since and not already_listed:
-                findings.append(damage)
+                checks.append(damage)
         reported = ReportedBackup(
             key=backup.key,
             taken=_data_time(backup, receipt),
@@ -138,7 +138,7 @@ class Examiner:
             good=not why,
             why=why,
             signed_by=signed_by,
-            findings=tuple(sorted(findings, key=lambda finding: finding.time)),
+            findings=tuple(sorted(checks, key=lambda check: check.time)),
             cluster_id=receipt.cluster.id if receipt else "",
             locked_until=receipt.locked_until if receipt else None,
             archived=backup.archived or why == RECEIPT_ARCHIVED,
@@ -153,7 +153,7 @@ class Examiner:
 
         The marks of a stored backup need no signature.
         """
-        findings = []
+        checks = []
         rejected = []
         trusted = () if self._is_stored else self._trusted
         for name in parse_attestation_keys(backup.attestations, (AttestationKind.DAMAGED,)):
@@ -164,10 +164,8 @@ class Examiner:
                     rejected.append(RejectedAttestation(key=attestation_key(*name), why=error.why))
                 continue
             kind = _CHECK_BY_DAMAGE_REASON.get(damaged.reason, AttestationKind.VERIFIED)
-            findings.append(
-                ReportedCheck(kind=kind, time=damaged.found, passed=False, message=damaged.message)
-            )
-        return findings, rejected
+            checks.append(ReportedCheck(kind=kind, time=damaged.found, passed=False, message=damaged.message))
+        return checks, rejected
 
     def _read_valid_check(self, name: AttestationName, receipt: Receipt | None) -> ReportedCheck:
         """Read the check that an attestation records. Raises VerificationError if it does not count."""
@@ -175,12 +173,12 @@ class Examiner:
             raise VerificationError(
                 f"read {attestation_key(*name)}", "the attestation is dated in the future"
             )
-        finding, sha256 = self._read_check(name)
+        check, sha256 = self._read_check(name)
         if receipt is not None and sha256 not in {receipt.sha256, receipt.plain.sha256}:
             raise VerificationError(
                 f"read {attestation_key(*name)}", "the attestation's digest does not match the backup"
             )
-        return finding
+        return check
 
     def _read_check(self, name: AttestationName) -> tuple[ReportedCheck, str]:
         """Return the check that an attestation records, and the SHA-256 of its subject."""
@@ -229,5 +227,5 @@ def _first_signer(attestation: ValidAttestation[Any]) -> str:
 
 
 def _data_time(backup: StoredBackup, receipt: Receipt | None) -> datetime:
-    """Return the time of the data from the receipt, or else the backup's slot."""
+    """Return when the snapshot was taken according to the receipt, or else the backup's slot."""
     return (receipt.taken if receipt else None) or backup.taken

@@ -110,9 +110,10 @@ class ReportFlow:
     def _read_releases(
         self, prefix: str, keys: Iterable[str]
     ) -> tuple[list[Release], list[RejectedAttestation]]:
-        """Read the period's `accepted` and `unpinned` attestations, newest first, and list the rejected.
+        """Read the `accepted` and `unpinned` attestations of the report period among `keys`.
 
-        These attestations outlive their backups.
+        Returns the valid releases, newest first, and the rejected attestations. Their backups may have been
+        deleted since.
         """
         releases = []
         rejected = []
@@ -136,8 +137,8 @@ class ReportFlow:
     def _read_history(self, prefix: str, keys: Iterable[str]) -> _History:
         """Read the history records that were written during the report period.
 
-        Earlier records are irrelevant, even for the start of the first gap: a backup is kept until the next
-        one exists.
+        Earlier records are not needed, even to find the last backup before the period: retention keeps that
+        backup until a newer one exists.
         """
         names = {key: parse_history_key(key, prefix) for key in keys}
         period_start = self._since.replace(microsecond=0)
@@ -186,7 +187,7 @@ class ReportFlow:
     def _add_discards(self, history: _History, objects: Readable, backup: StoredBackup) -> None:
         """Add the backup's `discarded` attestations to `history`.
 
-        As with `accept` and `unpin`, an unsigned one is shown as a claim. It affects no totals.
+        An attestation without a trusted signature is listed too, with no signer. It affects no totals.
         """
         for name in parse_attestation_keys(backup.attestations, {AttestationKind.DISCARDED}):
             try:
@@ -214,7 +215,11 @@ class ReportFlow:
 def _merge_history(
     stored: dict[str, ReportedBackup], existing_keys: set[str], history_backups: Iterable[ReportedBackup]
 ) -> list[ReportedBackup]:
-    """Merge the history's checks into `stored` in place, and return the deleted backups, newest first."""
+    """Merge the history's checks into `stored` in place, and return the deleted backups, newest first.
+
+    `stored` has only the backups that the report lists. `existing_keys` has the keys of all backups that are
+    still in the store, which never count as deleted.
+    """
     deleted: dict[str, ReportedBackup] = {}
     for backup in sorted(history_backups, key=_record_precedence):
         if backup.key in stored:
@@ -227,6 +232,9 @@ def _merge_history(
 
 
 def _record_precedence(backup: ReportedBackup) -> tuple[bool, ...]:
-    """Rank the records of one backup: those with a receipt first, and among them damaged before good."""
+    """Return the sort key that decides which of a backup's several history entries is reported.
+
+    An entry with a receipt comes first. After that, one that shows damage comes before a good one.
+    """
     damaged = not backup.good and not all(check.passed for check in backup.findings)
     return not backup.sha256, not damaged, not backup.good

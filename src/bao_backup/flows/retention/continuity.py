@@ -88,9 +88,13 @@ def compare_with_predecessors(
     percent: int,
     trusted: Sequence[PublicKey] = (),
 ) -> Comparison:
-    """Check for a fork, and for a mount that lost more than `percent`, in one step or since its peak.
+    """Compare the backup of `receipt` with earlier backups, to detect a fork or a loss of data.
 
-    `backups` are those of the cluster in `store`, newest first. Writes nothing. Raises StorageError.
+    A loss means that a mount lost more than `percent` of its entries, in one step or since its peak. Usually
+    one predecessor is enough. If that one was never compared itself, the comparison continues with older
+    ones.
+
+    `backups` are the cluster's backups in `store`, newest first. Writes nothing. Raises StorageError.
     """
     name = parse_key(receipt.key, receipt.key.rpartition("/")[0])
     now = receipt.finished
@@ -139,7 +143,7 @@ def compare_with_predecessors(
 
 
 def compare_pair(before: Receipt, after: Receipt, percent: int) -> Comparison:
-    """Compare a backup with one earlier backup."""
+    """Check `after` against `before` for a fork, and for a loss of over `percent` of a mount's entries."""
     now = after.finished
     if now is None:
         return Comparison()
@@ -234,7 +238,11 @@ def _fork_mark(before: Receipt, after: Receipt, now: datetime) -> ForkedBackup:
 def _find_loss(
     before: Receipt, after: Receipt, percent: int, now: datetime
 ) -> tuple[ShrunkBackup | None, tuple[Peak, ...]]:
-    """Return the `shrunk` mark, if `after` lost enough data, and the peaks to carry in its receipt."""
+    """Check whether a mount lost more than `percent` of its entries, since `before` or since its peak.
+
+    Returns the `shrunk` mark for `after` (None without such a loss), and the peaks for its receipt. A peak is
+    an area's highest earlier count of entries, by which small losses add up.
+    """
     peaks = update_peaks(before.peaks, before.inventory, before.key, after.inventory, now)
     sudden_losses = lost_areas(before.inventory, after.inventory, percent)
     lost = outermost_changes((*sudden_losses, *losses_since_peaks(peaks, after.inventory, percent)))
@@ -248,11 +256,15 @@ def _find_loss(
 
 
 def _overlaps(name: str, others: Iterable[str]) -> bool:
+    """Whether the path `name` contains one of the other paths, or lies inside one."""
     return any(name.startswith(other) or other.startswith(name) for other in others)
 
 
 class InventoryWatch:
-    """Compares the new backup of a run with those before it."""
+    """Compares the new backup of a run with earlier backups, and marks it if it has shrunk or forked.
+
+    A backup has shrunk if a mount lost more than `percent` of its entries.
+    """
 
     def __init__(
         self,

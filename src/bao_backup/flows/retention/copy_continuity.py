@@ -32,10 +32,10 @@ class CopyContinuity:
         store: the target.
         prefix: the cluster's folder.
         backups: the target's current backups, newest first.
-        percent: the share of its entries that a mount may lose.
+        percent: the percentage of its entries that a mount may lose without a mark.
         trusted: if not empty, only what one of these keys signed counts.
         reporter: receives the run's messages.
-        authority: the primary target, if its acceptances also count in this one.
+        authority: the source target, if a break that a user accepted there needs no mark here.
     """
 
     def __init__(
@@ -108,6 +108,7 @@ class CopyContinuity:
         return successor if successor.cluster.id == receipt.cluster.id and not receipt.moved else None
 
     def _unexplained_marks(self, key: str, marks: Sequence[Mark]) -> list[Mark]:
+        """Filter out the marks for events that are already marked in this target, or were accepted."""
         breaks = [*self._earlier_breaks, *self._new_breaks] if marks else []
         return [mark for mark in marks if not is_explained(break_from_mark(key, mark), breaks, self._percent)]
 
@@ -118,6 +119,7 @@ class CopyContinuity:
 
     @cached_property
     def _earlier_breaks(self) -> list[ContinuityBreak]:
+        """The breaks that were marked or accepted in this target before, or accepted in the source."""
         breaks = read_known_breaks(self._store, self._prefix, self._backups, self._trusted)
         if self._authority is not None:
             breaks += (

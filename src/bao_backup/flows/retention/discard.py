@@ -38,7 +38,10 @@ from bao_backup.ports import Store
 def check_not_held(
     backup: StoredBackup, backups: Sequence[StoredBackup], receipt: Receipt | None, now: datetime
 ) -> None:
-    """Raise ConfigurationError or ObjectLockedError if the backup has a lock, or a hold besides damage."""
+    """Check that no pin, `shrunk` or `forked` mark, unknown attestation or lock protects the backup.
+
+    Raises ObjectLockedError for an object lock, and ConfigurationError for the rest.
+    """
     doing = f"discard {backup.key}"
     if backup.pinned_until is not None and backup.pinned_until > now:
         hint = f"run bao-backup unpin {display_id(backup.key)} first"
@@ -86,10 +89,13 @@ def discard(
     evidence_days: int,
     warn: Callable[[str], None],
 ) -> None:
-    """Delete the backup, unless it was pinned or replaced since it was checked.
+    """Delete the backup `key` with its receipt and attestations, and record that in the history.
 
-    `checked` is the snapshot's metadata at that check, or None if it was missing. Raises like
-    `check_not_held`. After any other StorageError, the remaining objects still show the damage.
+    `checked` is the snapshot's metadata from when the caller checked it, or None if it was missing.
+    `predicate` says who discards the backup, and why.
+
+    Raises ObjectChangedError if the snapshot has changed since, and like `check_not_held` if the backup has a
+    hold. After any other StorageError, the remaining objects still show the damage.
     """
     doing = f"discard {store.location}/{key}"
     folder = key.rpartition("/")[0]

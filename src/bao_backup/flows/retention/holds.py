@@ -74,7 +74,7 @@ def read_holds(store: Readable, backup: StoredBackup, now: datetime) -> Iterator
 def read_hold(store: Readable, name: AttestationName) -> Hold:
     """Read a pin, or a `shrunk` or `forked` mark, as a hold. Raises StorageError.
 
-    The key alone makes it a hold, even if the content is unreadable.
+    The object's existence is what holds the backup, so a hold is returned even if the content is unreadable.
     """
     if name.kind == PINNED:
         try:
@@ -103,7 +103,7 @@ def read_break_mark(store: Readable, name: AttestationName) -> Mark | None:
 
 
 def describe_fork(store: Readable, backups: Iterable[StoredBackup]) -> str:
-    """Describe both sides of the newest unaccepted fork. Returns "" without a request if there is none."""
+    """Describe the newest unaccepted fork. If there is none, returns "" without reading the store."""
     forked = next((backup for backup in backups if backup.forked), None)
     if forked is None:
         return ""
@@ -116,7 +116,7 @@ def describe_fork(store: Readable, backups: Iterable[StoredBackup]) -> str:
 
 
 def describe_loss(store: Readable, backups: Iterable[StoredBackup]) -> str:
-    """Describe the newest unaccepted loss. Returns "" without a request if there is none.
+    """Describe the newest unaccepted loss of data. If there is none, returns "" without reading the store.
 
     A loss that a restore caused has the lowest priority: it must not hide an unexplained one.
     """
@@ -147,9 +147,10 @@ def _read_damage_hold(store: Readable, name: AttestationName) -> Hold:
 
 
 def read_release(store: Readable, name: AttestationName, trusted: Sequence[PublicKey]) -> Release:
-    """Read an `accepted` or `unpinned` attestation, even an unsigned one: its marks are gone either way.
+    """Read an `accepted` or `unpinned` attestation, which records that a user released a hold.
 
-    Raises VerificationError if it is invalid or its marks still exist, and StorageError.
+    An unsigned one counts too, because the hold is gone either way. Raises VerificationError if the
+    attestation is invalid or the marks that it lists still exist, and StorageError.
     """
     released = read_attestation(store, name, ReleasedBackup).predicate
     if marks_still_stored(store, releasable_marks(name, released)):
@@ -171,9 +172,10 @@ def read_release(store: Readable, name: AttestationName, trusted: Sequence[Publi
 
 
 def releasable_marks(name: AttestationName, released: ReleasedBackup) -> list[ClearedMark]:
-    """Return the marks listed in a release that belong to its own backup and kind.
+    """Return the marks or pins that the release `name` lists as cleared, and is entitled to clear.
 
-    Any others are ignored, since anybody may have written the release.
+    Anybody with write access may have written the release. So it only counts for its own backup, and only for
+    its own kind: `accepted` clears marks, and `unpinned` clears pins.
     """
     marks = [replace(mark, key=relocate_key(folder_of(name.backup), mark.key)) for mark in released.marks]
     mark_names = parse_attestation_keys((mark.key for mark in marks), MARKS_BY_RELEASE[name.kind])

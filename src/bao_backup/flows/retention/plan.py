@@ -118,7 +118,11 @@ def _cache_receipts(cache: dict[str, bytes], bodies: Mapping[str, bytes]) -> Non
 def _retention_failures(
     errors: Mapping[str, BaoBackupError], dropped: Container[str]
 ) -> Iterator[tuple[str, BaoBackupError]]:
-    """Yield the read errors that fail retention. An archived receipt does only if its backup is dropped."""
+    """Yield the errors from reading receipts that count as failures of the prune, with the backups' keys.
+
+    Every error counts, except that of an archived receipt whose backup is kept anyway. `dropped` has the keys
+    of the backups that the plan deletes.
+    """
     for key, error in errors.items():
         if not isinstance(error, ObjectArchivedError):
             yield key, error

@@ -131,6 +131,7 @@ def execute_plan(  # noqa: PLR0913 - what the caller has read already is optiona
 
 
 def _next_batches(pending: Iterator[StoredBackup], size: int, *, large: bool) -> list[list[StoredBackup]]:
+    """Take the next backups from `pending`: one batch of `size`, or several large batches if `large`."""
     sizes = [LARGE_BATCH_SIZE] * CONCURRENT_LARGE_BATCHES if large else [size]
     batches = [list(islice(pending, batch_size)) for batch_size in sizes]
     return [batch for batch in batches if batch]
@@ -162,7 +163,12 @@ def _delete_batch(
     stop: Cancellation | None,
     history: HistoryWriter,
 ) -> _Undeleted:
-    """Delete the backups. Returns those that still exist, with the reason."""
+    """Delete one batch of backups. Returns those that still exist, each with the reason.
+
+    First, the receipts and attestations are read, locked backups are set aside, and the plan is checked to be
+    still valid. Then the receipts are deleted, newly pinned backups are set aside, the history is written,
+    and the remaining objects are deleted. Finally, each backup that is left gets its receipt back.
+    """
     proven = [backup.key for backup in backups if backup.proven]
     receipts, read_errors = read_receipts(store, [key for key in proven if key not in cached_receipts], stop)
     receipts |= {key: cached_receipts[key] for key in proven if key in cached_receipts}
@@ -332,7 +338,10 @@ def _write_back_receipts(
 
 
 def _write_back_receipt(store: Store, key: str, receipt: bytes | None) -> bool:
-    """Write a receipt back. Returns False if the backup was deleted, and only the response was lost."""
+    """Restore the receipt of a backup whose deletion failed, and return whether the backup still exists.
+
+    If it does not, the deletion succeeded and only the store's response was lost. Nothing is written then.
+    """
     try:
         store.head(key)
         if receipt is not None:
@@ -352,6 +361,7 @@ def _write_back_error(error: BaoBackupError, write_error: BaoBackupError) -> Bao
 
 
 def _is_release(key: str) -> bool:
+    """Whether the key is that of an `accepted` or `unpinned` attestation."""
     return bool(parse_attestation_keys([key], MARKS_BY_RELEASE))
 
 
@@ -405,9 +415,9 @@ def check_newest_kept(store: Store, plan: Plan) -> None:
 
 
 def find_pinned(store: Store, keys: Sequence[str], now: datetime | None) -> set[str]:
-    """Return the keys, all in one folder, of backups pinned beyond `now`. Without `now`, every pin counts.
+    """Return those of the backup `keys` that have an unexpired pin, according to a fresh listing.
 
-    Raises StorageError.
+    All keys must be in one folder. If `now` is None, expired pins count too. Raises StorageError.
     """
     if not keys:
         return set()

@@ -70,11 +70,14 @@ def release_hold(
     signing_key: SigningKey | None = None,
     open_prune_store: Callable[[], Store] | None = None,
 ) -> str:
-    """Record who releases the backup's hold and why, then delete the marks or pins that `kind` clears.
+    """Release a hold: record the user and the reason, then delete the backup's marks or pins.
 
-    Returns a warning if the store rejects the record: a user with only delete permission can still release a
-    hold, and a hold must not keep a full disk full. `open_prune_store` opens the store with credentials that
-    may delete, in case those of `store` may not. Raises StorageError.
+    `kind` is `ACCEPTED` to delete `shrunk` and `forked` marks, or `UNPINNED` to delete pins. If `store`
+    denies a deletion, it is retried in the store that `open_prune_store` opens with the credentials for
+    pruning.
+
+    If the record is denied or does not fit, the hold is released anyway and a warning is returned. So delete
+    permission is enough, and a hold cannot keep a full disk full. Raises StorageError.
     """
     marks = []
     for name in parse_attestation_keys(backup.attestations, MARKS_BY_RELEASE[kind]):
@@ -108,10 +111,11 @@ def release_hold(
 
 
 def _delete_hold(store: Store, kind: AttestationKind, key: str) -> None:
+    """Delete the mark (for `ACCEPTED`) or the pin (for `UNPINNED`) at `key`."""
     if kind is AttestationKind.ACCEPTED:
         delete_mark(store, key)
     else:
-        store.delete(key)  # a pin must stay while its object holds are in place
+        store.delete(key)  # leaves the store's object hold alone: the pin must stay as long as that does
 
 
 def _attest_release(
@@ -121,6 +125,7 @@ def _attest_release(
     released: ReleasedBackup,
     signing_key: SigningKey | None,
 ) -> None:
+    """Write the `accepted` or `unpinned` attestation of a release, under a key that is still free."""
     try:
         sha256 = read_receipt(store, backup.key).sha256
     except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
@@ -172,7 +177,8 @@ def propagate_acceptances(
 ) -> Iterator[str]:
     """Release the marks that `destination` wrote itself for events that a user accepted in `source`.
 
-    Yields a warning if that fails. Raises StorageError if a target cannot be read.
+    A mark stays if its loss exceeds the accepted loss by more than `percent` of a mount's entries. Yields a
+    warning for each release that fails. Raises StorageError if a target cannot be read.
     """
     marked = [copy for copy in copies if copy.marked]
     acceptances = list(read_acceptances(source, prefix, trusted)) if marked else []
@@ -208,7 +214,11 @@ def _propagation_warning(key: str, kind: AttestationKind, destination: Store, wh
 def _propagate_release(
     source: Store, destination: Store, name: AttestationName, copy_key: str, trusted: Sequence[PublicKey]
 ) -> bool:
-    """Copy one release to the destination, and delete its marks there. Returns False if it has none."""
+    """Repeat the source's release `name` for the backup `copy_key` in the destination.
+
+    Copies the release's attestation, and deletes the marks or pins that it cleared in the source. Returns
+    False, without a change, if the destination has none of them.
+    """
     marks = releasable_marks(name, read_attestation(source, name, ReleasedBackup).predicate)
     in_force = marks_still_stored(source, marks)
     to_delete = marks_still_stored(
@@ -239,9 +249,10 @@ def _copy_attestation(source: Store, destination: Store, key: str, copy_key: str
 
 
 def was_released(source: Readable, destination: Readable, key: str, destination_keys: Sequence[str]) -> bool:
-    """Whether a user released exactly this mark, `key` in the source, in the destination.
+    """Whether the source's mark or pin at `key` was already released in the destination.
 
-    `destination_keys` are the keys of the destination's attestations.
+    Copying it again would bring the hold back. `destination_keys` are the keys of the copy's attestations.
+    Digests are compared, so a newer pin with the same key does not count as released.
     """
     for name in parse_attestation_keys(destination_keys, MARKS_BY_RELEASE):
         with suppress(VerificationError, ObjectNotFoundError):
@@ -289,9 +300,11 @@ def accept_everywhere(
 ) -> AcceptResult:
     """Release the marks on the backup `key`, and those that the same event left on other backups.
 
-    `targets` has the store and the backups of each target, the primary one first. `prune_store_opener`
-    returns a target's `open_prune_store` for `release_hold`. Raises ConfigurationError if no target has
-    marked that backup, and StorageError if the first release fails.
+    Another backup's mark stays if its loss exceeds the accepted loss by more than `percent` of a mount's
+    entries. `targets` has the store and the backups of each target, the primary one first.
+    `prune_store_opener` returns a target's `open_prune_store` for `release_hold`.
+
+    Raises ConfigurationError if no target has marked the backup, and StorageError if the first release fails.
     """
     marked = [
         MarkedBackup(target, store, backup)

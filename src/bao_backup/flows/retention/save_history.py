@@ -32,7 +32,11 @@ class HistoryWriter:
     def collect_entries(
         self, backups: Sequence[StoredBackup], receipts: Mapping[str, bytes | None]
     ) -> tuple[dict[str, HistoryEntry], dict[str, StorageError]]:
-        """Return the backups' history entries, and the transient errors of those to defer, by key."""
+        """Read the receipts and attestations of the backups into history entries.
+
+        Returns the entries and the transient read errors, both by backup key. A backup with such an error has
+        no entry, and must be left to the next prune. `receipts` are those that have been read already.
+        """
         by_key = {backup.key: backup for backup in backups}
         entries: dict[str, HistoryEntry] = {}
         deferred: dict[str, StorageError] = {}
@@ -76,7 +80,11 @@ class HistoryWriter:
             self._warn_once(error)
 
     def delete_expired(self, folder: str, listed_keys: Iterable[str]) -> None:
-        """Delete the listed history records that have expired by both the local and the store's clock."""
+        """Delete the history records among `listed_keys` that have expired.
+
+        In case the local clock is ahead, "now" is never later than the time at which the store received its
+        newest backup.
+        """
         if self._plan.made is not None:
             now = min(self._plan.made, max(decision.backup.modified for decision in self._plan.decisions))
             if expired := expired_records(listed_keys, folder, now, self._days):

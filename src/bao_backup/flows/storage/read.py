@@ -130,12 +130,15 @@ def read_contents_once(store: Readable, stored: Stored, context: RunContext) -> 
 
 
 def read_fingerprint(store: Readable, stored: Stored, context: RunContext) -> Fingerprint:
-    """Read an object back, and return its fingerprint. A plain one is validated; none is decrypted."""
+    """Read a stored object, and return its size and SHA-256.
+
+    A plaintext snapshot is also validated. An encrypted one is only hashed, and not decrypted.
+    """
     if not is_encrypted(stored.key):
         return stored_fingerprint(read_contents_once(store, stored, context))
-    tally = StreamMeter()
-    deque(tally.count(stored_chunks(store, stored, context)), maxlen=0)
-    return tally.fingerprint
+    meter = StreamMeter()
+    deque(meter.count(stored_chunks(store, stored, context)), maxlen=0)
+    return meter.fingerprint
 
 
 def check_against_receipt(receipt: Receipt, contents: Contents | Fingerprint) -> None:

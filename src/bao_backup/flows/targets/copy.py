@@ -205,10 +205,12 @@ class CopyFlow:
                 yield verified
 
     def _copy_order(self, backups: Sequence[StoredBackup]) -> Sequence[StoredBackup]:
-        """Order the backups newest first, since time may run out, but oldest first across a loss or fork.
+        """Return the backups, which are newest first, in the order in which to copy them.
 
-        The mark then lands on the first backup after the break, and every later one finds its predecessor. A
-        fallback's marks are not copied, so its backups always go oldest first.
+        The newest usually goes first, since time may run out. If they span a loss or a fork, the oldest goes
+        first, so that each copy is compared with its predecessor and the mark lands on the first backup after
+        the break. Backups that a fallback target took always go oldest first, because its marks are not
+        copied.
         """
         if len(backups) < 2 or self._continuity is None:
             return backups
@@ -243,10 +245,11 @@ class CopyFlow:
     def propagate_damage(
         self, backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
     ) -> Iterator[VerifiedBackup]:
-        """Mark good copies with the damage that `prove` or a drill found in their originals.
+        """Mark good copies as damaged if `prove` or a drill found damage in their originals.
 
-        Yields their verdicts. Corrupt bytes affect only one store. Any other damage is in the snapshot, and
-        so in every copy of it.
+        Such damage is in the snapshot, and so in every copy of it. Corrupt bytes affect only one store, and
+        are not propagated. Yields a failed verdict for each backup whose copy is affected or cannot be
+        checked.
         """
         good_copies = _good_copies_by_plain_key(copies)
         for backup in backups:
@@ -320,7 +323,10 @@ class CopyFlow:
             self._continuity.admit(backup, receipt, read_breaks(self._source, backup))
 
     def _record_relay(self, backup: StoredBackup, key: str, receipt: Receipt) -> None:
-        """Attest that an unsigned backup came from a fallback. Only then may a later copy replace it."""
+        """Write the `relayed` attestation for the copy `key`, if it comes unsigned from a fallback target.
+
+        A later copy from a fallback may replace only an object that has this attestation.
+        """
         if backup.relayed:
             record_fallback(
                 self._destination, AttestationKind.RELAYED, key, receipt, receipt.finished or backup.taken
@@ -334,6 +340,7 @@ class CopyFlow:
         return write(receipt.key, lambda: self._read_original(receipt))
 
     def _verify_upload(self, receipt: Receipt, *ruled_out: type[VerificationError]) -> None:
+        """Read a new copy back with `_verify_copy`, and raise ObjectChangedError if it does not match."""
         if not self._verify_copy(receipt, self._destination.head(receipt.key), *ruled_out):
             raise ObjectChangedError(f"copy {receipt.key}", "the new copy differs from the uploaded data")
 
@@ -365,9 +372,8 @@ class CopyFlow:
             and read_fingerprint(self._destination, head, self._context) != receipt.stored
         ):
             raise ObjectChangedError(f"copy {original.key}", "another run has replaced the new copy")
-        existing_receipt = self._head_in_destination(
-            receipt_key(key)
-        )  # a concurrent run may have written one
+        # Check again: a concurrent run may have written a receipt.
+        existing_receipt = self._head_in_destination(receipt_key(key))
         if existing_receipt:
             self._destination.replace(existing_receipt, encode_receipt(receipt))
         else:
@@ -407,10 +413,11 @@ class CopyFlow:
             return None
 
     def _verify_copy(self, receipt: Receipt, stored: Stored, *ruled_out: type[VerificationError]) -> bool:
-        """Read the copy back, and return whether it matches the receipt.
+        """Read an object in the destination, and return whether it matches the receipt.
 
-        An existing copy may, if a run was killed before it wrote the receipt. A match clears `damaged` marks
-        for corrupt bytes and for `ruled_out`. Raises VerificationError if other damage is recorded.
+        A matching object may already exist if an earlier run was killed before it wrote the receipt. A match
+        clears the copy's `damaged` marks for corrupt bytes, and for the errors in `ruled_out`. Raises
+        VerificationError if another `damaged` mark remains.
         """
         try:
             check_against_receipt(receipt, read_fingerprint(self._destination, stored, self._context))
@@ -425,9 +432,10 @@ class CopyFlow:
         return True
 
     def _read_original(self, receipt: Receipt) -> VerifiedStream:
-        """Yield the backup's chunks, then its contents.
+        """Yield the stored bytes of a backup in the source, and finally its `Contents`.
 
-        The upload completes only if they match the receipt.
+        If the bytes do not match the receipt, this raises before the last item, so the upload never
+        completes.
         """
         source = self._open_original(receipt)
         if receipt.encryption:

@@ -84,9 +84,9 @@ class TargetListings:
         }
 
     def matching_names(self, text: str, names: Iterable[str]) -> list[str]:
-        """Filter `names` to the targets that the backup name `text` may mean.
+        """Return those of the target `names` in which to search for the backup that the user calls `text`.
 
-        A URL rules out other stores.
+        If `text` is a backup's URL, targets in other stores are ruled out.
         """
         return [name for name in names if matches_target(text, self.prefix, self._settings[name])]
 
@@ -95,9 +95,10 @@ class TargetListings:
         return sorted(self.as_completed(names), key=lambda target: names.index(target.name))
 
     def as_completed(self, names: Iterable[str]) -> Iterator[ListedTarget]:
-        """Yield the targets that respond, in order.
+        """Wait for the listings of these targets, and yield each one that succeeds.
 
-        After the grace period, faster ones overtake a slow one.
+        During the first `GRACE_SECONDS`, they are yielded in the order of `names`. After that, a finished
+        listing no longer waits for a slower one before it.
         """
         pending = list(names)
         while pending:
@@ -137,7 +138,10 @@ class TargetListings:
         return report_long_wait(self.context.reporter, describe)
 
     def _wait_for_next(self, names: Sequence[str]) -> str:
-        """Wait for the first of these targets, or after the grace period for any, and return its name."""
+        """Wait until a listing has finished or failed, and return its target's name.
+
+        During the grace period, only `names[0]` qualifies. After it, any of `names` does.
+        """
         first = names[0]
         if self._calls[first].wait(0):
             return first

@@ -173,8 +173,9 @@ class Lookup:
         return None
 
     def find_all(self, selection: Selection) -> list[FailoverCopies]:
-        """Return every backup of all targets once, newest first. Only those in `selection` get failover.
+        """Return every backup of all targets once, newest first.
 
+        `selection` does not filter the result: it only decides which backups can fail over to another copy.
         Raises the primary target's error if no target responds.
         """
         available = self.targets.wait_for(self.targets.names)
@@ -221,7 +222,12 @@ class Lookup:
     # --- the newest backup ---------------------------------------------------------------------
 
     def _choose_usable_copy(self, original: BackupCopy, *, failover: bool) -> _Choice | None:
-        """Choose the original if its receipt is valid, or else a failover copy. None skips the backup."""
+        """Choose the copy to read of a candidate for "latest". Returns None if the candidate must be skipped.
+
+        The choice is `original` if it is good and has a valid receipt, and otherwise the first failover copy.
+        If the store fails and there is no other copy, its error is raised, so that an older backup is not
+        chosen silently.
+        """
         backup = original.backup
         storage_error = None
         fault = CopyFault(describe_fault(backup), repairable=True)
@@ -280,9 +286,10 @@ class Lookup:
         return None
 
     def _find_replacement(self, choice: _Choice) -> ClusterReplacement | None:
-        """Detect a replaced cluster in any target, since the disaster may have emptied the primary, too.
+        """Detect that the chosen backup comes from a newly initialised cluster, which lacks the former data.
 
-        A copy-only target can stop an unattended restore this way, but never selects its backup.
+        All targets are checked, since the disaster may have emptied the primary target too. So a copy-only
+        target can stop an unattended restore, though it never decides which backup is restored.
         """
         targets = self.targets
         chosen = choice.original
@@ -335,7 +342,11 @@ class Lookup:
     # --- failover ------------------------------------------------------------------------------
 
     def _with_failover(self, original: BackupCopy) -> FailoverCopies:
-        """Add failover to a backup requested by name, and switch now if its listing shows it as broken."""
+        """Return the copies of a backup that was requested by name, starting with `original`.
+
+        If the listing already shows `original` as damaged, lost or without a receipt, the result has switched
+        to a good copy, provided that there is one.
+        """
         backup = original.backup
         targets = self.targets
         copies = FailoverCopies(
@@ -360,11 +371,13 @@ class Lookup:
     def _failover_copies(
         self, broken: BackupCopy, *, by_name: bool, exclude: BackupCopy | None = None
     ) -> Iterator[BackupCopy]:
-        """Yield the other good copies that have the same digest as `broken`.
+        """Yield the good copies that can replace `broken`, because they hold the same snapshot.
 
-        Yields none after damage that the keys or a server found, since every copy has it. If no authoritative
-        target has a receipt, a copy needs a trusted signature, or must match the bytes that `broken` still
-        has. Only a backup requested `by_name` needs none of these.
+        The expected digest comes from the receipt of `broken`, or else from a receipt in an authoritative
+        target. Without either, a copy needs a trusted signature, or must match the bytes that `broken` still
+        has. If the user requested the backup `by_name`, the first good copy is accepted even without that.
+
+        Yields nothing if `prove` or a drill found the damage, since every copy of the snapshot has it.
         """
         key = broken.backup.key
         targets = self.targets
@@ -439,6 +452,7 @@ class Lookup:
         return None
 
     def _receipt_if_good(self, copy: BackupCopy) -> Receipt | None:
+        """Return the copy's trusted receipt, if the copy is listed as good and has the receipt's size."""
         receipt = self._trusted_receipt_or_none(copy) if copy.backup.good else None
         return receipt if receipt and receipt.size == copy.backup.size else None
 
@@ -467,7 +481,10 @@ class Lookup:
     # --- errors --------------------------------------------------------------------------------
 
     def _raise_if_url_of_secondary(self, key: str) -> None:
-        """After a failed search, raise if `key` is a secondary target's URL: it is down, or has no match."""
+        """Raise the error for a backup that was not found, if `key` is a URL in a secondary target.
+
+        The error says that this target is unavailable, or that it does not have the backup.
+        """
         targets = self.targets
         names = targets.matching_names(key, targets.names)
         if not names or targets.names[0] in names:
@@ -482,7 +499,11 @@ class Lookup:
         raise ObjectNotFoundError(doing, why, hint=location_hint or "bao-backup list shows the backups")
 
     def _raise_if_unavailable_or_elsewhere(self, key: str, before: datetime | None) -> None:
-        """After a failed search, raise if the primary is down, or only copy-only targets have a "latest"."""
+        """Raise the error for a backup that was not found, unless the primary target can explain it alone.
+
+        If the primary target is unavailable, its error is raised. If `key` is "latest" and only copy-only
+        targets have good backups, the error's hint says how to read them there.
+        """
         targets = self.targets
         copies = self._latest_in_copy_only_targets(before) if key == LATEST else []
         hint = self._describe_locations(copies)
@@ -497,7 +518,11 @@ class Lookup:
             raise ObjectNotFoundError(f"find the newest good backup below {targets.prefix}/", why, hint=hint)
 
     def _latest_in_copy_only_targets(self, before: datetime | None) -> list[BackupCopy]:
-        """Return the newest backup of each copy-only target. Once one has any, slow ones are not awaited."""
+        """Return the newest good backup of each copy-only target.
+
+        As soon as one target has such a backup, the others are awaited only until the end of the grace
+        period.
+        """
         targets = self.targets
         for target in targets.as_completed(targets.copy_only):
             if self._match_per_target([target], LATEST, before):

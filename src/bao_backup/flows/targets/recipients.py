@@ -63,6 +63,7 @@ def recipient_warnings(
     ]
 
     def read_recipients(key: str) -> tuple[str, ...] | None:
+        """Return a copy's recipients: an empty tuple if they are unknown, and None if the copy is gone."""
         if context.cancellation.peek_error() is not None:
             return ()
         try:
@@ -75,6 +76,7 @@ def recipient_warnings(
     recipients_by_key: dict[str, tuple[str, ...] | None] = {}
 
     def read_and_check(keys: Iterable[str]) -> list[str]:
+        """Read the receipts of these copies, and return the warnings about all copies read so far."""
         unread_keys = sorted(filter(is_encrypted, set(keys) - recipients_by_key.keys()))
         recipients_by_key.update(map_concurrently(read_recipients, unread_keys))
         existing = {key: actual for key, actual in recipients_by_key.items() if actual is not None}
@@ -87,13 +89,20 @@ def recipient_warnings(
 
 
 def confirmed_recipients(receipt: Receipt | None, identities: Sequence[object]) -> tuple[str, ...]:
-    """Return a receipt's recipients if one of the identities matches one of them, and otherwise none."""
+    """Return the recipients in a receipt, provided that the user has an identity for one of them.
+
+    Otherwise the result is empty: anyone with write access could have forged the receipt.
+    """
     recipients = receipt.recipients if receipt else ()
     return recipients if recipients and can_decrypt(identities, recipients) else ()
 
 
 def seems_encrypted(store: Store, prefix: str) -> bool:
-    """Whether the cluster's latest backup, or its newest of any class, is encrypted. Raises StorageError."""
+    """Guess from the stored backups whether the cluster's backups in this target are meant to be encrypted.
+
+    That is so if the newest good backup of any class is encrypted, or the one that "latest" selects. Returns
+    False if listing is denied. Raises any other StorageError.
+    """
     with suppress(StorageDeniedError):  # a write by key needs no list permission
         good = [backup for backup in build_catalog(store.list(prefix), prefix) if backup.good]
         return any(is_encrypted(backup.key) for backup in (*good[:1], *newest_good(good)))

@@ -41,10 +41,11 @@ CORRUPTION_ERRORS = (ArchiveError, ArchiveTruncatedError, StoredDiffersError)
 
 
 def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
-    """Mark the backup as damaged, and return the error to raise. Its hint says whether the marking worked.
+    """Mark the backup as damaged, and return `error` with a hint that says whether the marking worked.
 
-    Call it only for evidence against the backup itself. Bytes that `read_chunks` has verified need no second
-    read. `reason` is recorded instead of the error's own.
+    The caller must be sure that the backup itself is at fault, and not the transfer. That is so for an error
+    in bytes that `read_chunks` has verified. If `reason` is given, it is recorded instead of the error's
+    reason code. A source without a receipt is not marked.
     """
     if source.receipt is None:
         return error
@@ -85,15 +86,20 @@ def read_damage_mark(source: SnapshotSource) -> DamagedBackup | None:
 
 
 def find_content_damage(source: SnapshotSource) -> DamagedBackup | None:
-    """Return a mark for damage that only keys or a server can detect. None if all are for corrupt bytes."""
+    """Return the backup's `damaged` mark for content damage, or None if it has no such mark.
+
+    Content damage shows only on decrypting or restoring the backup, although its checksums match. Marks for
+    corrupt bytes are ignored here.
+    """
     marks = (damaged for _, damaged in _read_damage_marks(source) if damaged)
     return next((damaged for damaged in marks if not _matches_reason(damaged, CORRUPTION_ERRORS)), None)
 
 
 def shares_damage(damaged: DamagedBackup, original: Receipt | None, copy: Receipt | None) -> bool:
-    """Whether a backup's content damage also affects its copy.
+    """Whether the content damage that was found in a backup also affects its copy.
 
-    A faulty encryption does only if the two objects are identical.
+    It does if both hold the same snapshot. Damage from a faulty encryption is the exception: it affects the
+    copy only if the encrypted objects are identical.
     """
     if original is None or copy is None:
         return False
@@ -126,9 +132,10 @@ def _repair_hint(source: SnapshotSource) -> str:
 
 
 def clear_damage(source: SnapshotSource, *ruled_out: type[VerificationError]) -> DamagedBackup | None:
-    """Delete the `damaged` marks whose reason a check has ruled out. Returns a remaining mark, if any.
+    """Delete the `damaged` marks that a successful check has disproved. Returns a remaining mark, if any.
 
-    Raises StorageError.
+    `ruled_out` are the errors that the check would have detected. A mark with the reason code of one of them
+    is saved to the history and deleted. Invalid marks are deleted too. Raises StorageError.
     """
     if source.receipt is None:
         return None
@@ -194,7 +201,10 @@ def _damage_mark_names(source: SnapshotSource) -> list[AttestationName]:
 
 
 def _writable_store(source: SnapshotSource) -> Store:
-    """Return the source's store as a full `Store`. Only for a source with a receipt, which no file has."""
+    """Return the source's store as a writable `Store`.
+
+    Call this only if the source has a receipt. It is then in a real store, and not a local file.
+    """
     return cast("Store", source.store)
 
 

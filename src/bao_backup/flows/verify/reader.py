@@ -103,12 +103,12 @@ def read_ciphertext(source: SnapshotSource) -> Generator[bytes, None, None]:
     """
     if source.receipt is None:
         raise _identity_error(source, "the backup is encrypted, and has no receipt to compare it with")
-    tally = StreamMeter()
-    yield from tally.count(stored_chunks(source.store, source.stored, source.context))
+    meter = StreamMeter()
+    yield from meter.count(stored_chunks(source.store, source.stored, source.context))
     try:
-        check_against_receipt(source.receipt, tally.fingerprint)
+        check_against_receipt(source.receipt, meter.fingerprint)
     except StoredDiffersError as error:
-        raise _diagnose_encrypted_failure(source, tally, error) from error
+        raise _diagnose_encrypted_failure(source, meter, error) from error
 
 
 def check_backup(source: SnapshotSource) -> Contents | None:
@@ -123,7 +123,11 @@ def check_backup(source: SnapshotSource) -> Contents | None:
 
 
 def verify_after_listing(source: SnapshotSource) -> None:
-    """Verify the whole snapshot after listing a part of it: a flipped bit in a path hides its record."""
+    """Read and verify the whole snapshot, for a caller whose own work reads only a part of it.
+
+    A partial read never reaches the checksums. In a list of secrets, for example, a flipped bit in a path
+    would silently hide its record. Raises like `read_chunks`.
+    """
     read_contents(source, ArchiveReader(with_inventory=False))
 
 
@@ -155,18 +159,18 @@ def unknown_format_error(source: SnapshotSource, error: BaoBackupError) -> NotAS
 def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, max_chunk_bytes: int) -> Iterator[bytes]:
     if not source.context.identities:
         raise _identity_error(source, "the backup is encrypted, and no identity was given")
-    tally = StreamMeter()
+    meter = StreamMeter()
     receipt = source.receipt
-    ciphertext = tally.count(stored_chunks(source.store, source.stored, source.context))
+    ciphertext = meter.count(stored_chunks(source.store, source.stored, source.context))
     try:
         with closing(decrypt(ciphertext, source.context.identities, source.name)) as chunks:
             yield from feed_chunks(chunks, reader, max_chunk_bytes)
         contents = reader.finish()
         if receipt is not None:
-            check_against_receipt(receipt, tally.fingerprint)
+            check_against_receipt(receipt, meter.fingerprint)
             check_against_receipt(receipt.before_encryption(), contents)
     except (ArchiveError, StoredDiffersError, IdentityError) as error:
-        raise _diagnose_encrypted_failure(source, tally, error) from error
+        raise _diagnose_encrypted_failure(source, meter, error) from error
 
 
 def _identity_error(source: SnapshotSource, why: str) -> IdentityError:
@@ -183,7 +187,7 @@ def _diagnose_encrypted_failure(
 ) -> BaoBackupError:
     """Reread an encrypted object after a failure, record confirmed damage, and return the error to raise.
 
-    An IdentityError is reread, too: a flipped bit in the header looks like a wrong identity.
+    The object is reread even after an IdentityError: a flipped bit in the header looks like a wrong identity.
     """
     doing = f"read {source.name}"
     receipt = source.receipt
@@ -330,15 +334,15 @@ def _reread(source: SnapshotSource, first_read: ArchiveReader) -> tuple[bool, bo
     They agree if the whole object arrives, and starts with the bytes of `first_read`.
     """
     reader = ArchiveReader(with_inventory=False)
-    tally = StreamMeter()
+    meter = StreamMeter()
     prefix_check = _PrefixCheck(first_read)
-    for chunk in prefix_check.watch(tally.count(stored_chunks(source.store, source.stored, source.context))):
+    for chunk in prefix_check.watch(meter.count(stored_chunks(source.store, source.stored, source.context))):
         if source.receipt is None:
             with suppress(ArchiveError):  # `finish` raises it again
                 reader.feed(chunk)
-    reads_agree = tally.size == source.stored.size and prefix_check.matches
+    reads_agree = meter.size == source.stored.size and prefix_check.matches
     if source.receipt is not None:  # a newer version may have verified a format that this one refuses
-        return reads_agree, tally.fingerprint == source.receipt.stored
+        return reads_agree, meter.fingerprint == source.receipt.stored
     try:
         reader.finish()
     except ArchiveError:

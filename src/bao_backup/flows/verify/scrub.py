@@ -51,9 +51,12 @@ class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
-    """Read the chosen backups. After the deadline, the rest is left to the next scrub.
+    """Verify the plan's backups in order, until the byte budget is spent or the deadline passes.
 
-    Raises DeadlineError if there was no time for even one backup, InterruptedRunError after a signal.
+    An archived or inaccessible backup uses none of the budget, which may leave room for postponed ones. The
+    rest is left to the next scrub.
+
+    Raises DeadlineError if there was no time for even one backup, and InterruptedRunError after a signal.
     """
     results: list[VerifiedBackup] = []
     archived = list(plan.archived)
@@ -73,14 +76,14 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
     except DeadlineError:
         if not results:
             raise
-    beyond_plan = max(len(plan.postponed) - len(pending), 0)
+    postponed_but_read = max(len(plan.postponed) - len(pending), 0)
     return ScrubOutcome(
         backups=tuple(results),
         damaged=tuple(
             still_damaged_verdict(backup.key) for backup in (*pending, *archived) if backup.damaged
         ),
         postponed=len(pending),
-        overdue=max(plan.overdue - beyond_plan, 0),
+        overdue=max(plan.overdue - postponed_but_read, 0),
         archived=tuple(backup.key for backup in archived),
         last_verified=plan.last_verified,
         nothing_to_read=plan.at_least_one and not results,

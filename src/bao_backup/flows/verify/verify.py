@@ -129,11 +129,11 @@ class VerifyFlow:
         )
 
     def verify(self, key: str, *, damaged: bool = False) -> VerifiedBackup:
-        """Verify the stored bytes of `key` and its receipt. Write a receipt if there is none.
+        """Verify the stored bytes of the backup `key` against its receipt, or write a receipt if it has none.
 
-        Pass `damaged` if the backup has a `damaged` mark. The mark is cleared if it was for corrupt bytes
-        that are intact now. Raises like `read_chunks`, and VerificationError for damage that intact bytes do
-        not rule out.
+        Pass `damaged` if the backup has a `damaged` mark. A mark for corrupt bytes is cleared if the bytes
+        are intact now. A mark for damage that this check cannot detect, such as a failed drill, stays and
+        raises VerificationError. Otherwise raises like `read_chunks`.
         """
         store = self._store
         self._context.reporter.report(f"reading {store.location}/{key}")

@@ -214,7 +214,11 @@ def _apply_selection(
 def _list_across_targets(
     lookup: Lookup, selected: SelectedBackups, selection: Selection, output: str
 ) -> None:
-    """Print each backup once, as the first target that has it lists it, with the state of each copy."""
+    """Print one cluster's backups in all of its targets.
+
+    Each backup gets one row, with the details from the first target that has it, and the names of all targets
+    that have a copy.
+    """
     targets = lookup.targets
     # Plain --latest means the "latest" of other commands, and waits only for the targets that they do.
     is_latest = selection == Selection(latest=True)
@@ -277,7 +281,10 @@ def _format_copies(by_target: dict[str, StoredBackup], now: datetime) -> str:
 
 
 def _print_restore_note(store: Store, backups: Sequence[StoredBackup]) -> None:
-    """Explain the state "shrunk" if a restore caused it. Sends no request unless there was a restore."""
+    """Print a note if a backup is marked as shrunk because a restore removed data.
+
+    The store is read only if the listing shows that there was a restore.
+    """
     undone = any(parse_attestation_keys(backup.attestations, {AttestationKind.UNDONE}) for backup in backups)
     if undone and RESTORE_CAUSE_PHRASE in (loss := describe_loss(store, backups)):
         print_message(one_line(loss))
@@ -289,10 +296,12 @@ def _list_all_clusters(source: ClusterSelection, selection: Selection, output: s
         raise ConfigurationError("choose clusters", why, hint="omit one of them")
     target = dataclasses.replace(open_target(source), tiers=True)
     clusters = target.clusters()
-    if not clusters and (real := resolve_target_root(source)) != source:
-        target = dataclasses.replace(open_target(real), tiers=True)
+    if not clusters and (root_source := resolve_target_root(source)) != source:
+        target = dataclasses.replace(open_target(root_source), tiers=True)
         # Credentials for a cluster's folder may not list the whole target.
-        clusters = build_cluster_catalogs(target.objects(select_backups(real).prefix), target.path_prefix)
+        clusters = build_cluster_catalogs(
+            target.objects(select_backups(root_source).prefix), target.path_prefix
+        )
     listed = [
         ListedBackup(cluster.namespace, cluster.cluster, backup)
         for cluster in clusters
@@ -316,10 +325,10 @@ def _list_all_clusters(source: ClusterSelection, selection: Selection, output: s
         _print_total(backups, shlex.quote(format_target_url(target.target)), f" of {cluster_count}")
         total = sum(len(cluster.backups) for cluster in clusters if cluster.path_prefix == target.path_prefix)
         _print_excluded_count(total - len(backups))
-    if not clusters and (others := foreign_snapshots_hint(target)):
-        print_message(others)
-    for other in nested_target_urls(target, clusters):
-        print_message(f"there are more backups below {other}: give that as --target to list them")
+    if not clusters and (hint := foreign_snapshots_hint(target)):
+        print_message(hint)
+    for url in nested_target_urls(target, clusters):
+        print_message(f"there are more backups below {url}: give that as --target to list them")
 
 
 def _print_total(backups: Sequence[StoredBackup], location: str, qualifier: str = "") -> None:

@@ -130,8 +130,8 @@ def copy_command(
     record_run_result(run_result)
     if not outcome.verdicts and outcome.error is None and not quiet:
         print_message("nothing to copy")
-    possible = (VerifyVerdict.COPIED, VerifyVerdict.FAILED)
-    return print_verdicts(outcome.verdicts, outcome.error, possible, output=output, quiet=quiet)
+    counted_verdicts = (VerifyVerdict.COPIED, VerifyVerdict.FAILED)
+    return print_verdicts(outcome.verdicts, outcome.error, counted_verdicts, output=output, quiet=quiet)
 
 
 def _build_request(

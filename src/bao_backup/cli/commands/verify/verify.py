@@ -142,11 +142,12 @@ def verify_command(
             print_message("nothing to verify: no selected backup is damaged or lacks a receipt")
         return 0
     adopted = () if is_file else (VerifyVerdict.ADOPTED,)
-    possible = (VerifyVerdict.PROVEN, *adopted, VerifyVerdict.FAILED)
-    return print_verdicts(collected.verdicts, collected.error, possible, output=output, quiet=quiet)
+    counted_verdicts = (VerifyVerdict.PROVEN, *adopted, VerifyVerdict.FAILED)
+    return print_verdicts(collected.verdicts, collected.error, counted_verdicts, output=output, quiet=quiet)
 
 
 def _check_options(key: str | None, flag_count: int, selection: Selection) -> None:
+    """Require exactly one of a backup, --all and --unproven. `flag_count` counts the two flags."""
     doing = "choose what to verify"
     if (key is not None) + flag_count != 1:
         why = "exactly one of a backup, --all and --unproven is required"
@@ -157,10 +158,9 @@ def _check_options(key: str | None, flag_count: int, selection: Selection) -> No
 
 
 def _is_file(name: str, source: ClusterSelection) -> bool:
-    """Whether the argument means a local file.
+    """Whether the command's argument names a local file, and not a stored backup.
 
-    A name that may also be a stored backup's means the backup, since only a backup's verification is
-    recorded.
+    If it could name both, the stored backup wins, since only a backup's verification is recorded.
     """
     if not os.path.isfile(name):
         return False
