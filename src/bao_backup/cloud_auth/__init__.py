@@ -19,9 +19,10 @@ _UNREACHABLE_HINT = (
 
 
 def prove_identity(auth: Auth) -> Mapping[str, str]:
-    """Return the login request's fields, other than the role. May contact the cloud's identity services.
+    """Return the fields of an OpenBao or Vault login request that prove this machine's cloud identity.
 
-    Raises LoginError if there is no identity, and ConfigurationError for invalid settings in the environment.
+    The caller adds the role. This may contact the cloud's identity services. Raises LoginError if there is no
+    identity, and ConfigurationError for invalid settings in the environment.
     """
     doing = f"log in to the server with {auth.method} auth"
     # Each cloud is loaded only when its method is used.

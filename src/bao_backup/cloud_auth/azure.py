@@ -54,13 +54,16 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
         identity = ambient_identity(ids, os.environ, doing)
         # The cache is only used for its retries.
         granted = CredentialCache(partial(fetch_token, identity, context, resource), translator).current()
-    assert isinstance(granted.access, Bearer)  # noqa: S101 - the others are keys of a store
+    assert isinstance(granted.access, Bearer)  # noqa: S101 - only stores have keys or a SAS
     vm_fields = _fetch_vm_fields(granted.metadata_url, context) if granted.metadata_url else {}
     return {"jwt": granted.access.token, **vm_fields}
 
 
 def _fetch_vm_fields(url: str, context: RequestContext) -> Mapping[str, str]:
-    """Fetch the login fields that name this VM. Roles bound to a resource group or subscription need them."""
+    """Fetch the login fields that identify this VM from the metadata service at `url`, or {} on failure.
+
+    The server needs these fields for a role that is bound to a resource group or subscription.
+    """
     parts = urlsplit(url)
     transport = Transport(
         context, f"{context.doing} with the VM's instance metadata", is_local=True, retry_delays=(1.0,)

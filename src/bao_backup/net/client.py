@@ -155,7 +155,8 @@ class Client:
             sent = True
             return exchange(connection)
         except (OSError, HTTPException, ValueError) as error:
-            # The message of any other error may include the URL or a header.
+            # Only OSError and our size error are safe to show. The messages of the other types may include
+            # the URL or a header, so only their type name is kept.
             is_safe = isinstance(error, OSError | ResponseTooLargeError)
             cause = error if is_safe else HTTPException(type(error).__name__)  # type: ignore[assignment]
         raise NoResponseError(cause, proxy, sent=sent) from cause

@@ -21,7 +21,7 @@ from urllib3.exceptions import HTTPError
 from bao_backup.net.proxy import DEFAULT_PORTS, Proxy
 from bao_backup.net.timed_response import TimedResponse
 
-# Its warning about a malformed header includes the URL.
+# urllib3's warning about a malformed header includes the URL.
 logging.getLogger("urllib3.connection").disabled = True
 
 
@@ -42,7 +42,11 @@ class Connection:
     """Sends requests to one host sequentially. Raises OSError, HTTPException and ValueError."""
 
     def __init__(self, http: _HttpConnection, forward_proxy: Proxy | None) -> None:
-        """`forward_proxy` is the HTTP proxy, if the socket is connected to it and not to the host."""
+        """Wrap a connected urllib3 connection.
+
+        `forward_proxy` is set if the socket is connected to an HTTP proxy that forwards each request, and is
+        None if the socket reaches the host directly or through a tunnel.
+        """
         self._http = http
         self._forward_proxy = forward_proxy
         http.auto_open = 0

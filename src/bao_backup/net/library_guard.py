@@ -45,10 +45,13 @@ _GUARD: ContextVar[_Guard | None] = ContextVar("guard", default=None)
 def enforce_network_rules(
     timeout: float,
 ) -> Iterator[list[HttpResponse | NoResponseError | ConfigurationError]]:
-    """Apply the network rules in this thread, and yield a list that collects each HTTP request's outcome.
+    """Apply our network rules to `requests` and `smtplib` in this thread, for the duration of the block.
 
-    `timeout` is in seconds. It applies to a request that sets none, and to all responses of a mail server
-    together.
+    HTTP requests are sent through our `Client`, and responses are limited in size and time. The yielded list
+    collects the response or error of each HTTP request.
+
+    `timeout` is in seconds. It applies to each HTTP request that has no timeout of its own, and to all
+    responses of a mail server together.
     """
     guard = _Guard(timeout, [])
     token = _GUARD.set(guard)
@@ -78,7 +81,11 @@ def send_prepared_request(adapter: HTTPAdapter, request: Any, send: Send) -> req
 
 
 def _guarded_send(adapter: HTTPAdapter, request: Any, *args: Any, **options: Any) -> requests.Response:
-    """Replace `HTTPAdapter.send`: in a guarded thread, send the request through our own client."""
+    """Send a request of the `requests` library. This function is patched in as `HTTPAdapter.send`.
+
+    Inside `enforce_network_rules`, the request goes through our own client, and its outcome is recorded.
+    Elsewhere, the original method is called.
+    """
     guard = _GUARD.get()
     if guard is None:
         return _original_send(adapter, request, *args, **options)
@@ -109,7 +116,11 @@ def _guarded_send(adapter: HTTPAdapter, request: Any, *args: Any, **options: Any
 
 
 def _create_requests_tls_context(verify: bool | str) -> ssl.SSLContext:
-    """Return a TLS context that trusts our CAs, and the bundle of `requests` or REQUESTS_CA_BUNDLE."""
+    """Return a TLS context that trusts the system's CAs and the CA bundle that `requests` would use.
+
+    `verify` is the option of `requests`: True for its default bundle, a path such as that in
+    REQUESTS_CA_BUNDLE, or False to disable verification.
+    """
     context = create_tls_context(unverified=not verify)
     ca_path = verify if isinstance(verify, str) else DEFAULT_CA_BUNDLE_PATH
     if Path(ca_path).is_dir():
@@ -137,7 +148,10 @@ class _LimitedSmtpReader:
 
 
 def _guarded_getreply(smtp: Any) -> tuple[int, bytes]:
-    """Replace `SMTP.getreply`: in a guarded thread, limit the size and duration of the responses."""
+    """Read a mail server's response. This function is patched in as `SMTP.getreply`.
+
+    Inside `enforce_network_rules`, the total size and duration of the server's responses are limited.
+    """
     if (guard := _GUARD.get()) and smtp.file is None and smtp.sock is not None:
         smtp.file = _LimitedSmtpReader(smtp.sock.makefile("rb"), guard.timeout)
     return _original_getreply(smtp)

@@ -91,7 +91,7 @@ def proxy_for(url: str, configured: str = "", *, all_proxy: bool = True) -> Prox
     Args:
         url: the URL of the request.
         configured: the proxy in a document. Empty: HTTPS_PROXY or HTTP_PROXY. NO_PROXY applies to both.
-        all_proxy: whether ALL_PROXY is the default. `bao` and `kubectl` do not read it.
+        all_proxy: whether to fall back to ALL_PROXY. `bao` and `kubectl` do not read it.
     """
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https"):
@@ -116,11 +116,16 @@ def find_server_proxy() -> Proxy | None:
 
 
 def parse_proxy(source: str, url: str) -> Proxy:
-    """Parse a proxy URL, whose scheme is optional. Raises a ConfigurationError that omits the URL."""
+    """Parse a proxy URL. The scheme is optional, and defaults to http.
+
+    `source` names the variable or setting that the URL came from. An invalid URL raises a ConfigurationError
+    that names only the source, since the URL may contain a password.
+    """
     url = url.strip() if "://" in url else f"http://{url.strip()}"
     try:
         parts = urlsplit(url)
-        # An "@" after the host means a password with "/", "?" or "#", whose start would be shown as the host.
+        # If the password has an unescaped "/", "?" or "#", the "@" ends up after the netloc, and part of the
+        # login would be shown as the proxy's address. Counting the "@" signs rejects such a URL.
         if parts.hostname and parts.scheme in DEFAULT_PORTS and url.count("@") == parts.netloc.count("@"):
             user = unquote(parts.username or "")
             password = unquote(parts.password or "")
@@ -133,7 +138,10 @@ def parse_proxy(source: str, url: str) -> Proxy:
 
 
 def _read_variable(name: str) -> tuple[str, str]:
-    """Return the name and value of an environment variable. Lowercase wins over uppercase, even if empty."""
+    """Read an environment variable in either case, and return the spelling that was used and its value.
+
+    `name` is lowercase. If that variable is set, even to "", the uppercase one is ignored.
+    """
     name = name if name in os.environ else name.upper()
     return name, os.environ.get(name, "")
 

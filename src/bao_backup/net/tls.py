@@ -34,7 +34,8 @@ def create_tls_context(ca_certificates: str = "", *, unverified: bool = False) -
 def apply_tls_policy(context: ssl.SSLContext, *, unverified: bool = False) -> ssl.SSLContext:
     """Configure and return a context, so that it verifies like obstore on every Python version.
 
-    An intermediate CA may be trusted, and a private CA may lack extensions that RFC 5280 requires.
+    The context requires TLS 1.2 or later. It accepts an intermediate CA as a trust anchor, and a private CA
+    without the extensions that RFC 5280 requires. `unverified` disables certificate verification.
     """
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN

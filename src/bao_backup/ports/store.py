@@ -37,15 +37,16 @@ class Store(Protocol):
     def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
         """Stream `chunks` (each a new `bytes` object) into `key`, in constant memory.
 
-        The complete object becomes visible in one step, after the iterator has ended normally. If the
-        iterator raises, the upload is aborted, and the exception is raised unchanged. If the store fails, the
-        upload is aborted, the iterator is closed, and a StorageError is raised. Returns a description of the
-        sent object, with the end of its lock if the target locks objects. `head` describes the stored one. If
-        the store's checksum differs from that of the sent data, the object is deleted, and StoredDiffersError
-        is raised.
+        The complete object becomes visible in one step, after the iterator has ended normally. The result
+        describes the data that was sent, and includes the lock's expiry if the target locks objects. Use
+        `head` to see what the store holds.
 
-        After an error that is `restartable`, the caller should try again with the data from its start.
-        A store may keep a part that arrives after the abort. That part is invisible, and `sweep` removes it.
+        If the iterator raises, the upload is aborted, and the exception is raised unchanged. If the store
+        fails, the upload is aborted, the iterator is closed, and a StorageError is raised. If the store's
+        checksum differs from that of the sent data, the object is deleted, and StoredDiffersError is raised.
+
+        After an error that is `restartable`, the caller should upload the data again from its start. A store
+        may keep a part that arrives after the abort. That part is invisible, and `sweep` removes it.
         """
         ...
 
@@ -115,8 +116,9 @@ class Store(Protocol):
     def sweep(self, prefix: str, abandoned_after: float = ABANDONED_AFTER_SECONDS, /) -> int:
         """Remove the unfinished uploads of killed processes below `prefix`, and return their number.
 
-        `list` does not show them. Never removes an upload that may still be in progress. If the store cannot
-        detect that, an upload counts as abandoned after `abandoned_after` seconds without progress.
+        `list` does not show such uploads. An upload that may still be in progress is never removed. If the
+        store cannot detect whether the writer is alive, an upload counts as abandoned after `abandoned_after`
+        seconds without progress.
         """
         ...
 

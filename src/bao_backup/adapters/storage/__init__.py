@@ -30,9 +30,10 @@ def load_adapter(provider: Provider) -> StoreAdapter:
 
 
 def describe_login(target: Target, credentials: Mapping[str, str]) -> str:
-    """Describe the identity that `open_store` would use: "the AWS profile team-a". Empty for a folder.
+    """Describe the identity that `open_store` would log in with, such as "the AWS profile team-a".
 
-    Raises ConfigurationError as `open_store` does.
+    Returns "" if the target is a folder, which needs no login. Raises ConfigurationError as `open_store`
+    does.
     """
     doing = f"log in to {target.provider} for {target.bucket}"
     return load_adapter(target.provider).describe_login(target, find_credentials(credentials), doing)

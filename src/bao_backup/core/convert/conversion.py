@@ -98,9 +98,11 @@ class Conversion:
         return list(dict.fromkeys(note.message for note in self.field_notes))
 
     def note(self, message: str, field: str = "", document: int | None = None) -> None:
-        """Add a note for the user, attached to `field`.
+        """Add a note for the user about a field of the converted documents, unless it is a duplicate.
 
-        Documents differ in their targets, so a note on the target is for the one that is added next.
+        `document` is the index of the document that the note applies to. By default it applies to all
+        documents. The exception is a note on the target, which differs between documents: it applies to the
+        document that is added next.
         """
         if document is None and field.startswith(TARGET_FIELD):
             document = len(self.documents)
@@ -115,7 +117,11 @@ class Conversion:
         return FILL_IN
 
     def mark_invalid(self, document: int, problems: Iterable[Problem]) -> None:
-        """Add a note for each validation problem of a document, except placeholders, which have one."""
+        """Mark the conversion as incomplete, and add a note for each validation problem of one document.
+
+        `document` is that document's index. Fields that hold the FILL_IN placeholder are skipped, because
+        they already have a note.
+        """
         self.incomplete = True
         placeholder_fields = {
             note.field
@@ -140,9 +146,10 @@ class Conversion:
             self.note(f"{path}: not carried over: {UNKNOWN_SETTING_REASON}")
 
     def read_literal(self, settings: Settings, name: str, field: str, *, required: bool = False) -> str:
-        """Return the literal value of a non-secret setting.
+        """Return the value of the old tool's non-secret setting `name`, for the document field `field`.
 
-        If it refers to a variable, a file or a template, add a note and return "", or FILL_IN if `required`.
+        A value that refers to a variable, a file or a template cannot be resolved here. In that case a note
+        is added, and the result is FILL_IN if `required`, else "".
         """
         text = settings.text(name)
         if not (text.startswith((_ENV_SCHEME, _FILE_SCHEME)) or _TEMPLATE_PATTERN.search(text)):
@@ -155,7 +162,11 @@ class Conversion:
         return ""
 
     def choose_addresses(self, configured: tuple[str, ...], default: str = "") -> tuple[str, ...]:
-        """Return the server addresses from --address, the configuration, the shell or `default`, in order."""
+        """Return the server addresses for the document, from the first source that has any.
+
+        The order is: --address, the old configuration (`configured`), BAO_ADDR or VAULT_ADDR, and the old
+        tool's `default`. Without any, the result is the FILL_IN placeholder.
+        """
         if self.addresses:
             if configured and configured != self.addresses:
                 self.note(
@@ -204,7 +215,7 @@ class Conversion:
             login: the fields of `spec.backup` for the login.
             target: `spec.backup.target`.
             schedule: `spec.backup.schedule`.
-            retention: `spec.backup.retention`. Rules of 0 are left out.
+            retention: `spec.backup.retention`. It is omitted if all its values are 0.
             namespace: the document's namespace. Empty: none is written.
         """
         urls = [self._url_or_placeholder(address, check_address, ADDRESSES_FIELD) for address in addresses]
@@ -248,7 +259,10 @@ class Conversion:
         return url
 
     def _allow_insecure(self, field: str) -> bool:
-        """Allow plain HTTP, as the other tool does, with a note about the risk."""
+        """Add a note that the URL in `field` uses plain HTTP, and return True for `allowInsecure`.
+
+        Plain HTTP stays allowed because the old tool allowed it.
+        """
         self.note(
             f"{field}: plain HTTP exposes the credentials to anyone on the network path: use https", field
         )

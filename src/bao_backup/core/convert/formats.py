@@ -74,14 +74,18 @@ def _detect_format(content: Mapping[str, Any]) -> tuple[Converter, Settings]:
     if charts:
         return charts[0]
     if _has_any_setting(content.get("vault"), "auth", "nodes", "url"):
-        return convert_snapshot_agent, settings  # the rest was in its environment
+        return convert_snapshot_agent, settings  # the `snapshots` settings were in environment variables
     raise ConfigurationError(
         CONVERT_ACTION, UNKNOWN_FORMAT_MESSAGE, hint="pass a file in one of these formats"
     )
 
 
 def _find_charts(content: Mapping[str, Any], path: str, depth: int) -> list[tuple[Converter, Settings]]:
-    """Find the values of known charts, even if nested in a parent chart or a Flux or Argo CD document."""
+    """Search `content` recursively for the values of known Helm charts, and return each with its converter.
+
+    The values may be nested in a parent chart or in a Flux or Argo CD document. `path` is the dotted path of
+    `content`, and `depth` is how many more levels to search.
+    """
     if _has_any_setting(content, "snapshotAgent"):
         return [(convert_openbao_chart, Settings(content, path))]
     if _has_any_setting(content.get("config"), "snapshots", "vault"):

@@ -55,7 +55,11 @@ REQUIRED_STORAGE_SETTINGS = {
 
 
 def convert_legacy_agent(conversion: Conversion, settings: Settings, name: str) -> None:
-    """Convert the configuration. Further storages become secondary targets."""
+    """Convert a vault_raft_snapshot_agent configuration, and add the result to `conversion`.
+
+    `name` is the cluster's name. Each configured storage is first converted into its own document. These are
+    then merged into one document, with a primary target and secondary targets.
+    """
     servers = conversion.choose_addresses(settings.texts("addr"), _DEFAULT_ADDRESS)
     if servers[0].startswith("https:"):
         conversion.note(

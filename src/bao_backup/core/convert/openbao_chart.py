@@ -57,7 +57,11 @@ class _CronJobSettings:
             self.from_secrets[variable] = source
 
     def text(self, name: str, field: str) -> str:
-        """Return the effective value of a setting for `field`, or FILL_IN with a note if it is external."""
+        """Return the value that the agent uses for the setting `name`, to put in the document field `field`.
+
+        An extra environment variable overrides `config`, which overrides the chart's default. If the value
+        comes from a Secret or a template, a note is added and FILL_IN is returned.
+        """
         variable, default = _CONFIG[name]
         path = self.config.full_path(name)
         is_set = self.config.is_present(name)
@@ -72,7 +76,10 @@ class _CronJobSettings:
 
 
 def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -> None:
-    """Convert the agent's part of the values. The rest is only used to locate the servers."""
+    """Convert `snapshotAgent` in the OpenBao chart's values, and add the document to `conversion`.
+
+    `name` is the cluster's name. The chart's other values only provide the server address and the namespace.
+    """
     agent = values.section("snapshotAgent")
     if not agent.flag("enabled"):
         conversion.note(
@@ -119,7 +126,7 @@ def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -
 def _convert_addresses(conversion: Conversion, values: Settings, job: _CronJobSettings) -> tuple[str, ...]:
     """Return the server address that the chart gives its agent, unless --address overrides it.
 
-    The shell's address is ignored, because it is unrelated to the Kubernetes cluster.
+    BAO_ADDR in the user's shell is ignored, because it is unrelated to the Kubernetes cluster.
     """
     global_values = values.section("global")
     server = values.section("server")
@@ -190,7 +197,11 @@ def _convert_target(conversion: Conversion, job: _CronJobSettings) -> dict[str, 
 def _convert_credentials(
     conversion: Conversion, agent: Settings, job: _CronJobSettings, secret_name: str
 ) -> dict[str, Any]:
-    """Return the target's `credentialsSecretRef` field, or {} if the agent has no credentials."""
+    """Return the target's `credentialsSecretRef` field, or {} if the agent has no credentials.
+
+    If the agent only uses `s3CredentialsSecret`, that Secret is referenced as it is. If keys come from
+    environment variables or from OpenBao, they go into the new Secret `secret_name`.
+    """
     field = f"{TARGET_FIELD}.credentialsSecretRef"
     existing_secret = agent.text("s3CredentialsSecret")
     values = {

@@ -96,7 +96,11 @@ _OVERRIDE_PREFIX = "VRSA_"
 def convert_snapshot_agent(
     conversion: Conversion, settings: Settings, name: str, namespace: str = ""
 ) -> None:
-    """Convert the configuration. Further storages become secondary targets."""
+    """Convert a vault-raft-snapshot-agent configuration, and add the result to `conversion`.
+
+    `name` is the cluster's name. Each configured storage is first converted into its own document. These are
+    then merged into one document, with a primary target and secondary targets.
+    """
     vault = settings.section("vault")
     snapshots = settings.section("snapshots")
     servers = _convert_addresses(conversion, vault)
@@ -136,7 +140,11 @@ def convert_snapshot_agent(
 
 
 def _note_variables(conversion: Conversion, storage: Settings, kind: str) -> None:
-    """Add a note for each environment variable that may have determined where backups go."""
+    """Add a note for each unset endpoint, region or account name of a storage of this `kind`.
+
+    The agent reads these settings from environment variables if they are unset, so its backups may go
+    elsewhere than the configuration suggests.
+    """
     for setting, variable in _FALLBACK_VARIABLES.get(kind, {}).items():
         if setting in _LOCATION_FIELDS and setting not in storage:
             field = f"{TARGET_FIELD}.{_LOCATION_FIELDS[setting]}"
@@ -186,6 +194,7 @@ def _convert_login(conversion: Conversion, auth: Settings, secret_name: str) -> 
 def _convert_secret_login(
     conversion: Conversion, settings: Settings, method: AuthMethod, secret_name: str
 ) -> dict[str, Any]:
+    """Convert an AppRole, userpass or LDAP login, putting its credentials in the Secret `secret_name`."""
     names = {"role_id": "role", "secret_id": "secret"}
     if method in (AuthMethod.USERPASS, AuthMethod.LDAP):
         names = {"username": "username", "password": "password"}
@@ -285,7 +294,12 @@ _TARGET_BUILDERS: dict[str, Callable[[Conversion, Settings, str], dict[str, Any]
 
 
 def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> None:
-    """Convert the chart's values: `config` merged over its defaults, plus the pod's environment."""
+    """Convert the Helm values of vault-raft-snapshot-agent, and add the result to `conversion`.
+
+    First the agent's effective configuration is rebuilt from the chart's defaults, `config` and the pod's
+    environment variables. `convert_snapshot_agent` converts that. Finally, notes are added for what belonged
+    to the agent's pod: its volumes, ServiceAccount and secret sources.
+    """
     pod = values.section("deployment").section("spec")
     variables = {entry.text("name"): entry for entry in pod.sections("extraEnv")}
     config = _merge_values(_CHART_DEFAULTS, values.section("config").content)
@@ -327,7 +341,10 @@ def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> 
 
 
 def _apply_overrides(config: dict[str, Any], variables: Mapping[str, Settings]) -> dict[str, Any]:
-    """Return the configuration with the pod's VRSA_* variables merged over it."""
+    """Return the configuration with the pod's VRSA_* variables merged over it.
+
+    For example, VRSA_SNAPSHOTS_RETAIN overrides `snapshots.retain`.
+    """
     for variable, entry in variables.items():
         if variable.startswith((f"{_OVERRIDE_PREFIX}VAULT_", f"{_OVERRIDE_PREFIX}SNAPSHOTS_")):
             path = variable.removeprefix(_OVERRIDE_PREFIX).lower().split("_")
@@ -361,9 +378,12 @@ def _mutable_section(content: dict[str, Any], name: str) -> dict[str, Any]:
 
 
 def _normalize_local_storage(conversion: Conversion, storages: dict[str, Any], setting_path: str) -> str:
-    """Reduce the chart's `local` storage to its path, or remove it if it is not carried over.
+    """Rewrite the chart's `local` entry of `storages` in place, keeping only its path.
 
-    Returns the note about its volume, or "" if it was removed.
+    The entry is removed if it is disabled, or if it is only an emptyDir and there are other storages.
+    `setting_path` names the entry in notes.
+
+    Returns a note that asks the user to mount a persistent volume, or "" if the entry was removed.
     """
     local = _mutable_section(storages, "local")
     storages.pop("local", None)

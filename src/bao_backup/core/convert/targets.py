@@ -113,7 +113,7 @@ def _convert_credentials(
 
 
 def merge_storages(conversion: Conversion, name: str, intervals: Mapping[str, int]) -> None:
-    """Merge the documents of an agent's storages into one. The most frequent becomes the primary target.
+    """Merge one document per storage into one, whose primary target has the shortest backup interval.
 
     Args:
         conversion: has exactly one document for each storage.
@@ -126,6 +126,7 @@ def merge_storages(conversion: Conversion, name: str, intervals: Mapping[str, in
     primary, *secondaries = sorted(intervals, key=intervals.__getitem__)
     fields = {kind: f"{_SECONDARY_TARGETS_FIELD}[{number}].target" for number, kind in enumerate(secondaries)}
     fields[primary] = TARGET_FIELD
+    # Move each document's notes to the field that its target has in the merged document.
     for index, note in enumerate(conversion.field_notes):
         if note.document is not None:
             field = fields[list(intervals)[note.document]]

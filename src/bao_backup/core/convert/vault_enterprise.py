@@ -58,7 +58,11 @@ _GOOGLE = TargetNames(
 
 
 def convert_vault_enterprise(conversion: Conversion, settings: Settings, name: str) -> None:
-    """Convert one named configuration. It has no server and no login: Vault itself made the snapshots."""
+    """Convert a Vault Enterprise snapshot configuration, and add the document to `conversion`.
+
+    `name` is the cluster's name. Vault took these snapshots itself, so the configuration has no server
+    address and no login. The document refers to a token that the user must create.
+    """
     build = _TARGET_BUILDERS.get(settings.text("storage_type"))
     if build is None:
         target = placeholder_target(

@@ -59,11 +59,16 @@ def role_definition(request: PolicyRequest) -> dict[str, Any]:
 
 
 def assignment_condition(request: PolicyRequest) -> str:
-    """Build the role assignment condition that limits writes and deletes to certain names, or ""."""
+    """Build the Azure role assignment condition that limits which blobs may be written or deleted.
+
+    For example, `verify` may write only receipts and check results. The blob name patterns come from
+    `request.operations`. Returns "" if there are no such limits.
+    """
     # These characters are special in patterns or string literals. ? matches any one character.
     prefix = re.sub(r"[*?\\']", "?", request.prefix)
 
     def restrict(patterns: tuple[str, ...], *actions: str) -> str:
+        """Return a clause that allows `actions` only on blobs matching `patterns`, or "" without any."""
         name_matches = " OR ".join(
             f"@Resource[{_BLOB_ACTION_PREFIX}:path] StringLike '{prefix}/{pattern}'" for pattern in patterns
         )
@@ -126,6 +131,7 @@ def _assignment_step(request: PolicyRequest) -> PolicyStep:
 
 
 def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
+    """Build the step that lets the runs' ServiceAccount use a managed identity, unless keys are used."""
     if request.has_static_keys:
         return ()
     create = shell_command(
@@ -151,6 +157,7 @@ def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
+    """Return the explanatory notes that are printed with the Azure access policy."""
     notes = [
         (
             "A container is the smallest scope for a role. If clusters must not see one another's "

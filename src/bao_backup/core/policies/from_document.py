@@ -61,7 +61,10 @@ def policy_request_for_document(
 
 
 def _restore_role_login(document: OpenBaoCluster) -> Auth | None:
-    """Return the JWT login for the cluster's restore role, whatever method backups use. None without one."""
+    """Return the JWT login that restores use, or None if the cluster has no restore role.
+
+    Restores use JWT auth with that role even if backups log in with another method.
+    """
     oidc = document.spec.self_init.oidc
     backup_login = document.login
     role = document.spec.restore.jwt_auth_role or (OIDC_RESTORE_ROLE if oidc.enabled else "")
@@ -72,7 +75,8 @@ def _restore_role_login(document: OpenBaoCluster) -> Auth | None:
         and backup_login.method is AuthMethod.JWT
         and (backup_login.file or backup_login.secret)
     ):
-        # A machine has a token of its own, which a restore presents at the same mount.
+        # Backups read their JWT from a file or Secret. Restores use the same JWT and mount, with their own
+        # role.
         return replace(backup_login, role=role)
     return Auth(method=AuthMethod.JWT, role=role, audience=oidc.audience)
 
@@ -80,9 +84,10 @@ def _restore_role_login(document: OpenBaoCluster) -> Auth | None:
 def policy_request_for_target(
     document: OpenBaoCluster, name: str, purpose: Purpose, accounts: Accounts
 ) -> PolicyRequest:
-    """Build the policy request for the target `name`.
+    """Build the policy request for the document's primary or secondary target `name`.
 
-    Backups to a secondary target get the permissions for copies, which also cover a fallback.
+    For a secondary target, the purpose BACKUP becomes COPY, since it receives copies of the backups. Those
+    permissions also allow backing up to it directly when the primary target fails.
     """
     target_document = document_for_target(document, name)
     if name == PRIMARY or target_document.spec.backup is None:
@@ -126,13 +131,14 @@ def _missing_copy_error(namespace: str, name: str) -> DocumentError:
 def _apply_purpose(
     request: PolicyRequest, purpose: Purpose, accounts: Accounts, restore_login: Auth | None
 ) -> PolicyRequest:
-    """Return the request with its purpose set, and with the identity that this purpose uses.
+    """Adapt a policy request that was built for backups to `purpose`, including the identity it uses.
 
-    Restores have their own ServiceAccount and role, so that backups cannot restore.
+    Restores have their own ServiceAccount and role, so that a backup run has no permission to restore.
+    `restore_login` is their login. If it is None, the backups' auth method is used with a separate role.
     """
     if purpose is Purpose.PRUNE:
-        # Pruning always uses keys from a Secret: backups share its ServiceAccount, and could assume its
-        # roles.
+        # Prune runs share their ServiceAccount with backup runs, which could therefore assume any role given
+        # to it. So pruning always uses keys from a Secret.
         return replace(
             request, purpose=purpose, has_static_keys=True, target=replace(request.target, role_arn="")
         )
@@ -140,7 +146,7 @@ def _apply_purpose(
         return replace(request, purpose=purpose)
     auth = restore_login
     if auth is None and request.auth is not None:
-        # An empty role is printed with the policy's name.
+        # Without a role name, the printed commands name the role after the policy.
         auth = replace(request.auth, role="")
     return replace(
         request, purpose=purpose, auth=auth, account=accounts.restore, backup_subject=request.token_subject

@@ -44,7 +44,11 @@ class Grant(NamedTuple):
 
 
 def gcs_bundle(request: PolicyRequest) -> PolicyBundle:
-    """Build the steps for a role on objects below the prefix, roles for certain names, and a list role."""
+    """Build the steps that create custom IAM roles and bind them on the bucket.
+
+    One role covers all objects below the cluster's prefix, and one allows listing the bucket. A purpose that
+    may write or delete only some objects, such as receipts, gets extra roles limited to their name patterns.
+    """
     about = f"gs://{request.target.bucket}/{request.prefix}/ of {request.title}"
     steps = (_roles_step(request), _bindings_step(request), *_workload_identity_steps(request))
     return PolicyBundle(subject="store", about=about, steps=steps, notes=_notes(request))
@@ -56,7 +60,11 @@ def object_permissions(request: PolicyRequest) -> list[str]:
 
 
 def build_grants(request: PolicyRequest) -> list[Grant]:
-    """Return the grant for all objects, followed by those that write and delete certain names."""
+    """Return the roles to grant on objects, each with the IAM condition that limits it.
+
+    The first applies to all objects below the cluster's prefix. A "write" and a "delete" role follow if the
+    purpose needs further permissions on only some objects, such as writing "*.snap.json".
+    """
     operations = request.operations
     base_permissions = object_permissions(request)
     role_grants = [Grant("", base_permissions, _name_condition(request, "*"))]
@@ -73,7 +81,11 @@ def build_grants(request: PolicyRequest) -> list[Grant]:
 
 
 def _name_condition(request: PolicyRequest, pattern: str) -> str:
-    """Translate an object name pattern into a CEL expression. A second * stands for a timestamp."""
+    """Translate an object name pattern into a CEL expression for an IAM condition.
+
+    The pattern is relative to the cluster's prefix. Its first * matches any text. A second *, as in
+    "*.verified-*.json", matches a timestamp, which is recognized by the year's leading "2".
+    """
     start, _, end = pattern.partition("*")
     parts = [f"resource.name.startsWith({_cel_string(_resource_prefix(request) + start)})"]
     if "*" in end:
@@ -153,6 +165,7 @@ def _cel_string(text: str) -> str:
 
 
 def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
+    """Build the step that lets the runs' pods use the Google service account, unless keys are used."""
     if request.has_static_keys:
         return ()
     project = _project_id(request)
@@ -175,6 +188,7 @@ def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
+    """Return the explanatory notes that are printed with the GCS access policy."""
     notes = [
         (
             "Conditions require uniform bucket-level access. The list permission exposes all object "
@@ -219,6 +233,7 @@ def _role_id(request: PolicyRequest, suffix: str) -> str:
 
 
 def _project_id(request: PolicyRequest) -> str:
+    """Return the configured Google Cloud project, else the service account's, else a placeholder."""
     # user@PROJECT.iam.gserviceaccount.com
     host = request.annotations.get(GKE_ACCOUNT_ANNOTATION, "").partition("@")[2]
     return request.project or host.removesuffix(".iam.gserviceaccount.com") or "<PROJECT>"

@@ -35,7 +35,11 @@ def lifecycle_bundle(request: PolicyRequest) -> PolicyBundle:
 
 
 def plan_expiries(request: PolicyRequest) -> tuple[tuple[LifecycleExpiry, ...], tuple[str, ...]]:
-    """Split the retention policy into expiry rules, and notes on what rules cannot express."""
+    """Translate the retention policy into lifecycle rules, and notes on what the rules cannot express.
+
+    Ordinary and pre-upgrade backups each get a rule if their policy has `maxAge` and no setting such as
+    `keepDaily`, whose backups an age-based rule would delete.
+    """
     if request.retention is None:
         return (), ("There is no retention policy: all backups are kept, and no lifecycle rule expires any.",)
     expiries: list[LifecycleExpiry] = []
@@ -88,6 +92,7 @@ def _limitation_notes(policy: ClassPolicy, class_label: str) -> Iterator[str]:
 def _notes(
     request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...], steps: tuple[PolicyStep, ...]
 ) -> Iterator[str]:
+    """Yield the warnings and explanations that are printed with the lifecycle rules."""
     facts = request.target.provider.facts
     if not facts.remote:
         yield "Folders have no lifecycle rules: runs and bao-backup prune apply retention."
@@ -110,6 +115,10 @@ def _notes(
 
 
 def _pin_note(request: PolicyRequest, *, tagged: bool) -> str:
+    """Return the note on whether the lifecycle rule deletes pinned backups.
+
+    `tagged` says whether the rule is limited to objects with `EXPIRY_TAG`.
+    """
     if tagged:
         return (
             f"The rule skips pinned backups: bao-backup pin changes their {EXPIRY_TAG} tag, which requires "

@@ -90,6 +90,7 @@ def to_hcl(capabilities_by_path: Mapping[str, Sequence[str]]) -> str:
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
+    """Return the explanatory notes that are printed with the server policy."""
     notes = [
         (
             "Run this in the root namespace, with permission to write policies and roles. If bao is "

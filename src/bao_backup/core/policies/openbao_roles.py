@@ -234,7 +234,10 @@ def _token_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Polic
 
 
 def _describe_secret(request: PolicyRequest) -> str:
-    """Describe where to store the credentials. A restore's must never replace those of backups."""
+    """Describe the Secret in which the user should store newly created login credentials.
+
+    Credentials for restores get a separate Secret, so that they never replace the credentials for backups.
+    """
     if request.purpose is Purpose.RESTORE:
         return "a separate Secret for restores (never the one for backups)"
     return "the run's Secret"

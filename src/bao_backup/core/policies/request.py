@@ -70,7 +70,7 @@ class Operations(NamedTuple):
 
     @property
     def all(self) -> AbstractSet[Operation]:
-        """The operations on any of the objects."""
+        """All operations that are needed on at least some objects."""
         deletes = {Operation.DELETE} if self.deletable_patterns else set()
         return self.unrestricted | self.restricted | deletes
 
@@ -81,9 +81,11 @@ def required_permissions(permissions: Permissions, operations: AbstractSet[Opera
 
 
 def _attestation_patterns(*kinds: str) -> tuple[str, ...]:
-    """Return the name patterns of these kinds of attestation.
+    """Return an object name pattern for each kind of attestation, such as "*.verified-*.json".
 
-    Each covers both plain and encrypted backups, because Google allows too few conditions for two lists.
+    An attestation is a small object next to a backup that records a check result or a pin, for example. Each
+    pattern covers both plain and encrypted backups, because Google allows too few conditions for separate
+    patterns.
     """
     return tuple(f"*.{kind}-*.json" for kind in kinds)
 
@@ -164,20 +166,29 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         read = {Operation.READ, Operation.READ_LOCK} if locked or self.deletes_backups else {Operation.READ}
         if self.purpose is Purpose.VERIFY:
             # These patterns allow neither creating nor removing a pin, or a `shrunk` or `forked` mark.
-            results = _attestation_patterns("verified", "damaged", "opened", "drilled")
+            result_patterns = _attestation_patterns("verified", "damaged", "opened", "drilled")
             return Operations(
-                {Operation.READ}, write, (*_RECEIPT_PATTERNS, *results), _attestation_patterns("damaged")
+                {Operation.READ},
+                write,
+                (*_RECEIPT_PATTERNS, *result_patterns),
+                _attestation_patterns("damaged"),
             )
         if self.purpose is Purpose.PRUNE:
-            # A probe reads the store's clock. A backup that could not be deleted gets its receipt back.
-            names = (*_RECEIPT_PATTERNS, ".bao-backup-check-*")
-            return Operations({*read, Operation.DELETE}, write, names)
-        # A restore reads the backup, and writes a safety backup like any run. A copy replaces a damaged one.
+            # Pruning writes a probe object to read the store's clock, and rewrites the receipt of a backup
+            # that it could not delete.
+            writable_patterns = (*_RECEIPT_PATTERNS, ".bao-backup-check-*")
+            return Operations({*read, Operation.DELETE}, write, writable_patterns)
+        # The remaining purposes all upload: a restore takes a safety backup. A backup may also replace the
+        # object of an earlier attempt, and a copy may replace a damaged copy.
         replaces = {Operation.REPLACE} if self.purpose in {Purpose.BACKUP, Purpose.COPY} else set()
         deletes = {Operation.DELETE} if self.deletes_backups else set()
-        # A copy repeats `accept` and `unpin`.
-        marks = _attestation_patterns("pinned", "shrunk", "forked") if self.purpose is Purpose.COPY else ()
-        return Operations({Operation.UPLOAD, *read, *replaces, *deletes, *write}, deletable_patterns=marks)
+        # Copying replicates `accept` and `unpin`, by deleting the attestations that those commands removed.
+        deletable_patterns = (
+            _attestation_patterns("pinned", "shrunk", "forked") if self.purpose is Purpose.COPY else ()
+        )
+        return Operations(
+            {Operation.UPLOAD, *read, *replaces, *deletes, *write}, deletable_patterns=deletable_patterns
+        )
 
     @property
     def title(self) -> str:

@@ -76,7 +76,10 @@ def format_lifecycle_xml(rules: list[dict[str, Any]]) -> str:
 
 
 def abandoned_after_days(request: PolicyRequest) -> int:
-    """Return the days after which an unfinished upload counts as abandoned: the run's deadline, 1 to 7."""
+    """Return the number of days after which an unfinished upload counts as abandoned.
+
+    This is the run's time limit, rounded up to whole days and clamped to between 1 and 7.
+    """
     return min(7, max(1, math.ceil(request.deadline_seconds / _SECONDS_PER_DAY)))
 
 
@@ -167,6 +170,7 @@ def pod_identity_trust(request: PolicyRequest) -> dict[str, Any]:
 
 
 def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
+    """Build the steps that attach the access policy to an IAM user, or to a role that runs assume."""
     policy = File(name=POLICY_FILE, content=aws_policy(request))
     if request.has_static_keys or request.purpose is Purpose.VERIFY:
         attach = shell_command(
@@ -272,6 +276,7 @@ def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
+    """Return the explanatory notes that are printed with the S3 access policy."""
     notes = []
     if request.purpose is Purpose.BACKUP and not request.deletes_backups:
         notes.append(

@@ -94,6 +94,11 @@ def minio_policy(request: PolicyRequest) -> dict[str, Any]:
 def _bucket_statements(
     request: PolicyRequest, arn_prefix: str, escape: Callable[[str], str], actions: Permissions
 ) -> list[Statement]:
+    """Build the IAM statements for the objects below the cluster's prefix, and for listing them.
+
+    `arn_prefix` precedes the bucket's name in ARNs. `escape` escapes the cluster's prefix for a policy.
+    `actions` maps each S3 action to the operations that need it.
+    """
     bucket_arn = f"{arn_prefix}{request.target.bucket}"
     prefix = escape(request.prefix)
     operations = request.operations
@@ -127,9 +132,9 @@ def _kms_statements(request: PolicyRequest) -> Iterable[Statement]:
     key = request.target.kms_key
     if not key:
         return
-    # The region of the credentials may override the default region.
+    # us-east-1 may be only the default, which a region in the credentials overrides. Allow any region then.
     region = "*" if request.target.region in {"", DEFAULT_REGION} else request.target.region
-    # The name has this ending in every partition, unlike the endpoint.
+    # The service name ends in amazonaws.com in every partition, unlike the endpoint.
     condition: dict[str, Any] = {"StringLike": {"kms:ViaService": f"s3.{region}.amazonaws.com"}}
     resource = f"arn:{arn_partition(request)}:kms:{region}:*:key/{key}"
     if key.startswith("arn:") and ":alias/" not in key:

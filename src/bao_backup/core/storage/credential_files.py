@@ -74,7 +74,12 @@ def _parse_line(line: str, number: int, doing: str, *, in_profile: bool) -> list
 
 
 def _choose_profile(profile: str, names: list[str], doing: str) -> str:
-    """Return the requested profile, or by default the only one or `default`. Raises ConfigurationError."""
+    """Return the name of the profile to use from a credentials file.
+
+    `profile` is the requested profile, and `names` are the profiles in the file. If none is requested, the
+    file's only profile is used, or `default` if it has several. Raises ConfigurationError if the file does
+    not have the profile.
+    """
     wanted = profile or (names[0] if len(names) == 1 else "default")
     if wanted not in names:
         why = f"the profile {wanted} was not found, only {', '.join(names[:10])}"

@@ -29,9 +29,10 @@ class Stored(Value, frozen=True, kw_only=True):
 
 
 def probe_keys(prefix: str, number: int) -> tuple[str, str]:
-    """Return the keys of a check's two probes: a small object, and a streamed one.
+    """Return the keys of the two objects that a check writes to test a store: a small and a streamed one.
 
-    Probes are named differently from backups, so listings never confuse them. `number` has at most 32 bits.
+    These probes are named differently from backups, so a listing never mistakes one for a backup. `number`
+    makes the names unique, and has at most 32 bits.
     """
     key = f"{check_prefix(prefix)}/.bao-backup-check-{number:08x}"
     return key, f"{key}-stream"

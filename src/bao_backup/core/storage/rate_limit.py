@@ -13,7 +13,11 @@ class RateLimit:
     """
 
     def __init__(self, rate: int, burst: int) -> None:
-        """`rate` is in bytes per second. `burst` is the bytes that may pass without delay after idling."""
+        """Start with a full bucket.
+
+        `rate` is in bytes per second. `burst` is the number of bytes that may be sent without delay after an
+        idle period.
+        """
         self._rate = rate
         self._burst = burst
         #: The bytes available as of `_updated_at`. Negative when the bucket is overdrawn.

@@ -67,7 +67,8 @@ def find_credentials(source: Mapping[str, str]) -> dict[str, str]:
         first_spelling, first_value = values[0]
         credentials[name] = first_value
         for other_spelling, value in values[1:]:
-            # As in the AWS tools, the region takes precedence over the default region.
+            # AWS_DEFAULT_REGION may differ: as in the AWS tools, the other names for the region take
+            # precedence.
             if value != first_value and other_spelling != "AWS_DEFAULT_REGION":
                 raise ConfigurationError(
                     "read the storage credentials",
@@ -108,7 +109,10 @@ def check_key_unaltered(key: str, altered_key_pattern: str) -> str:
 
 
 def check_prefix(prefix: str) -> str:
-    """Validate a folder's prefix, and return it without surrounding slashes. "" means everything."""
+    """Validate a folder's prefix, and return it without surrounding slashes.
+
+    The empty prefix is valid, and means the whole store.
+    """
     stripped = prefix.strip("/")
     return check_key(stripped) if stripped else ""
 

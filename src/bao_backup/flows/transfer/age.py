@@ -64,9 +64,11 @@ class StreamMeter:
 
 
 def encrypt_snapshot(snapshot: VerifiedStream, recipients: tuple[str, ...]) -> VerifiedStream:
-    """Yield the snapshot encrypted with age, followed by its contents. Without recipients, pass it through.
+    """Encrypt a snapshot stream with age. Without recipients, pass the stream through unchanged.
 
-    The stream ends normally only if the snapshot was verified.
+    Like the input, the output consists of chunks of bytes and a final `Contents` item that describes the
+    verified snapshot. Encryption adds the recipients and the ciphertext's size and digest to that item. The
+    stream ends normally only if the snapshot was verified.
     """
     if not recipients:
         yield from snapshot
@@ -81,12 +83,12 @@ def encrypt_snapshot(snapshot: VerifiedStream, recipients: tuple[str, ...]) -> V
                 contents.append(item)
 
     with closing(snapshot), closing(BackgroundDigest()) as digest:
-        tally = StreamMeter(digest)
+        meter = StreamMeter(digest)
         with closing(encrypt(chunks(), recipients)) as ciphertext:
-            yield from tally.count(ciphertext)
+            yield from meter.count(ciphertext)
         if not contents:
             raise InternalError("encrypt", "the chunks ended without verified contents")
-        yield EncryptedContents(**asdict(contents[0]), stored=tally.fingerprint, recipients=recipients)
+        yield EncryptedContents(**asdict(contents[0]), stored=meter.fingerprint, recipients=recipients)
 
 
 def encrypt(chunks: Iterable[bytes], recipients: Sequence[str]) -> Generator[bytes, None, None]:
@@ -104,10 +106,11 @@ def encrypt(chunks: Iterable[bytes], recipients: Sequence[str]) -> Generator[byt
 
 
 def decrypt(chunks: Iterable[bytes], identities: Sequence[object], name: str) -> Generator[bytes, None, None]:
-    """Decrypt the age file `name`. The plaintext is complete only if the generator ends normally.
+    """Decrypt the chunks of an age file. The plaintext is complete only if the generator ends normally.
 
-    Raises IdentityError if no identity matches the header, and ArchiveError for an invalid file. Errors
-    raised by `chunks` propagate unchanged.
+    `identities` hold the private keys, and `name` identifies the file in errors. Raises IdentityError if no
+    identity matches the header, and ArchiveError for an invalid file. Errors raised by `chunks` propagate
+    unchanged.
     """
     import pyrage  # noqa: PLC0415 - most runs start without it
 
@@ -152,14 +155,18 @@ def _with_bounded_header(chunks: Iterable[bytes], name: str) -> Iterator[bytes]:
 
 
 def as_identities(identities: Sequence[object]) -> Sequence[Identity]:
-    """Cast the identities in a run's context, which are opaque to other modules, to their real type."""
+    """Cast age identities (private keys) to `Identity`. Other modules pass them around as `object`."""
     return cast("Sequence[Identity]", identities)
 
 
 def no_matching_identity_error(
     doing: str, why: str, identities: Sequence[object], hint: str | None = None
 ) -> IdentityError:
-    """Return the error for identities that do not match, listing any entries that could not be tried."""
+    """Return the error for a backup that none of the age identities (private keys) can decrypt.
+
+    If an identity has keys that could not be loaded, those problems are appended to `why`, and the first such
+    identity's hint replaces `hint`.
+    """
     incomplete = [identity for identity in as_identities(identities) if identity.problems]
     untried = "".join(f"; in {identity.name}, {', and '.join(identity.problems)}" for identity in incomplete)
     return IdentityError(doing, why + untried, hint=incomplete[0].hint if incomplete else hint)
@@ -189,6 +196,7 @@ class _Pipe:
         self._written: list[bytes] = []
 
     def read(self, size: int = -1) -> bytes:
+        """Read input for pyrage. When the chunk is used up, hand over the output and wait for the next."""
         data = self._input.read(size)
         if data or self._ended:
             return data
@@ -208,6 +216,7 @@ class _Pipe:
         """Do nothing: output is handed over when the input runs out."""
 
     def run(self, work: Callable[[Any], object]) -> None:
+        """Call `work` with this pipe, then queue its remaining output or its exception for the caller."""
         try:
             work(self)
         except BaseException as error:  # noqa: BLE001 - raised in the consuming thread

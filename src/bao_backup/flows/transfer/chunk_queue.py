@@ -76,9 +76,10 @@ class ChunkQueue:
 def read_ahead(
     source: Generator[bytes, None, None], cancellation: Cancellation
 ) -> Generator[bytes, None, None]:
-    """Yield the chunks of `source`, which another thread reads ahead. Its errors are raised here.
+    """Yield the chunks of `source`, while a background thread reads the next ones.
 
-    A cancellation takes effect also while the source waits for data.
+    Errors of `source` are raised in the caller's thread. A cancellation takes effect even while the source is
+    blocked waiting for data.
     """
     queue = ChunkQueue()
 

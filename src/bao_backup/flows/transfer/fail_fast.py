@@ -21,12 +21,18 @@ TIMEOUT_MARGIN = 45.0
 def open_fail_fast_store(
     open_store: Callable[[], Store], target: Target, margin: float = TIMEOUT_MARGIN
 ) -> Store:
-    """Open a store whose calls raise StorageUnreachableError once it has stalled or failed for too long."""
+    """Open a store whose calls raise StorageUnreachableError once it has stalled or failed for too long.
+
+    The limit is the target's request timeout plus `margin` seconds.
+    """
     return cast("Store", _FailFastStore(open_store, target.request_timeout_seconds + margin))
 
 
 class _FailFastStore:
-    """Wraps a store with a time budget. Each call runs in a thread, as a hung share cannot be interrupted."""
+    """Wraps a store, and limits the total time spent in stalled or failing calls.
+
+    Each call runs in a thread, because a call to a hung network share cannot be interrupted.
+    """
 
     def __init__(self, open_store: Callable[[], Store], timeout: float) -> None:
         self._timeout = timeout
@@ -45,6 +51,8 @@ class _FailFastStore:
         )
 
     def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
+        """Upload like `Store.put`. Only time spent waiting for the store counts towards the timeout."""
+
         def upload(last_progress: Any) -> Stored:
             def tracked_chunks() -> Iterator[bytes]:
                 last_progress[0] = None  # a slow source is not the store's fault
@@ -65,6 +73,8 @@ class _FailFastStore:
             yield chunk
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
+        """List like `Store.list`, but all at once. Each listed object counts as progress for the timeout."""
+
         def gather(last_progress: Any) -> tuple[Stored, ...]:
             objects = []
             for stored in self._store.list(prefix, after=after):
@@ -100,7 +110,11 @@ class _FailFastStore:
         return results[0]
 
     def _raise_if_timed_out(self, stalled_seconds: float) -> None:
-        """Raise StorageUnreachableError if the time budget is used up. All later calls then fail too."""
+        """Raise StorageUnreachableError if the store has failed or stalled for the whole timeout.
+
+        `stalled_seconds` is how long the current call has made no progress. It is added to the time lost in
+        earlier failed calls. After one timeout, all later calls fail too.
+        """
         if self._failed_seconds + stalled_seconds >= self._timeout:
             self._failed_seconds = self._timeout
             why = f"no successful response for {self._timeout:g} s"

@@ -53,7 +53,7 @@ def create_throttle(
 
 
 class _Transfer:
-    """The work of the two threads, and its results."""
+    """The state shared by the thread that reads a snapshot and the thread that uploads it."""
 
     def __init__(self, store: Store, key: str, chunks: VerifiedStream, limit: Throttle | None) -> None:
         self._store = store
@@ -83,7 +83,7 @@ class _Transfer:
             self._source.close()
 
     def upload(self) -> None:
-        """Store the chunks."""
+        """Upload the queued chunks, and record the outcome in `stored` or `error`."""
         try:
             self.stored = self._store.put(self._key, self._throttled_chunks())
         except BaseException as error:  # noqa: BLE001 - handed to the waiting thread, which raises it
@@ -92,7 +92,7 @@ class _Transfer:
             self._queue.stop_accepting()
 
     def _throttled_chunks(self) -> Iterator[bytes]:
-        """Yield the chunks, no faster than the limit."""
+        """Yield the queued chunks, no faster than the bandwidth limit."""
         for chunk in self._queue.chunks():
             if self._limit is not None:
                 self._limit(len(chunk))
@@ -107,10 +107,13 @@ def transfer(
     grace: float = ABORT_GRACE_SECONDS,
     limit: Throttle | None = None,
 ) -> tuple[Stored, Contents]:
-    """Upload the chunks to `key`, throttled by `limit`. Return the object and its verified contents.
+    """Upload the chunks to `key`, and return the stored object and the snapshot's verified contents.
 
-    Returns when the store has the whole object. After a failure, the upload is aborted before the error is
-    raised. The source notices a cancellation at its next chunk.
+    One thread reads `chunks` and another uploads them, at the bandwidth that `limit` allows. After a failure,
+    the upload is aborted before the error is raised.
+
+    The source notices a cancellation at its next chunk. The store has `grace` seconds to abort the upload;
+    after that, the cancellation is raised without waiting for it.
     """
     work = _Transfer(store, key, chunks, limit)
     reader = _start_thread(work.read_source, "prove")

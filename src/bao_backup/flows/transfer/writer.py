@@ -26,16 +26,23 @@ class SnapshotWriter:
     limit: Throttle | None = None
 
     def key_for(self, key: str) -> str:
-        """Return the key under which this target stores the plain snapshot `key`."""
+        """Return the key under which a snapshot is stored: `key`, with ".age" if the target encrypts."""
         return stored_key(key, encrypted=bool(self.recipients))
 
     def write_stream(self, key: str, snapshot: VerifiedStream, grace: float) -> tuple[Stored, Contents]:
-        """Store a plain snapshot that can be read only once, at `key_for(key)`."""
+        """Upload a snapshot stream to `key_for(key)`, encrypting it if the target has recipients.
+
+        The stream can be read only once, so a failed upload is not restarted. `grace` is the number of
+        seconds that the store has to abort the upload after a cancellation.
+        """
         chunks = encrypt_snapshot(snapshot, self.recipients)
         return transfer(self.store, self.key_for(key), chunks, self.context.cancellation, grace, self.limit)
 
     def write(self, key: str, read: Callable[[], VerifiedStream]) -> tuple[Stored, Contents]:
-        """Store a plain snapshot that can be read again, at `key_for(key)`."""
+        """Upload a snapshot to `key_for(key)`, encrypting it if the target has recipients.
+
+        `read` opens the unencrypted snapshot, and is called again if the upload has to be restarted.
+        """
         return self._upload(self.key_for(key), lambda: encrypt_snapshot(read(), self.recipients))
 
     def write_ciphertext(self, key: str, read: Callable[[], VerifiedStream]) -> tuple[Stored, Contents]:

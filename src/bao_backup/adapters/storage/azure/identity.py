@@ -73,7 +73,10 @@ class SharedAccess(NamedTuple):
 
     @property
     def expiry(self) -> datetime | None:
-        """When the SAS or its delegation key expires. None if only a stored access policy defines that."""
+        """When the SAS (parameter `se`) or its delegation key (`ske`) expires, whichever is first.
+
+        None if the token contains no valid expiry, as when a stored access policy defines it.
+        """
         expiries = []
         for name, value in parse_qsl(self.token):
             if name in {"se", "ske"}:
@@ -144,7 +147,7 @@ class ManagedIdentity(NamedTuple):
 
 
 class AzLogin(NamedTuple):
-    """A user's `az login`, if `user_login` allows it, combined with the managed identity."""
+    """A user's `az login`, combined with the managed identity. It requires `is_user_login_allowed`."""
 
     #: Tried first if it has a client ID. Each of the two is the fallback for the other.
     managed_identity: ManagedIdentity
@@ -250,6 +253,7 @@ def _explicit_identity(
 
 
 def _connection_string_identity(fields: Mapping[str, str], doing: str) -> AccountKey | SharedAccess:
+    """Return the account key or the SAS in a parsed connection string, which must have exactly one."""
     key = fields.get("accountkey")
     signature = fields.get("sharedaccesssignature")
     if bool(key) == bool(signature):
@@ -265,7 +269,12 @@ def _connection_string_identity(fields: Mapping[str, str], doing: str) -> Accoun
 def ambient_identity(
     credentials: Mapping[str, str], environment: Mapping[str, str], doing: str
 ) -> Application | AzLogin | ManagedIdentity:
-    """Return the identity that the environment provides. `credentials` may set clientId and tenantId."""
+    """Return the identity that the environment provides, for when no key or secret is configured.
+
+    The first available one is chosen: a client certificate, a federated token, the managed identity of App
+    Service or Container Apps, the user's `az login`, or the virtual machine's managed identity. Only clientId
+    and tenantId are read from `credentials`.
+    """
     certificate_file = environment.get(_CERTIFICATE_VARIABLE, "").strip()
     if (
         certificate_file
@@ -302,7 +311,11 @@ def ambient_identity(
 
 
 def _is_credential_allowed(environment: Mapping[str, str], *names: str) -> bool:
-    """Return whether AZURE_TOKEN_CREDENTIALS allows one of these credential groups or classes."""
+    """Return whether AZURE_TOKEN_CREDENTIALS is unset or selects one of `names`.
+
+    The variable restricts azure-identity to a group of credentials ("prod" or "dev") or to one class. `names`
+    gives classes in lowercase and without their suffix: "azurecli" for AzureCliCredential.
+    """
     chosen = environment.get("AZURE_TOKEN_CREDENTIALS", "").strip().lower().removesuffix("credential")
     return not chosen or chosen in names
 
@@ -324,7 +337,11 @@ def _has_az_login(environment: Mapping[str, str]) -> bool:
 def _application_settings(
     credentials: Mapping[str, str], name: str, environment: Mapping[str, str], doing: str
 ) -> tuple[str, str, str]:
-    """Return the validated authority URL, tenant ID and client ID that the credential `name` requires."""
+    """Return the Entra ID login URL (the "authority"), the tenant ID and the client ID of an application.
+
+    Raises ConfigurationError if one is missing or invalid. `name` is the setting that requires them, such as
+    "clientSecret", and is only used in that error.
+    """
     tenant = credentials.get("tenantId", "")
     client = credentials.get("clientId", "")
     if not tenant or not client:
@@ -362,6 +379,7 @@ def _resolve_account_name(
 
 
 def _default_url(name: str, connection_fields: Mapping[str, str]) -> str:
+    """Build the blob service URL of the storage account `name`, for when no endpoint is configured."""
     protocol = connection_fields.get("defaultendpointsprotocol") or "https"
     return f"{protocol}://{name}.blob.{connection_fields.get('endpointsuffix') or DEFAULT_ENDPOINT_SUFFIX}"
 

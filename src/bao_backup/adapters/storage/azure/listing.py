@@ -25,7 +25,11 @@ from bao_backup.core.storage.providers.azure import AZURE
 
 
 def blobs_query(folder: str, token: str) -> dict[str, str]:
-    """Return the query parameters for a page of a listing. An empty folder means the whole container."""
+    """Return the query parameters for one page of a blob listing.
+
+    If `folder` is "", the whole container is listed. `token` is the previous page's continuation marker, or
+    "" for the first page.
+    """
     query = {"restype": "container", "comp": "list", "maxresults": "1000"}
     if folder:
         query["prefix"] = f"{folder}/"
@@ -95,7 +99,11 @@ class AzureTiers(NamedTuple):
         )
 
     def exempt(self, key: str, until: datetime | None) -> bool:
-        """Implement `Store.exempt` by changing the tag that a lifecycle rule may filter on."""
+        """Exempt a blob from lifecycle rules, or remove the exemption if `until` is None.
+
+        This changes the value of the blob's `EXPIRY_TAG`, on which a rule may filter. Returns False, and
+        changes nothing, if the blob does not have that tag.
+        """
         try:
             tags = parse_xml(self.request("inspect", "GET", key, {"comp": "tags"}, b"").body)
         except ValueError as error:

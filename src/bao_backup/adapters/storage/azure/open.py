@@ -171,7 +171,7 @@ def _credential_fetcher(
             return GrantedAccess(identity, current_identity.next_reload_time())
 
         return read_static
-    # Only loaded if there is no key.
+    # Imported lazily: an account key or SAS does not need azure-identity.
     from bao_backup.adapters.storage.azure.token_services import fetch_token  # noqa: PLC0415
     from bao_backup.adapters.storage.credentials.context import RequestContext  # noqa: PLC0415
 
@@ -212,7 +212,11 @@ def _list_page(requests: AzureRequests, folder: str, token: str) -> ListingPage:
 def _send_with_retries(
     requests: AzureRequests, verb: str, method: str, key: str, query: Mapping[str, str], body: bytes
 ) -> HttpResponse:
-    """Send a request with retries, to a blob or (with an empty key) the container. Raises StorageError."""
+    """Send a request with retries, and return the successful response. Raises StorageError.
+
+    The request goes to the blob `key`, or to the container if `key` is empty. `verb` names the operation in
+    errors, such as "list", and `method` is the HTTP method.
+    """
     request = BlobRequest(method, _blob_url(requests, key).rstrip("/"), query, body=body)
 
     def attempt() -> HttpResponse:
@@ -295,7 +299,10 @@ def _blob_url(requests: AzureRequests, key: str) -> str:
 
 
 def _send_once(requests: AzureRequests, verb: str, key: str, request: BlobRequest) -> HttpResponse:
-    """Authorize and send one request, and return the response whatever its status."""
+    """Authorize and send one request, and return the response whatever its status.
+
+    `verb` and `key` only name the operation in errors.
+    """
     granted = requests.login.current()
     url, headers = authorize_request(granted.access, requests.account.name, request, datetime.now(UTC))
     doing = requests.translator.format_action(verb, key)
@@ -310,6 +317,7 @@ def _describe_login(target: Target, credentials: Mapping[str, str], doing: str) 
 
 
 def _credential_expiries(target: Target, credentials: Mapping[str, str]) -> tuple[Expiry, ...]:
+    """Return the expiry of the SAS token, or () if the credentials are not a SAS with an expiry."""
     identity = choose_account(target, credentials, os.environ, "read the storage credentials").identity
     return build_expiry(Credential.SAS, identity.expiry if isinstance(identity, SharedAccess) else None)
 

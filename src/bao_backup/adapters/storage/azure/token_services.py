@@ -1,4 +1,4 @@
-"""Fetches Microsoft Entra ID tokens with azure-identity, for the identity that `identity` has chosen."""
+"""Fetches Microsoft Entra ID tokens with azure-identity. The `identity` module chooses whom to log in as."""
 
 from __future__ import annotations
 
@@ -117,15 +117,15 @@ def fetch_token(
         return _fetch_from_metadata(identity, context, resource, METADATA_RETRY_DELAYS)
     url = f"{identity.authority}/{identity.tenant}/oauth2/v2.0/token"
     transport = Transport(context, f"{context.doing} as {identity.client} via {url}")
-    # `CredentialCache` retries.
-    create = partial(
+    # The SDK's retries are disabled, because `CredentialCache` retries the whole login.
+    create_credential = partial(
         _credential_factory(identity, context),
         identity.tenant,
         identity.client,
         authority=identity.authority,
         retry_total=0,
     )
-    login = partial(_request_token, create, transport, resource.scope)
+    login = partial(_request_token, create_credential, transport, resource.scope)
     hint = _CERTIFICATE_HINT if isinstance(identity, ClientCertificate) else ""
     return transport.run(login, partial(_entra_error, transport), "token", hint)
 
@@ -158,9 +158,13 @@ def _credential_factory(identity: Application, context: RequestContext) -> Calla
 def _fetch_from_cli_or_metadata(
     identity: ManagedIdentity, context: RequestContext, resource: Resource
 ) -> GrantedAccess:
-    """Fetch a token from the Azure CLI or the managed identity, falling back from one to the other.
+    """Fetch a token from the Azure CLI, and fall back to the managed identity if that fails.
 
-    An unresponsive metadata service is not retried, because most machines that have `az` are outside Azure.
+    If a client ID selects a specific managed identity, that identity is also tried first. If both sources
+    fail, the CLI's error is raised.
+
+    Requests to an unresponsive metadata service are not retried, because most machines that have `az` are
+    outside Azure.
     """
     if identity.client:
         with suppress(StorageLoginError):
@@ -199,8 +203,8 @@ def _fetch_from_metadata(
             return no_credentials_error(doing, f"access was refused ({response.status})", NO_CREDENTIALS_HINT)
         return _entra_error(transport, response)
 
-    create = partial(ManagedIdentityCredential, client_id=identity.client or None)
-    login = partial(_request_token, create, transport, resource.name)
+    create_credential = partial(ManagedIdentityCredential, client_id=identity.client or None)
+    login = partial(_request_token, create_credential, transport, resource.name)
     granted = run_metadata_login(transport, login, to_error, "token", NO_CREDENTIALS_HINT)
     return granted._replace(metadata_url="" if identity.header else identity.url)
 

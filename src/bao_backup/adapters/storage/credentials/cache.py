@@ -49,7 +49,11 @@ class CredentialCache(Generic[T]):
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
         wait: Callable[[float], None] = time.sleep,
     ) -> None:
-        """`fetch` returns a credential or raises a BaoBackupError, which is recorded in `translator`."""
+        """Create an empty cache.
+
+        `fetch` returns a new credential or raises a BaoBackupError. `translator` receives the secrets to
+        redact, and the error of a failed login.
+        """
         self._fetch = fetch
         self._translator = translator
         self._now = now
@@ -61,8 +65,8 @@ class CredentialCache(Generic[T]):
     def current(self) -> T:
         """Return a valid credential, renewing it if that is due.
 
-        If the renewal fails, the cached credential is used until it expires. Without one, the error of
-        `fetch` is raised.
+        If the renewal fails, the cached credential is used until it expires. If no valid credential is
+        cached, the renewal's error is raised.
         """
         with self._lock:
             credential = self._credential

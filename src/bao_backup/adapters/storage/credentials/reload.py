@@ -35,21 +35,30 @@ class ReloadedCredentials(Generic[T]):
         reload: CredentialReloader | None,
         credentials: Mapping[str, str],
     ) -> None:
-        """`choose` maps credentials to an identity. `initial` is the identity for `credentials`."""
+        """Start with the identity `initial`, which was chosen for `credentials`.
+
+        `choose` maps credentials to an identity. `reload` rereads the credentials, and is None if they cannot
+        change.
+        """
         self._identity = initial
         self._had_identity = _has_identity(credentials)
         self._choose = choose
         self._reload = reload
 
     def __call__(self) -> T:
-        """Reload the credentials if possible, and return the current identity."""
+        """Reload the credentials if possible, and return the current identity.
+
+        The previous identity is kept if the new credentials are unreadable or incomplete, or select a
+        different type of identity.
+        """
         if self._reload is None:
             return self._identity
         try:
             files = self._reload()
             credentials = find_credentials(files)
             is_complete = _has_identity(credentials) or not self._had_identity
-            # The files of a Secret may be replaced between two reads.
+            # Read twice and compare: if the Secret was updated during the first read, `files` may mix old and
+            # new values.
             if is_complete and files == self._reload():
                 identity = self._choose(credentials)
                 if type(identity) is type(self._identity):

@@ -42,8 +42,9 @@ class Transport:
         is_local: bool = False,
         retry_delays: Sequence[float] = (),
     ) -> None:
-        """`is_local` marks a service of this machine, which bypasses the proxy and may use plain HTTP.
+        """Create the transport for one login, which `doing` names in errors.
 
+        `is_local` marks a service of this machine, which is reached without the proxy and may use plain HTTP.
         `retry_delays` are the seconds before each retry of a request that gets no response.
         """
         self.context = context
@@ -55,12 +56,16 @@ class Transport:
     def send(
         self, method: str, url: str, headers: Mapping[str, str | bytes], body: bytes | str | None = None
     ) -> HttpResponse:
-        """Send a request, and return the response whatever its status. Raises BaoBackupError without one."""
+        """Send a request, and return the response whatever its status.
+
+        Raises BaoBackupError if the URL is insecure or no response arrives. The response or error is also
+        recorded, so that `run` can explain a failed login.
+        """
         data = body.encode() if isinstance(body, str) else body
         text_headers = {
             name: text.decode() if isinstance(text, bytes) else text for name, text in headers.items()
         }
-        # An error response may quote the token that the SDK has just obtained.
+        # Register the request's token for redaction, because an error response may quote it.
         for name, text in text_headers.items():
             if name.lower() == "authorization":
                 self.context.translator.add_secrets(text.rpartition(" ")[2])
@@ -117,7 +122,7 @@ class Transport:
     def validate_token(self, token: object) -> str:
         """Check that an SDK's token is a valid header value, register it for redaction, and return it.
 
-        Raises StorageLoginError if it is not.
+        Raises StorageLoginError for an empty or invalid token.
         """
         if not isinstance(token, str) or not token or not token.isascii() or not token.isprintable():
             raise self.incomplete_response_error("token")
@@ -153,7 +158,10 @@ class Transport:
 
 
 def no_credentials_error(doing: str, reason: str, hint: str) -> StorageLoginError:
-    """Return the error for a metadata service, the last resort, that is absent or has no identity."""
+    """Return the error for a login that found no credentials anywhere.
+
+    The instance metadata service is the last source that is tried. `reason` says why it provided none.
+    """
     why = (
         "no credentials were found: none are configured, and the instance metadata service provided none: "
         f"{reason}"
@@ -168,9 +176,10 @@ def run_metadata_login(
     expected: str,
     hint: str,
 ) -> T:
-    """Log in to a metadata service with `Transport.run`, reporting no response as missing credentials.
+    """Log in at the instance metadata service, and return the result of `login`.
 
-    The service does not exist outside its cloud.
+    The service does not exist outside its cloud. So if it does not respond, the error reports missing
+    credentials, with `hint`, instead of a network failure. See `Transport.run` for the other arguments.
     """
     try:
         return transport.run(login, to_error, expected)

@@ -18,7 +18,7 @@ from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 if TYPE_CHECKING:  # it loads the storage library, which folders do not need
     from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 
-#: Process-wide, like the variable, because obstore logs in from its own threads.
+#: The listeners are process-wide, like BAO_BACKUP_CLOUD_LOGIN, because obstore logs in from its own threads.
 _LISTENERS: list[Callable[[str], None]] = []
 
 
@@ -33,7 +33,7 @@ def home_file(environment: Mapping[str, str], *path: str) -> Path:
 
 
 def login_file_exists(file: Path) -> bool:
-    """Return whether a login file exists. An inaccessible home folder counts as having none."""
+    """Return whether a login file exists. Returns False if its folder is inaccessible."""
     return os.path.isfile(file)
 
 
@@ -55,9 +55,11 @@ def report_login(login: str) -> None:
 
 @contextmanager
 def use_user_login(login: str, translator: ErrorTranslator) -> Iterator[None]:
-    """Report that a user login is used, and add a hint on how to disable it to access errors.
+    """Mark a block that logs in with the user's own cloud login, such as "the Azure CLI login".
 
-    The hint is added to errors raised in the block, and to later errors of the store.
+    The listeners of `listen_for_logins` are notified. Login and permission errors get a hint that explains
+    how to stop using this login. That applies to errors raised in the block, and to all later errors from
+    `translator`.
     """
     translator.user_login_hint = f"to stop using {login}, set {USER_LOGIN_VARIABLE}=false"
     report_login(login)

@@ -71,7 +71,7 @@ WRONG_REGION = ErrorMeaning(
 )
 NO_BUCKET = ErrorMeaning(storage_errors.BucketNotFoundError, "the bucket does not exist")
 NO_OBJECT = ErrorMeaning(storage_errors.ObjectNotFoundError, "the object does not exist")
-#: A 404 without a known code to anything but a request for one object.
+#: The meaning of a 404 without a known code, unless the request was for a single object.
 WRONG_ADDRESS = ErrorMeaning(
     storage_errors.StorageRegionError,
     "no bucket was found at this address",

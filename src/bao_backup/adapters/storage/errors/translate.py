@@ -98,7 +98,10 @@ class ErrorTranslator:
     def __init__(
         self, location: str, store: StoreErrors = NO_STORE_ERRORS, secrets: tuple[str, ...] = ()
     ) -> None:
-        """`store` has the codes of this provider. `secrets` are the values that must not appear anywhere."""
+        """Create a translator for the store at `location`, such as "s3://bucket".
+
+        `store` has the provider's error codes. `secrets` are the values to redact from errors.
+        """
         self._location = location
         self._store = store
         self._secrets: tuple[str, ...] = ()
@@ -132,7 +135,11 @@ class ErrorTranslator:
             raise self.translate(error, verb, key) from None
 
     def translate(self, error: BaseException, verb: str, key: str = "") -> BaoBackupError:
-        """Return our error for an obstore exception, with the redacted message as its details."""
+        """Return our error for an obstore exception, with the redacted message as its details.
+
+        `verb` and `key` name the operation in the error. If the last login failed, the login's error is
+        returned instead, because obstore keeps only its message.
+        """
         if self.login_error is not None:
             return self.login_error
         doing = self.format_action(verb, key)
@@ -203,7 +210,11 @@ class ErrorTranslator:
         return text
 
     def _refine_not_found(self, meaning: ErrorMeaning, response: _ErrorResponse, key: str) -> ErrorMeaning:
-        """Reinterpret an unrecognized 404 as a wrong address, unless the request was for a single object."""
+        """Return `WRONG_ADDRESS` for a 404 that suggests a wrong endpoint or bucket, else `meaning`.
+
+        A 404 keeps its meaning if the request read, inspected or deleted a single object, which may simply be
+        missing, or if the store's table has its error code.
+        """
         is_not_found = meaning in (NO_OBJECT, WITHOUT_BODY[404], UNKNOWN) and response.status == "404"
         if not is_not_found or (key and response.verb in _SINGLE_OBJECT_VERBS):
             return meaning
@@ -218,8 +229,9 @@ class ErrorTranslator:
             by_phrase = (meaning for phrase, meaning in BY_PHRASE if phrase in response.text)
             return BY_CLASS.get(type(error)) or next(by_phrase, OTHER)
         meaning = row.meaning if row else _classify_status(response.status, response.code)
-        # A failed create gets a 304, or the same response as a stale ETag. obstore's exception class
-        # distinguishes them, but is also used for every 409.
+        # Creating an object that exists fails with a 304, or with the same response as a stale ETag. obstore
+        # then raises AlreadyExistsError. That class alone proves nothing, because obstore also raises it for
+        # every 409.
         precondition_failed = meaning is CHANGED or response.status == "304"
         if precondition_failed and isinstance(error, exceptions.AlreadyExistsError):
             return EXISTS
@@ -228,7 +240,11 @@ class ErrorTranslator:
     def _build_error(
         self, doing: str, meaning: ErrorMeaning, response: _ErrorResponse, details: str
     ) -> StorageError:
-        """Build the error for a meaning, adding the clock skew, region, permission or proxy involved."""
+        """Build a StorageError from the type, reason and hint in `meaning`.
+
+        Where one applies, a more specific cause is added: the clock skew, the bucket's region, the missing
+        permission, or the proxy. The reason ends with the HTTP status and the store's error code.
+        """
         error_type, why, hint = meaning
         clock_skew = format_skew(response.text, response.headers, datetime.now(UTC))
         if issubclass(error_type, StorageLoginError) and clock_skew:
@@ -258,7 +274,11 @@ def _first_group(pattern: re.Pattern[str], text: str) -> str:
 
 
 def _classify_status(status: str, code: str = "") -> ErrorMeaning:
-    """Classify a response by its status, when it has no code or one missing from the store's table."""
+    """Classify an error response by its HTTP status, for when the store's code table has no match.
+
+    `code` is the unrecognized error code, or "" if the response has none. Such a code makes some statuses
+    ambiguous: a 404 then only means a missing object if the code resembles NoSuchKey.
+    """
     if not status:
         return UNKNOWN
     if (

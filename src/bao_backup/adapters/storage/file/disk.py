@@ -91,15 +91,14 @@ class Disk:
             )
             hint = _PERMISSION_HINT if error_type is storage_errors.StorageDeniedError else None
             if error.errno in {errno.EACCES, errno.EPERM}:
-                why += describe_foreign_owner(
-                    Path(self.path, key)
-                )  # not in the hint, which retention does not report
+                # The owner is named in the reason, because retention does not report hints.
+                why += describe_foreign_owner(Path(self.path, key))
             raise error_type(doing, why, hint=hint, details=str(error)) from error
 
     def open(self, names: Sequence[str], *, create: bool = False) -> int:
         """Open a folder and return its descriptor, which the caller must close.
 
-        With `create`, missing folders are created, except for the root.
+        `names` is the path below the root. With `create`, missing folders are created, except for the root.
 
         Raises:
             BucketNotFoundError: the root folder does not exist, or the required disk is not mounted.
@@ -167,6 +166,11 @@ def _is_mount_point(folder: int) -> bool:
 
 
 def _open_subfolder(folder: int, name: str, root_path: str, *, create: bool) -> int:
+    """Open the subfolder `name` of the descriptor `folder` without following symlinks.
+
+    Returns the new descriptor. With `create`, a missing subfolder is created first. `root_path` names the
+    store in a warning.
+    """
     flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
     try:
         return os.open(name, flags, dir_fd=folder)
@@ -180,7 +184,11 @@ def _open_subfolder(folder: int, name: str, root_path: str, *, create: bool) -> 
 
 
 def _stat_entry(dir_entry: os.DirEntry[str]) -> FolderEntry | None:
-    """Stat a directory entry. Return None if it has vanished, or cannot be an object or folder."""
+    """Stat a directory entry.
+
+    Returns None if the entry was just deleted, its name is not valid UTF-8, or it is neither a regular file
+    nor a folder.
+    """
     try:
         dir_entry.name.encode()
         status = dir_entry.stat(follow_symlinks=False)

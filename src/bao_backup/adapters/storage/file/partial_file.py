@@ -90,19 +90,22 @@ class PartialFile:
         return os.fstat(self._file)
 
     def replace(self, name: str, is_expected: Callable[[os.stat_result], bool]) -> os.stat_result | None:
-        """Replace the object `name` with this file, if `is_expected` accepts the existing one.
+        """Rename this file over the existing file `name`, and return its status.
 
-        Returns None if it is a different object, or another writer is about to replace it. Raises
-        FileNotFoundError if it does not exist.
+        Changes nothing and returns None if `is_expected` rejects the existing file's status, or if another
+        writer has locked that file. Raises FileNotFoundError if `name` does not exist.
         """
         with _lock_and_compare(self._folder, name, is_expected, self._calls) as matches:
             return self.rename(name) if matches else None
 
     def link(self, name: str) -> os.stat_result:
-        """Hard-link the file as `name`, or raise FileExistsError. It is on disk when this returns.
+        """Publish this file as `name` with a hard link, sync it, and return its status.
 
-        Some file systems have no hard links (FAT, many network shares). There this checks first whether the
-        name is free, and sets `has_links` to False: another program may take the name in between.
+        Raises FileExistsError if the name is taken.
+
+        Some file systems have no hard links (FAT, many network shares). On those, the file is renamed after
+        checking that the name is free, and `has_links` becomes False. That is not atomic: another program may
+        take the name in between.
         """
         os.fsync(self._file)
         try:
@@ -121,8 +124,8 @@ class PartialFile:
         return os.fstat(self._file)
 
     def close(self) -> None:
-        """Close the file, and remove it unless it became an object."""
-        # A later sweep removes it if that fails now, for example because the disk is gone.
+        """Close the file, and remove it unless it was published under its final name."""
+        # If the removal fails, for example because the disk is gone, a later sweep removes the file.
         with suppress(OSError):
             if self._name:
                 self._calls.unlink(self._name, dir_fd=self._folder)
@@ -132,7 +135,10 @@ class PartialFile:
 def unlink_expected(
     folder: int, name: str, is_expected: Callable[[os.stat_result], bool], calls: SystemCalls = SYSTEM_CALLS
 ) -> bool:
-    """Remove the object `name` if it is the expected one. Returns whether it was removed. Raises OSError."""
+    """Remove the file `name` if `is_expected` accepts its status and no other writer has locked it.
+
+    Returns whether the file was removed. Raises OSError.
+    """
     with _lock_and_compare(folder, name, is_expected, calls) as matches:
         if matches:
             calls.unlink(name, dir_fd=folder)
@@ -161,7 +167,10 @@ def remove_if_abandoned(folder: int, name: str, calls: SystemCalls = SYSTEM_CALL
 def _lock_and_compare(
     folder: int, name: str, is_expected: Callable[[os.stat_result], bool], calls: SystemCalls
 ) -> Iterator[bool]:
-    """Lock the object `name`, and yield whether it is the expected one."""
+    """Lock the file `name` for the block, and yield whether `is_expected` accepts its status.
+
+    Yields False without waiting if another writer holds the lock.
+    """
     file = calls.open(name, os.O_RDWR | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)
     try:
         is_uncontended = _try_lock(file, calls) is not _LockResult.BUSY
@@ -184,7 +193,11 @@ def _create_locked_file(folder: int, calls: SystemCalls) -> tuple[str, int]:
 
 
 def _try_lock(file: int, calls: SystemCalls) -> _LockResult:
-    """Try to lock a file without blocking. If the file system has no locks, partial files are never swept."""
+    """Try to lock a file without blocking.
+
+    Returns UNKNOWN if the file system has no locks. Abandoned partial files cannot be detected on such a file
+    system, so they are never removed.
+    """
     try:
         calls.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:

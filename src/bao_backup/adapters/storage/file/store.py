@@ -81,9 +81,10 @@ class FolderStore:
             return _stored_from_stat(key, status)
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
-        """Replace the file that `stored` describes, if it is unchanged.
+        """Replace the file that `stored` describes, or raise ObjectChangedError if it has changed.
 
-        The lock only excludes other `replace` calls, not a simultaneous `put` or `delete`.
+        The file is locked between the comparison and the rename. That guards against a concurrent `replace`,
+        but not against `put` or `delete`, which ignore the lock.
         """
         key = stored.key
         doing = f"replace {self.location}/{key}"
@@ -139,9 +140,10 @@ class FolderStore:
             return
 
     def delete_if_unchanged(self, stored: Stored) -> None:
-        """Delete the file that `stored` describes, if it is unchanged.
+        """Delete the file that `stored` describes, or raise ObjectChangedError if it has changed.
 
-        The lock excludes `replace`, but not a simultaneous `put`.
+        The file is locked between the comparison and the deletion. That guards against a concurrent
+        `replace`, but not against `put`, which ignores the lock.
         """
         *folders, name = _split_key(stored.key)
         try:
@@ -212,6 +214,7 @@ class FolderStore:
         )
 
     def _unlink_files(self, folder: int, keys: Sequence[str]) -> dict[str, StorageError]:
+        """Delete the files of `keys` from one open folder, ignoring missing ones. Return errors by key."""
         errors: dict[str, StorageError] = {}
         for key in keys:
             try:
@@ -224,6 +227,11 @@ class FolderStore:
         return errors
 
     def _read(self, key: str, names: Sequence[str], etag: str | None) -> Iterator[bytes]:
+        """Yield a file's content in chunks. `names` is `key` split at its slashes.
+
+        Raises ObjectChangedError if `etag` is given and does not match, or if the file shrinks during the
+        read.
+        """
         with self._disk.translate_errors("read", key), self._open_folder(names[:-1]) as folder:
             # Without O_NONBLOCK, opening a named pipe would wait for ever.
             flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
@@ -264,12 +272,15 @@ class FolderStore:
                 yield folder, entry
 
     def _list_entries(self, names: Sequence[str], *, is_subfolder: bool = False) -> Iterator[FolderEntry]:
-        """List a folder. An unreadable system subfolder counts as empty."""
+        """List the entries of the folder with the path `names`.
+
+        An unreadable subfolder counts as empty if it cannot contain backups, such as "lost+found".
+        """
         try:
             with self._disk.translate_errors("list", "/".join(names)):
                 return iter(self._disk.list_entries(names))
         except StorageDeniedError:
-            # "lost+found", "@eaDir", ".snapshot": no namespace or cluster has such a name.
+            # Backups are in folders named after Kubernetes objects, unlike "@eaDir" or ".snapshot".
             if is_subfolder and not is_object_name(names[-1]):
                 return iter(())
             raise

@@ -1,6 +1,6 @@
 """The authenticated client for all requests to a GCS bucket that do not go through obstore.
 
-Exempts an object from the bucket's lifecycle rules, by a temporary hold.
+`exempt` uses the client to protect an object from the bucket's lifecycle rules, with a temporary hold.
 
 Source: Cloud Storage documentation, "Object holds", and JSON API, "Objects: patch".
 """
@@ -113,10 +113,12 @@ class _HoldState(msgspec.Struct, rename="camel"):
 
 
 def exempt(client: GcsClient, key: str, until: datetime | None) -> bool:
-    """Implement `Store.exempt` by setting or releasing a temporary hold.
+    """Exempt an object from lifecycle rules by setting a GCS "temporary hold" on it.
 
-    Only indefinite pins are supported: a hold never expires, so it would block retention after the pin has
-    expired.
+    If `until` is None, the hold is released, provided that bao-backup set it.
+
+    Returns False, and changes nothing, for any time other than `FOREVER`. Despite its name, such a hold never
+    expires, so it would still keep retention from deleting the backup after `until`.
     """
     if until not in (None, FOREVER):
         return False

@@ -65,9 +65,12 @@ Subject = CredentialSource | AmazonToken
 def choose_subject(
     source: CredentialSource, name: str, environment: Mapping[str, str], doing: str
 ) -> Subject:
-    """Validate a `credential_source`, and return the subject token's source. Raises ConfigurationError.
+    """Validate an external account's `credential_source`, and return where its subject token comes from.
 
-    Reads no token and sends no request. In errors, `name` names the configuration and `doing` the action.
+    The subject token is another provider's proof of identity, which Google exchanges for an access token.
+    This reads no token and sends no request.
+
+    Raises ConfigurationError, in which `name` identifies the credentials file and `doing` the action.
     """
     if source.executable is not None:
         why = f"{name}: credential_source is an executable, which bao-backup does not run"
@@ -95,7 +98,10 @@ def is_local_url(url: str) -> bool:
 
 
 def _find_source_problem(source: CredentialSource) -> str:
-    """Return what is wrong with a file or URL source, or "". Values are omitted: they may be secret."""
+    """Return what is wrong with a `credential_source` that names a file or URL, or "" if it is valid.
+
+    The message never quotes the source's values, which may be secret.
+    """
     token_format = source.format
     parts = _split_url(source.url)
     if token_format.type != "text" and not (
@@ -114,6 +120,7 @@ def _find_source_problem(source: CredentialSource) -> str:
 
 
 def _find_aws_source_problem(source: CredentialSource) -> str:
+    """Return what is wrong with a `credential_source` for AWS, or "" if it is valid."""
     parts = _split_url(source.regional_cred_verification_url)
     if parts.scheme != "https" or not (parts.hostname or "").startswith("sts.") or parts.username:
         return "has a regional_cred_verification_url that is not an AWS STS URL"

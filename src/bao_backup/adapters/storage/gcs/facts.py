@@ -15,7 +15,7 @@ _FIELDS = "versioning,retentionPolicy,objectRetention,lifecycle,encryption"
 _SECONDS_PER_DAY = 24 * 3600
 #: Google removes unfinished uploads after this number of days.
 _ABANDONED_UPLOAD_RULES = (ExpiryRule(id="of Google", days=7),)
-#: Conditions of a rule about age and prefix. All others limit it to some objects.
+#: A rule with only these conditions applies to all objects under its prefixes.
 _BASIC_CONDITIONS = {"age", "matchesPrefix", "isLive"}
 _IMMEDIATE_CONDITIONS = _BASIC_CONDITIONS | {"createdBefore", "matchesSuffix", "matchesStorageClass"}
 
@@ -100,7 +100,10 @@ def _to_store_facts(bucket: _Bucket) -> StoreFacts:
 
 
 def _to_expiry_rules(rule: _Rule) -> list[ExpiryRule]:
-    """Convert a lifecycle rule that deletes live objects into one ExpiryRule per prefix."""
+    """Convert a GCS lifecycle rule into one ExpiryRule for each of its prefixes.
+
+    Returns [] if the rule does not delete live objects, or if it is unknown at what age it does.
+    """
     date = "" if "age" in rule.condition else str(rule.condition.get("createdBefore", ""))
     # Without an age, a rule acts immediately, unless a condition is about old versions or a custom time.
     age = rule.condition.get("age", 0 if rule.condition.keys() <= _IMMEDIATE_CONDITIONS else None)

@@ -34,7 +34,11 @@ def create_federated_credentials(account: ExternalAccount, context: RequestConte
 
 
 def _read_subject_token(source: CredentialSource, context: RequestContext) -> str:
-    """Read the subject token from a file or URL. google-auth would read the file without a size limit."""
+    """Read the token that Google exchanges for an access token, from a file or URL.
+
+    The content is either the token itself, or JSON with the token in one field. This is not left to
+    google-auth, which would read the file without a size limit.
+    """
     doing = f"{context.doing} with {source.description}"
     field = source.format.subject_token_field_name
     transport = Transport(context, doing, is_local=is_local_url(source.url))
@@ -62,6 +66,7 @@ def _read_subject_token(source: CredentialSource, context: RequestContext) -> st
 
 
 def _read_json_field(text: str, name: str) -> object:
+    """Return the stripped string in a field of a JSON object, or None if there is no such string."""
     try:
         return load_json(text)[name].strip()
     except (LimitError, ValueError, LookupError, TypeError, AttributeError):

@@ -41,7 +41,8 @@ NO_CREDENTIALS_HINT = (
     f"set {CREDENTIALS_VARIABLE}, or give the pod a workload identity"
 )
 _URL_FIELDS = ("token_url", "service_account_impersonation_url")
-#: The fields of an external account that google-auth gets. None names a program, and the URLs are validated.
+#: The fields of an external account that are passed to google-auth. No field among them can name a program,
+#: and the URLs are validated.
 _EXTERNAL_ACCOUNT_FIELDS = (
     "audience",
     "subject_token_type",
@@ -90,7 +91,7 @@ class MachineIdentity(NamedTuple):
 
 
 class GcloudLogin(NamedTuple):
-    """A user's `gcloud auth application-default login`, if `user_login` allows it."""
+    """A user's `gcloud auth application-default login`. It requires `is_user_login_allowed`."""
 
     #: The content of its file.
     info: Mapping[str, Any]
@@ -148,7 +149,10 @@ def choose_identity(credentials: Mapping[str, str], environment: Mapping[str, st
 
 
 def _find_gcloud_login(environment: Mapping[str, str], file: str, doing: str) -> GcloudLogin | None:
-    """Return the user's gcloud login, if there is one and it may be used."""
+    """Return the user's gcloud login, or None if there is none or user logins are not allowed.
+
+    `file` is the value of GOOGLE_APPLICATION_CREDENTIALS. If it is empty, gcloud's default file is read.
+    """
     if not is_user_login_allowed(environment):
         return None
     folder = environment.get("CLOUDSDK_CONFIG")
@@ -159,7 +163,8 @@ def _find_gcloud_login(environment: Mapping[str, str], file: str, doing: str) ->
         source = info.get("source_credentials", {}).get("credential_source", {})
     except (ConfigurationError, LimitError, ValueError, AttributeError):
         return None  # errors in an explicitly named file are reported when it is read
-    if source:  # the account that impersonates another is an external one
+    if source:
+        # An external account impersonates a service account. This call only validates its token source.
         choose_subject(_parse_credential_source(source, doing), "the gcloud login", environment, doing)
     return GcloudLogin(info) if credential_type in _USER_CREDENTIAL_TYPES else None
 
@@ -175,6 +180,10 @@ def _parse_credential_source(source: object, doing: str) -> CredentialSource:
 def _parse_credentials_file(
     text: str, name: str, environment: Mapping[str, str], doing: str
 ) -> ServiceAccount | ExternalAccount:
+    """Parse a Google credentials file: a service account key, or an external account configuration.
+
+    Raises ConfigurationError, in which `name` identifies the file.
+    """
     try:
         info = _parse_json_or_base64(text)
         credentials = msgspec.convert(info, type=_Credentials)
@@ -240,6 +249,7 @@ def _create_signer(pem: str, key_id: str) -> Signer:
 
 
 def _validate_external_account(credentials: _Credentials, name: str, doing: str) -> None:
+    """Raise ConfigurationError if a required field is missing or a URL does not use https."""
     if not credentials.audience or not credentials.subject_token_type:
         raise ConfigurationError(
             doing,

@@ -91,9 +91,11 @@ class GoogleBucket(CloudStore):
         )
 
     def _describe_upload(self, key: str, size: int, created: CreatedObject) -> Stored:
-        """Describe an uploaded object, fetching the XML API's ETag so that it matches `head` and `list`.
+        """Return the metadata of the object that was just uploaded to `key`.
 
-        Raises ObjectChangedError if another object has replaced it.
+        Uploads use the JSON API, whose ETags differ from those that `head` and `list` get from the XML API.
+        The ETag is therefore fetched with `head`. Raises ObjectChangedError if the object has been replaced
+        since the upload.
         """
         current = self.head(key)
         if created.generation and current.version not in (None, created.generation):
@@ -153,7 +155,8 @@ def open_gcs(
     client = GcsClient(endpoint, login, translator, target, tls_context)
     uploads = GcsUploads(client)
 
-    # Holds get their own translator: it records a failed login, and would report that for unrelated errors.
+    # Object holds need a token with a wider scope. That login gets its own translator, because a translator
+    # remembers a failed login, and would report it for unrelated errors.
     hold_translator = ErrorTranslator(location, STORE_ERRORS)
     hold_login = GoogleCredentialProvider(
         lambda: fetch_token(current_identity(), context, FULL_CONTROL_SCOPE), hold_translator

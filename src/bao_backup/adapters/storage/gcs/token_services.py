@@ -1,6 +1,7 @@
-"""Fetches Google Cloud Storage tokens with google-auth, for the identity that `identity` has chosen.
+"""Fetches Google Cloud Storage tokens with google-auth. The `identity` module chooses whom to log in as.
 
-Each part of the library is imported where it is used: a service account's key needs only a small one.
+Each google-auth module is imported where it is used, because a service account key needs only a small part of
+the library.
 """
 
 from __future__ import annotations
@@ -89,7 +90,10 @@ def fetch_token(identity: Identity, context: RequestContext, scope: str = READ_W
 def query_metadata_service(
     machine: MachineIdentity, context: RequestContext, login: Callable[[GoogleRequest], T], hint: str
 ) -> T:
-    """Call `login` with a google-auth transport to the metadata service. Raises StorageError."""
+    """Call `login` with a google-auth transport to the metadata service, and return its result.
+
+    Raises StorageError. `hint` is the error's hint if the service is absent or provides no identity.
+    """
     doing = f"{context.doing} with the machine's identity from {machine.url}"
     transport = Transport(context, doing, is_local=True, retry_delays=METADATA_RETRY_DELAYS)
 
@@ -129,6 +133,7 @@ def _fetch_from_metadata(identity: MachineIdentity, context: RequestContext, sco
 
 
 def _exchange_subject_token(identity: ExternalAccount, context: RequestContext, scope: str) -> GoogleToken:
+    """Exchange an external account's token from another provider for a Google access token."""
     from bao_backup.adapters.storage.gcs.federation import create_federated_credentials  # noqa: PLC0415
 
     doing = f"{context.doing} with {identity.subject.description} via {identity.info['token_url']}"

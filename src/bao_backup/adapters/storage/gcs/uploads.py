@@ -131,7 +131,10 @@ class GcsUploads:
         call_with_retries(attempt, self._target)
 
     def _upload_conditionally(self, key: str, body: bytes, generation: str) -> CreatedObject:
-        """Upload in one request if the object has this generation. "0" means that it must not exist."""
+        """Upload `body` in one request, if the existing object has this generation (GCS's version number).
+
+        The generation "0" requires that the object does not exist.
+        """
         path = self._upload_path(
             f"uploadType=multipart&ifGenerationMatch={generation}&name={quote(key, safe='')}"
         )
@@ -193,6 +196,7 @@ class GcsUploads:
         raise error
 
     def _start_session(self, key: str, metadata: Mapping[str, object], connection: Client) -> _Session:
+        """Start a resumable upload, and return the session to which its parts are sent."""
         path = self._upload_path(f"uploadType=resumable&name={quote(key, safe='')}")
         headers = {
             "Content-Type": "application/json",
@@ -214,7 +218,10 @@ class GcsUploads:
         return _Session(key, f"{session_url.path}?{session_url.query}", connection)
 
     def _upload_part(self, session: _Session, part: UploadPart) -> CreatedObject | None:
-        """Send a part until the service has received all of it. Returns the object after the last part."""
+        """Upload one part. After a failure, resume at the offset that the service reports.
+
+        Returns the created object if this part completed the upload, and None otherwise.
+        """
         offset = part.offset
         is_offset_confirmed = True
 

@@ -38,9 +38,10 @@ MAX_RETRY_DELAY = 15.0
 
 
 def split_endpoint(endpoint: str, name: str = ENDPOINT_FIELD) -> SplitResult:
-    """Validate an endpoint URL and split it into its parts. obstore would panic on an invalid one.
+    """Validate an endpoint URL and split it into its parts. obstore would panic on an invalid URL.
 
-    Raises ConfigurationError unless it is an http or https URL with only a host, port and path.
+    Raises ConfigurationError unless the URL uses http or https and has only a host, port and path. `name` is
+    the setting that the URL came from, for that error.
     """
     try:
         parts = urlsplit(endpoint)
@@ -98,17 +99,20 @@ def client_options(target: Target, endpoint: str, ca_certificates: str) -> Clien
             raise ConfigurationError(f"use the proxy {proxy} from {proxy.source}", why, hint=hint)
         options["proxy_url"] = proxy.url
     elif host := _host_without_proxy(endpoint):
+        # Block redirects to other hosts by sending them to a proxy that does not exist.
         options["proxy_url"] = BLACKHOLE_PROXY_URL
         options["proxy_excludes"] = host
     return options
 
 
 def _host_without_proxy(endpoint: str) -> str:
-    """Return the endpoint's host, or "" if obstore cannot exclude it from a proxy.
+    """Return the only host that obstore may connect to directly: the endpoint's.
 
     obstore always follows redirects, so it would send session tokens, and signed URLs in the `referer`
-    header, to any host that a response names. All hosts except the store's (and its subdomains, for buckets)
-    therefore get a proxy that does not exist.
+    header, to any host that a response names. `client_options` prevents that with a proxy that does not
+    exist, and excludes this host (with its subdomains, for buckets) from the proxy.
+
+    Returns "" for a host with a trailing dot, which obstore cannot exclude.
     """
     host = urlsplit(endpoint).hostname or ""
     return "" if host.endswith(".") else host
@@ -117,8 +121,11 @@ def _host_without_proxy(endpoint: str) -> str:
 def retry_options(target: Target) -> RetryConfig:
     """Build obstore's retry options from the target.
 
-    obstore counts its retry timeout from the first attempt, so one request timeout is added. It reuses the
-    first signature, so retries beyond that signature's lifetime are left to `call_with_retries`.
+    The target's retry timeout counts from the first failure, but obstore's counts from the start of the first
+    attempt. It is therefore extended by one request timeout.
+
+    The extension stops at the lifetime of a signature, because obstore does not sign a request again when it
+    retries. Later retries are left to `call_with_retries`.
     """
     configured_timeout = target.retry_timeout_seconds
     seconds = max(
@@ -157,19 +164,22 @@ def call_with_retries(
 ) -> T:
     """Call `operation`, retrying transient errors within the target's retry count and retry timeout.
 
-    The timeout counts from the first failure, so a request that timed out is retried too. Retries within
-    `operation` count towards the limit, and the final error carries the total. The backoff is exponential,
-    with up to 50% jitter so that clients do not retry in step.
+    The retry timeout starts at the first failure, or after one request timeout if that is earlier. So a
+    request that timed out is retried too.
+
+    If `operation` retries internally, its error's `retries` count towards the limit. The final error's
+    `retries` is the total. The backoff is exponential, with up to 50% jitter so that clients do not all retry
+    at the same time.
     """
-    first_failure = now() + target.request_timeout_seconds  # an upper bound, until the first failure
+    retry_window_start = now() + target.request_timeout_seconds  # moved up by an earlier failure
     retries = 0
     while True:
         try:
             return operation()
         except StorageError as error:
-            first_failure = min(first_failure, now())
+            retry_window_start = min(retry_window_start, now())
             retries += error.retries
-            timed_out = now() >= first_failure + target.retry_timeout_seconds
+            timed_out = now() >= retry_window_start + target.retry_timeout_seconds
             if not error.transient or retries >= target.max_retries or timed_out:
                 error.retries = retries
                 raise

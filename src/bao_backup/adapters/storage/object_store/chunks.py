@@ -16,7 +16,10 @@ class ChunkSource:
     def __init__(
         self, chunks: Iterator[bytes], max_size: int, *, compute_crc: bool = False, rewind_limit: int = 0
     ) -> None:
-        """`max_size` limits the object, in bytes. Up to `rewind_limit` bytes are buffered for `rewind`."""
+        """Wrap `chunks`, which may have at most `max_size` bytes in total.
+
+        Up to `rewind_limit` bytes are kept in memory, so that `rewind` can replay them.
+        """
         self._rewind_limit = rewind_limit
         self._rewind_buffer: list[bytes] = []
         self._chunks = chunks
@@ -30,7 +33,11 @@ class ChunkSource:
         self.error: BaseException | None = None
 
     def exceeds(self, size: int) -> bool:
-        """Return whether there are more than `size` bytes, by reading ahead. Raises the source's errors."""
+        """Return whether the source has more than `size` bytes.
+
+        The chunks that this reads are buffered, and iteration still yields them. Errors of the source are
+        raised unchanged.
+        """
         for chunk in self._chunks:
             self._read_ahead.append(chunk)
             size -= len(chunk)
@@ -39,7 +46,10 @@ class ChunkSource:
         return False
 
     def rewind(self) -> bool:
-        """Restart at the first chunk. After more than `rewind_limit` bytes, do nothing and return False."""
+        """Restart the iteration at the first chunk, and return True.
+
+        Returns False, and does nothing, if more than `rewind_limit` bytes have been consumed.
+        """
         if self.size > self._rewind_limit:
             return False
         self._read_ahead.extendleft(reversed(self._rewind_buffer))

@@ -58,7 +58,11 @@ class SmallObjects:
         self.conditional = True
 
     def call(self, verb: str, key: str, request: Callable[[], T]) -> T:
-        """Run an obstore request, retrying the failures that obstore does not. Raises StorageError."""
+        """Call `request`, which uses obstore, and translate its exceptions into StorageError.
+
+        Transient failures are retried, unless obstore has used up the retries. `verb` and `key` name the
+        operation in errors.
+        """
 
         def attempt() -> T:
             with self._translator.translate_errors(verb, key):
@@ -71,11 +75,15 @@ class SmallObjects:
         return self.call("inspect", key, lambda: obstore.head(self.client, key))
 
     def create(self, key: str, body: bytes) -> PutResult:
-        """Write an object if there is none. Raises ObjectExistsError, or another StorageError."""
+        """Write an object unless its key is taken. Raises ObjectExistsError, or another StorageError.
+
+        If the store has no conditional writes, this checks that the key is free and then writes, which is not
+        atomic.
+        """
         try:
             result = self.call("create", key, lambda: self._write_conditionally(key, body, "create"))
         except StorageError as error:
-            # Some stores check a lock before the condition, or have a code of their own for it.
+            # For an existing object, some stores report its lock, or use an error code of their own.
             if type(error) in (ObjectLockedError, StorageError) and self._is_known_to_exist(key):
                 raise self._already_exists_error(key, error.retries) from error
             raise
@@ -87,7 +95,11 @@ class SmallObjects:
         return self.call("create", key, lambda: self._write(key, body, "overwrite"))
 
     def replace(self, stored: Stored, body: bytes) -> PutResult:
-        """Replace the object `stored`. Raises ObjectChangedError, or another StorageError."""
+        """Replace the object that `stored` describes, or raise ObjectChangedError if it has changed.
+
+        If the store has no conditional writes, this compares the ETag and then writes, which is not atomic.
+        Other failures raise StorageError.
+        """
         key = stored.key
         expected_version: UpdateVersion = {}
         if stored.etag is not None:

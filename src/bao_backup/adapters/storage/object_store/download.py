@@ -72,7 +72,10 @@ class ObjectDownload:
                 time.sleep(target.first_retry_pause * 2**attempts)
 
     def open(self, client: ObjectStore, doing: str) -> Iterator[bytes]:
-        """Request the rest of the same object."""
+        """Request the object from the current offset, and return an iterator over its remaining chunks.
+
+        Records the object's ETag and size. The request fails if the object no longer has the expected ETag.
+        """
         options: GetOptions = {}
         if self.etag is not None:
             options["if_match"] = self.etag

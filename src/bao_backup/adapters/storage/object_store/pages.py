@@ -34,7 +34,7 @@ class ListingPage(NamedTuple):
 
 
 def list_pages(fetch_page: Callable[[str], ListingPage], doing: str) -> Iterator[Stored]:
-    """Yield the objects of all pages, except those with keys that no backup can have.
+    """Yield the objects of all pages of a listing, skipping invalid keys such as "a//b".
 
     Args:
         fetch_page: returns the page for a token, which is empty for the first page. Raises ValueError for
@@ -62,10 +62,13 @@ def list_pages(fetch_page: Callable[[str], ListingPage], doing: str) -> Iterator
 def list_after(
     after: str, short_page: Callable[[str], ListingPage], list_all: Callable[[str], Iterator[Stored]]
 ) -> Iterator[Stored]:
-    """Yield the objects after a key, starting with a short page because most callers need no more.
+    """Yield the objects whose keys sort after the key `after`.
 
-    Both functions take the key to start after. If the short page fails or is implausible, `list_all` does the
-    whole listing and raises any errors.
+    Most callers need only the first few, so `short_page` fetches one small page, and `list_all` continues
+    from there on demand. Both take the key to start after.
+
+    If the small page fails, or is empty, unsorted or has unexpected keys, `list_all` does the whole listing
+    and raises any errors.
     """
     try:
         page = short_page(after)
@@ -82,7 +85,11 @@ def list_after(
 
 
 def page_query(folder: str, token: str) -> dict[str, str]:
-    """Return the query parameters for a page of S3 or GCS. An empty folder means the whole bucket."""
+    """Return the query parameters for one page of an S3 or GCS listing.
+
+    If `folder` is "", the whole bucket is listed. `token` is the previous page's continuation token, or ""
+    for the first page.
+    """
     query = {"list-type": "2", "encoding-type": "url"}
     if folder:
         query["prefix"] = f"{folder}/"
@@ -117,7 +124,10 @@ def parse_listing_page(root: ET.Element) -> ListingPage:
 
 
 def clamp_listed_time(moment: datetime) -> datetime:
-    """Return a listed time in UTC, clamped to the valid range so that one object cannot fail a listing."""
+    """Return a listed object's modification time in UTC, clamped to the years 1970 to 2200.
+
+    Otherwise, one object with an absurd time would make the whole listing fail.
+    """
     try:
         return bounded_time(moment)
     except ValueError:

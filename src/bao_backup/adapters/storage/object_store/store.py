@@ -151,10 +151,13 @@ class CloudStore:
         return self._finalize(stored, started_at)
 
     def _attempt_upload(self, client: ObjectStore, key: str, source: ChunkSource) -> Stored | StorageError:
-        """Attempt an upload, switching to the fallback client if the error calls for it.
+        """Attempt an upload, and return the stored object or the error.
 
-        An error is raised while no chunk has been consumed, so that the caller can retry. After that, it is
-        returned.
+        If the upload fails before it has consumed a chunk, the error is raised instead, so that
+        `call_with_retries` can simply try again.
+
+        If a differently configured client avoids the error, the upload is repeated with that client, provided
+        that `source` can still be rewound.
         """
         try:
             with self._translator.translate_errors("upload", key):
@@ -178,9 +181,10 @@ class CloudStore:
         return _stored_from_put(key, source.size, result)
 
     def _switch_to_fallback(self, failed_client: ObjectStore, error: StorageError) -> bool:
-        """Switch to a fallback client that avoids `error`, for all later writes.
+        """Use a differently configured client for all later writes, if the provider has one for `error`.
 
-        Return False if none does.
+        For example, S3 has a client that sends checksums, for buckets that require them. Returns whether the
+        client was switched.
         """
         fallback = self._handle.fallback_client(error) if self._handle.fallback_client else None
         if fallback is None or fallback is failed_client:
@@ -189,7 +193,11 @@ class CloudStore:
         return True
 
     def _recover_upload(self, key: str, source: ChunkSource, error: StorageError) -> Stored:
-        """Return the object if the upload completed and only its response was lost. Otherwise raise."""
+        """Handle a failed upload: return the object if it was stored and only the response was lost.
+
+        Otherwise raise the source's own error if there is one, or else `error`. That is marked `restartable`
+        if it is transient and retries remain.
+        """
         if source.error is not None:
             raise source.error
         may_have_completed = source.exhausted and (error.transient or error.retries)
@@ -209,7 +217,11 @@ class CloudStore:
         )
 
     def _write(self, key: str, body: bytes, write: Callable[[], PutResult]) -> Stored:
-        """Run a conditional write, repeating it with the fallback client if needed, and finalize it."""
+        """Call `write`, a conditional write of `body` to `key`, and return the stored object.
+
+        If a differently configured client avoids its error, the write is repeated once with that client. The
+        object's encryption is then verified and the object is locked, as configured.
+        """
         started_at = datetime.now(UTC)
         client = self._client
         send = partial(write_idempotently, self, key, body, lambda: _stored_from_put(key, len(body), write()))
@@ -222,7 +234,11 @@ class CloudStore:
         return self._finalize(stored, started_at)
 
     def _finalize(self, stored: Stored, started_at: datetime) -> Stored:
-        """Verify a new object's encryption and lock it, as configured. Delete it if that fails."""
+        """Verify a new object's encryption and lock the object, if the target requires that.
+
+        The lock period counts from `started_at`, the start of the upload. If either step fails, the object is
+        deleted and the error is raised.
+        """
         try:
             if self._handle.verify_encryption is not None:
                 self._handle.verify_encryption(stored)
@@ -245,7 +261,7 @@ class CloudStore:
         return _stored_from_meta(self._small_objects.head(self._validate_key(key)))
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
-        """List in pages of 1,000, requested on demand. Keys that no backup can have are left out."""
+        """List objects in pages of 1,000, fetched on demand. Invalid keys such as "a//b" are skipped."""
         folder = check_prefix(prefix)
         if after and self._short_page is not None:
             yield from list_after(after, partial(self._short_page, folder), partial(self._list, folder))
@@ -253,7 +269,11 @@ class CloudStore:
             yield from self._list(folder, after)
 
     def _list(self, folder: str, after: str) -> Iterator[Stored]:
-        """List with obstore, falling back to direct requests where its listing fails or is empty."""
+        """Yield the objects below `folder` whose keys sort after `after`.
+
+        The listing starts with obstore. If obstore meets a key that it cannot parse, gets a truncated
+        response or finds nothing, the loop ends with `break`, and direct requests list the remaining objects.
+        """
         with self._translator.translate_errors("list", folder):
             pages = obstore.list(self._client, folder or None, offset=after or None, chunk_size=PAGE_SIZE)
         first_key = None
@@ -304,7 +324,10 @@ class CloudStore:
         return self._handle.exempt(self._validate_key(key), until)
 
     def delete(self, key: str) -> None:
-        """Delete an object, ignoring a missing one. For a backup, check its lock first."""
+        """Delete an object, ignoring a missing one.
+
+        For a snapshot, StorageError is raised if deleting may only hide a locked version.
+        """
         if key.endswith(BACKUP_SUFFIXES):
             self._handle.check_unlocked(self._validate_key(key))
         self._delete(key)
@@ -316,9 +339,10 @@ class CloudStore:
             )
 
     def delete_if_unchanged(self, stored: Stored) -> None:
-        """Delete an object with a conditional request, which fails if the object was replaced.
+        """Delete the object that `stored` describes, or raise ObjectChangedError if it was replaced.
 
-        Some stores ignore the condition, so this checks first.
+        The delete request is conditional. Some stores ignore the condition, so the ETag is also compared
+        beforehand.
         """
         try:
             current = self.head(stored.key)
@@ -347,7 +371,11 @@ class CloudStore:
             return self._handle.sweep(folder, abandoned_after)
 
     def now(self, prefix: str) -> datetime | None:
-        """Fetch the store's time. Only providers whose stores can be full do so; the others return None."""
+        """Fetch the time on the store's clock, without writing an object.
+
+        This is only implemented for providers whose stores can run out of space. For other providers, it
+        returns None.
+        """
         return self._handle.now(check_prefix(prefix))
 
     def describe(self) -> StoreFacts:
@@ -355,6 +383,7 @@ class CloudStore:
         return self._handle.describe()
 
     def _read(self, key: str, etag: str | None) -> Iterator[bytes]:
+        """Yield an object's chunks. If it is archived, add the command that thaws it to the error."""
         try:
             yield from ObjectDownload(key, etag).chunks(self._small_objects, self._translator, self._target)
         except ObjectArchivedError as error:

@@ -32,15 +32,17 @@ class Tiers(Protocol):
 
 
 def with_thaw_command(tiers: Tiers, key: str, error: ObjectArchivedError) -> ObjectArchivedError:
-    """Return the error with a hint on how to thaw the object, and all others needed to restore its backup.
+    """Return a copy of `error` whose hint gives the commands that thaw the archived object `key`.
 
-    Each thaw takes hours, so the user should not discover the objects one at a time.
+    If the object belongs to a backup, the commands cover every archived object that a restore of that backup
+    needs. Each thaw takes hours, so the user should not discover the objects one at a time. If the commands
+    cannot be determined, `error` is returned unchanged.
     """
     keys = {key}
     stem, suffix, tail = key.rpartition(SNAPSHOT_SUFFIX)
     if suffix:
         backup_key = stored_key(stem + suffix, encrypted=tail.startswith(".age"))
-        with suppress(StorageError):  # reading by key needs no permission to list
+        with suppress(StorageError):  # the identity may be allowed to read, but not to list
             listed = tiers.list(backup_key)
             keys |= {
                 stored.key
@@ -70,7 +72,11 @@ def _is_needed_for_restore(key: str, backup_key: str) -> bool:
 
 
 def update_expiry_tag(tags: ET.Element, until: datetime | None) -> bool:
-    """Update `EXPIRY_TAG` in an S3 or Azure tag set, in place. Return False if there is no such tag."""
+    """Set `EXPIRY_TAG` in an S3 or Azure tag set, in place, to control whether lifecycle rules apply.
+
+    If `until` is None, the tag lets the object expire. Any time marks it as pinned; the time itself is not
+    stored. Returns False if the tag is missing or has an unrecognized value.
+    """
     for tag in tags.iter("Tag"):
         value = tag.find("Value")
         if (

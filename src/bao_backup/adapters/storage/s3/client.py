@@ -105,7 +105,7 @@ class S3Requests:
     ) -> HttpResponse:
         """Sign and send one request, and return the response whatever its status.
 
-        Raises StorageError if no response arrives.
+        The arguments are those of `request_xml`. Raises StorageError if no response arrives.
         """
         parts = urlsplit(self._bucket.url)
         path = parts.path + (f"/{_escape(key, '/')}" if key else "/")

@@ -45,14 +45,15 @@ class S3Deleter:
         self._translator = translator
 
     def delete(self, keys: Sequence[str], delete_one: Callable[[str], None]) -> dict[str, StorageError]:
-        """Delete the unlocked objects in bulk, falling back to `delete_one`.
+        """Delete objects in bulk, skipping locked ones. Return an error for each key that may remain.
 
-        Returns the errors of the objects that may remain, by key.
+        `delete_one` deletes a single object. It is used where a bulk request is rejected or unnecessary.
         """
         errors: dict[str, StorageError] = {}
         try:
             if keys and self._locks.may_be_locked(keys[0]):
-                # This deletes nothing: it checks all locks concurrently.
+                # This deletes nothing: the helper only calls `check_unlocked` for each key, and collects the
+                # errors.
                 errors = delete_concurrently(self._locks.check_unlocked, keys)
         except StorageError as error:
             return dict.fromkeys(keys, error)
@@ -62,7 +63,7 @@ class S3Deleter:
         return errors
 
     def delete_if_unchanged(self, stored: Stored) -> None:
-        """Delete an object if it still has the ETag of `stored`. For a backup, check its lock first.
+        """Delete an object if it still has the ETag of `stored`. A locked snapshot is not deleted.
 
         Source: Amazon S3 User Guide, "How to perform conditional deletes".
         """
@@ -85,13 +86,18 @@ class S3Deleter:
     def _delete_batch(
         self, keys: Sequence[str], delete_one: Callable[[str], None]
     ) -> dict[str, StorageError]:
-        """Delete keys with one bulk request, then retry transient failures one by one. Return the errors."""
+        """Delete up to 1,000 objects with one bulk request, and return the errors by key.
+
+        If the store rejects or does not support the bulk request, each object is deleted with `delete_one`.
+        So is each object for which the response reports a transient error.
+        """
         if len(keys) == 1:
             return delete_concurrently(delete_one, keys)
         try:
             result = call_with_retries(lambda: self._send_bulk_delete(keys), self._target)
         except StorageError as error:
-            if type(error) is not StorageError and not isinstance(error, _BULK_REJECTED_ERRORS):
+            is_unclassified = type(error) is StorageError  # such as "not implemented"
+            if not is_unclassified and not isinstance(error, _BULK_REJECTED_ERRORS):
                 return dict.fromkeys(keys, error)
             return delete_concurrently(delete_one, keys)
         if result.tag == "Error":  # Amazon may fail after it has sent the status 200

@@ -45,10 +45,11 @@ class TokenService(NamedTuple):
 
 
 def bucket_url(endpoint: str, bucket: str, *, path_style: bool) -> tuple[str, bool]:
-    """Return the bucket's endpoint URL for obstore, and whether it is virtual-hosted style.
+    """Return the endpoint URL for obstore, and whether it has the bucket in its host name.
 
-    Path style is forced for an IP address, localhost, and a bucket name with dots, which no certificate
-    matches.
+    The result is ("https://bucket.host", True) in virtual-hosted style, and ("https://host", False) in path
+    style. Path style is forced for an IP address, for localhost, and for a bucket name with dots, which a
+    wildcard certificate would not match.
     """
     parts = split_endpoint(endpoint)
     host = parts.hostname or ""
@@ -59,11 +60,12 @@ def bucket_url(endpoint: str, bucket: str, *, path_style: bool) -> tuple[str, bo
 
 
 def choose_token_service(target: Target, region: str, environment: Mapping[str, str]) -> TokenService:
-    """Choose the token service: the configured one, the store's own, or Amazon's in the region.
+    """Choose the security token service (STS) that exchanges a web identity token for keys.
 
-    Compatible stores with web identity (MinIO, Ceph) provide it at their own address.
+    An explicitly configured URL comes first. Otherwise, an S3-compatible store (MinIO, Ceph) provides STS at
+    its own endpoint, and Amazon S3 uses Amazon's STS in `region`.
 
-    Raises ConfigurationError if it is not an https URL: its response contains keys.
+    Raises ConfigurationError if the URL does not use https, because the response contains keys.
     """
     configured = {
         "AWS_ENDPOINT_URL_STS": environment.get("AWS_ENDPOINT_URL_STS", "").strip(),
@@ -182,9 +184,9 @@ def amazon_url(service: str, region: str, environment: Mapping[str, str]) -> str
 
 
 def resolve_with_botocore(service: str, region: str, variants: Mapping[str, bool]) -> str:
-    """Resolve a URL with botocore's endpoint rules. Raises ConfigurationError.
+    """Return the endpoint URL of an AWS service from botocore's rules. Raises ConfigurationError.
 
-    `variants` has the keys of `VARIANT_VARIABLES`.
+    `variants` says whether "UseFIPS" and "UseDualStack" are enabled.
     """
     from botocore.endpoint_provider import EndpointProvider  # noqa: PLC0415
     from botocore.exceptions import EndpointResolutionError  # noqa: PLC0415
@@ -227,7 +229,10 @@ def _dns_suffix(region: str) -> str:
 
 @cache
 def _load_partitions() -> tuple[_Partition, ...]:
-    """Read botocore's table without importing botocore, which would slow the start of every run."""
+    """Read the AWS partitions (groups of regions, such as China) from botocore's data file.
+
+    botocore itself is not imported, because that would slow the start of every run.
+    """
     package = find_spec("botocore")
     if package is None or package.origin is None:
         raise ModuleNotFoundError("botocore is not installed", name="botocore")

@@ -48,7 +48,11 @@ class BucketFacts:
         self._translator = translator
 
     def fetch(self) -> StoreFacts:
-        """Fetch all facts. Denied or unsupported ones are unknown; other failures raise StorageError."""
+        """Fetch the bucket's versioning, object lock, lifecycle and encryption settings.
+
+        A setting becomes an `UnknownFact` if the store denies or does not support its request. Other failures
+        raise StorageError.
+        """
         versioning = self._fetch_config("versioning")
         lock = self._fetch_config("object-lock")
         lifecycle = self._fetch_config("lifecycle")
@@ -69,7 +73,11 @@ class BucketFacts:
         )
 
     def _fetch_config(self, subresource: str) -> ET.Element | UnknownFact:
-        """Fetch one subresource of the bucket's configuration. Return an empty element if it is not set."""
+        """Fetch one part of the bucket's configuration, such as "versioning", as XML.
+
+        Returns an empty element if that part is not configured, and an `UnknownFact` if the store denies or
+        does not support the request.
+        """
         response = call_with_retries(lambda: self._send(subresource), self._target)
         if response.status < 300:
             return self._requests.parse_response(response, _VERB, "")
@@ -85,7 +93,10 @@ class BucketFacts:
         raise error
 
     def _send(self, subresource: str) -> HttpResponse:
-        """Request a subresource. Raise only transient errors, so that the caller retries them."""
+        """Request one part of the bucket's configuration, and return the response, even an error response.
+
+        Transient errors are raised instead, so that the caller retries them.
+        """
         response = self._requests.send(
             _VERB, "GET", "", {subresource: ""}, timeout=self._target.request_timeout_seconds
         )
@@ -116,7 +127,11 @@ def _format_default_lock(config: ET.Element) -> str:
 
 
 def _parse_rules(lifecycle: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]:
-    """Parse the given actions of all enabled rules. A transition counts only if it is to an archive class."""
+    """Parse a bucket's lifecycle configuration into one ExpiryRule per action of each enabled rule.
+
+    `actions` are the XML tags to include, such as "Expiration". A "Transition" is only included if it moves
+    objects to an archive storage class.
+    """
     rules: list[ExpiryRule] = []
     for rule in lifecycle.iter("Rule"):
         if rule.findtext("Status") != "Enabled":

@@ -46,7 +46,7 @@ class Keys(NamedTuple):
 
     @property
     def description(self) -> str:
-        """The identity's name in messages. Only the key's end is shown, since others may read the logs."""
+        """The identity's name in messages. It shows only the key's last characters, since it is logged."""
         return f"the access key ending in {self.key[-4:]}"
 
 
@@ -102,7 +102,7 @@ class InstanceIdentity(NamedTuple):
 
 
 class Profile(NamedTuple):
-    """A profile of AWS's tools. Only used if `user_login` allows it."""
+    """A profile of AWS's tools. It requires `is_user_login_allowed`."""
 
     name: str
     #: The role to assume with the profile. Empty: only the roles in the profile.
@@ -169,7 +169,12 @@ def _find_static_keys(credentials: Mapping[str, str], doing: str) -> Keys | None
 def _find_web_identity(
     target: Target, credentials: Mapping[str, str], region: str, environment: Mapping[str, str], doing: str
 ) -> WebIdentity | None:
-    """Return the web identity from the target or from the variables that EKS sets in a pod, if any."""
+    """Return the role to assume with a web identity token, or None if no role is configured.
+
+    The role comes from the target, or from the variables that EKS sets in a pod. A role without a token file
+    raises ConfigurationError, unless the user has an AWS profile to log in with, in which case None is
+    returned.
+    """
     role = target.role_arn or environment.get("AWS_ROLE_ARN", "").strip()
     if not role:
         return None
@@ -204,7 +209,11 @@ def _profile_files(environment: Mapping[str, str]) -> Iterator[Path]:
 
 
 def _find_profile(target: Target, region: str, environment: Mapping[str, str]) -> Profile | None:
-    """Return the user's profile if it is named, must assume the target's role, or has a default login."""
+    """Return the user's AWS profile if it should provide the identity, else None.
+
+    It should if a variable such as AWS_PROFILE selects it, if the target has a role to assume, or if the
+    default profile configures a login.
+    """
     name = _profile_name(environment)
     if not has_profile(environment) or not (name or target.role_arn or _has_default_login(environment)):
         return None
@@ -216,9 +225,9 @@ def _profile_name(environment: Mapping[str, str]) -> str:
 
 
 def _has_default_login(environment: Mapping[str, str]) -> bool:
-    """Return whether the default profile configures a login.
+    """Return whether the default AWS profile configures a login.
 
-    On a machine with a role, it often contains only preferences such as the region.
+    On a machine with an IAM role, that profile often contains only preferences such as the region.
     """
     import configparser  # noqa: PLC0415 - only for a user's profile
 

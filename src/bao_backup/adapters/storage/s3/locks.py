@@ -69,7 +69,12 @@ class ObjectLocks:
         self._config_mutex = threading.Lock()
 
     def after_upload(self, stored: Stored, until: datetime) -> datetime | None:
-        """Lock a new object, or read its default lock. Return when the lock expires, if that is known."""
+        """Lock a newly uploaded object, and return when its lock expires, or None if no lock is known.
+
+        The object is locked until `until` only if the target sets `objectLock`. Otherwise, this reads the
+        lock that the bucket may have applied by default. That request is skipped if no lock is expected, and
+        the bucket cannot lock or has denied reading locks.
+        """
         if self._target.object_lock:
             return self._set_retention(stored, until)
         self._versioned = self._versioned or stored.version is not None
@@ -78,9 +83,10 @@ class ObjectLocks:
         return self._fetch_lock_expiry(stored.key, _retention_query(stored))
 
     def _set_retention(self, stored: Stored, until: datetime) -> datetime:
-        """Lock this object version, and return when the lock expires.
+        """Lock this object version until `until`, and return when the lock expires.
 
-        The bucket's default may extend the lock. Raises StorageError unless it lasts at least until `until`.
+        If the store rejects the request, but the bucket's default lock lasts at least as long, that lock's
+        expiry is returned. Any other failure raises StorageError.
         """
         query = _retention_query(stored)
         body = (
@@ -112,9 +118,13 @@ class ObjectLocks:
         return until
 
     def check_unlocked(self, key: str) -> None:
-        """Raise StorageError if an object is locked or held, or its lock is unknown in a locking bucket.
+        """Raise ObjectLockedError if an object is locked or under a legal hold.
 
-        S3 accepts the deletion of a locked object, and hides the object behind a delete marker.
+        Call this before a delete: S3 accepts the deletion of a locked object, and hides the object behind a
+        delete marker.
+
+        If the lock cannot be read, StorageError is raised when the bucket is known to lock objects or the
+        failure may be temporary. Otherwise the object counts as unlocked.
         """
         if not self.may_be_locked(key):
             return
@@ -130,7 +140,8 @@ class ObjectLocks:
             if not self.expected and not _may_be_temporary(error):
                 return  # no locks are expected, and none can be read; `bao-backup check` warns about this
             denied = isinstance(error, StorageDeniedError)
-            # the receipt records when the target's lock expires
+            # A denied read is tolerated if the target sets the locks itself, because each backup's receipt
+            # then records when its lock expires.
             if not (denied and self._target.object_lock):
                 why = (
                     "the object is kept because its lock status is unknown: "
@@ -151,9 +162,13 @@ class ObjectLocks:
             raise ObjectLockedError(doing, "the object is under a legal hold")
 
     def may_be_locked(self, key: str) -> bool:
-        """Return whether objects may have locks worth reading. Raises StorageError.
+        """Return whether an object's lock should be read before the object is deleted.
 
-        The bucket's configuration is fetched at most once. `key` is only used in errors.
+        That is the case if the bucket is known to lock objects. It is also the case until a response shows
+        that the bucket cannot lock, or that its locks are unreadable.
+
+        The result applies to the whole bucket, whose configuration is fetched at most once. `key` is only
+        used in errors. Raises StorageError.
         """
         with self._config_mutex:
             if not (self.expected or self._versioned is False or self._config_fetched):
@@ -162,7 +177,10 @@ class ObjectLocks:
         return self.expected or (self._versioned is not False and self._lockable and not self.unreadable)
 
     def _fetch_bucket_config(self, key: str) -> None:
-        """Fetch whether the bucket has object lock enabled, and whether it locks by default."""
+        """Fetch the bucket's object lock configuration, and record it in `_lockable` and `expected`.
+
+        `key` is the object that is about to be deleted, and is only used in errors.
+        """
         try:
             config = self._fetch_setting("", {"object-lock": ""})
         except StorageDeniedError:
@@ -178,7 +196,10 @@ class ObjectLocks:
         self.expected |= config.find("Rule/DefaultRetention") is not None
 
     def _fetch_lock_expiry(self, key: str, query: dict[str, str]) -> datetime | None:
-        """Return when an object's lock expires. None if it is absent, unreadable, or in a weaker mode."""
+        """Return when an object's lock expires, or None if it has no lock or the lock is unreadable.
+
+        If the target requires COMPLIANCE mode, a lock in another mode counts as no lock.
+        """
         try:
             retention = self._fetch_setting(key, query)
             is_weaker = self._mode == "COMPLIANCE" and retention.findtext("Mode") != "COMPLIANCE"
@@ -187,9 +208,11 @@ class ObjectLocks:
             return None
 
     def _fetch_setting(self, key: str, query: dict[str, str]) -> ET.Element:
-        """Fetch a retention, a legal hold or the bucket's lock configuration, and update the cached state.
+        """Fetch the lock setting that `query` selects: "retention", "legal-hold" or "object-lock".
 
-        Returns an empty element if there is none. Raises StorageError.
+        `key` is the object, or "" for the bucket. Returns an empty element if the setting is absent or
+        unsupported. What the response reveals about the bucket is recorded in `expected`, `unreadable` and
+        `_lockable`. Raises StorageError.
         """
 
         def attempt() -> ET.Element:
@@ -221,7 +244,10 @@ def _retention_query(stored: Stored) -> dict[str, str]:
 
 
 def _may_be_temporary(error: StorageError) -> bool:
-    """Return whether an error may be temporary, so that the delete that follows could still succeed."""
+    """Return whether a failure to read a lock may be temporary.
+
+    Such a failure must not be ignored: the delete that follows could succeed, and hide a locked object.
+    """
     return error.transient or isinstance(error, StorageLoginError)
 
 

@@ -102,8 +102,11 @@ def open_s3(
     `credentials` come from `find_credentials`, and `reload` rereads them. Without credentials, the
     environment's identity and CA bundle are used, as in AWS's tools.
 
-    Raises:
-        ConfigurationError: the target or the credentials are invalid.
+    If the region is unset or us-east-1 (the CRD's default), the bucket may be in the region of the
+    credentials, the environment or the AWS profile instead. The returned store then tries those regions on
+    first use.
+
+    Raises ConfigurationError if the target or the credentials are invalid.
     """
     location = f"s3://{target.bucket}"
     target, environment = apply_aws_settings(target, credentials, f"open {location}")
@@ -176,7 +179,10 @@ def _open_in_region(
     checksum_client = cache(lambda: connect(config | {"checksum_algorithm": "SHA256"}))
 
     def fallback_client(error: StorageError) -> S3Store | None:
-        """Return a client that sends checksums if the bucket demands them. Not every store accepts them."""
+        """Return a client that sends checksums if `error` says that the bucket requires them, else None.
+
+        Checksums are not sent by default, because not every store accepts them.
+        """
         if not isinstance(error, ChecksumRequiredError) or "checksum_algorithm" in config:
             return None
         locks.expected = True
@@ -264,7 +270,7 @@ def _credential_fetcher(
             return IssuedKeys(keys, current_identity.next_reload_time())
 
         return read_static
-    # Only loaded if there are no keys.
+    # Imported lazily: static keys do not need botocore.
     from bao_backup.adapters.storage.credentials.context import RequestContext  # noqa: PLC0415
     from bao_backup.adapters.storage.s3.token_services import fetch_keys  # noqa: PLC0415
 
@@ -312,9 +318,10 @@ def _build_config(target: Target, region: str, url: str, *, virtual_hosted: bool
 
 
 def _verify_encryption(requests: S3Requests, target: Target, expected: str, stored: Stored) -> None:
-    """Check how the store encrypted an object: some stores ignore the request. Raises StorageError.
+    """Raise StorageError unless the store encrypted an object with the algorithm `expected`.
 
-    Source: Amazon S3 API Reference, "HeadObject".
+    Some stores silently ignore a request for server-side encryption. Source: Amazon S3 API Reference,
+    "HeadObject".
     """
 
     def fetch_algorithm() -> str:
@@ -347,7 +354,11 @@ def _configured_region(credentials: Mapping[str, str], environment: Mapping[str,
 
 
 class RegionProbingStore:
-    """Delegates to `preferred`, or to `default` if the bucket responds only there. Probes on first use."""
+    """A store whose region is chosen on first use.
+
+    `preferred` and `default` are the same bucket, opened in two regions. All calls are delegated to the one
+    that `_choose_region` selects.
+    """
 
     def __init__(self, preferred: Store, default: Store) -> None:
         self.location = preferred.location
@@ -363,9 +374,10 @@ class RegionProbingStore:
 
 
 def _choose_region(preferred: Store, default: Store) -> Store:
-    """Return the store whose region the bucket accepts, trying `preferred` first.
+    """Of two stores for the same bucket in different regions, return the one with the right region.
 
-    If both fail, return `preferred`, unless its error merely reports the wrong region.
+    `preferred` is probed first. If that fails, `default` is returned if the error reports a wrong region, or
+    if a probe of `default` succeeds. Otherwise the result is still `preferred`.
     """
     error = _probe_region(preferred)
     if error is None:
@@ -374,9 +386,9 @@ def _choose_region(preferred: Store, default: Store) -> Store:
 
 
 def _probe_region(store: Store) -> StorageError | None:
-    """List an empty folder, and return the error, or None if the bucket accepts the signature.
+    """Test a store's region by listing an empty folder. Return the error, or None if the region is right.
 
-    "Access denied" counts as accepted, because stores check the region before permissions.
+    "Access denied" also means that the region is right, because stores check the region before permissions.
     """
     try:
         next(store.list_tiers(_PROBE_FOLDER), None)

@@ -29,7 +29,7 @@ SUPPORTED_SERVERS = frozenset({"AmazonS3", "MinIO", "VERSITYGW"})
 PROBE_TIMEOUT = 30.0
 
 _CRC64_CONFIG: S3Config = {"checksum_algorithm": "CRC64NVME", "unsigned_payload": True}
-#: The usual check value of a CRC: that of these digits is 0xAE8B14860A799888.
+#: The standard test input for CRCs. Its CRC-64/NVME is 0xAE8B14860A799888.
 _INTACT_BODY = b"123456789"
 _CORRUPTED_BODY = b"123456780"
 _PART_HEADERS = {"x-amz-checksum-crc64nvme": "rosUhgp5mIg=", PAYLOAD_HASH_HEADER: UNSIGNED_PAYLOAD}
@@ -43,9 +43,13 @@ def choose_crc64_client(
     key: str,
     source: ChunkSource,
 ) -> ObjectStore | None:
-    """Return a client that sends CRC-64 instead of SHA-256, for a large object and a store that verifies it.
+    """Return an upload client that checksums parts with the faster CRC-64 instead of SHA-256.
 
-    Only for verified TLS: a CRC detects accidents, not attacks. Raises the errors of `source`.
+    Returns None, meaning the normal client, if SHA-256 checksums are configured, the upload is small, or the
+    store fails the probe of `verifies_crc`. `connect` creates a client from a configuration.
+
+    Use this only with verified TLS: a CRC detects accidents, not attacks. This reads ahead in `source`, and
+    raises its errors.
     """
     if config.get("checksum_algorithm") == "SHA256" or not source.exceeds(PROBE_THRESHOLD_BYTES):
         return None
@@ -69,7 +73,7 @@ def verifies_crc(requests: S3Requests, key: str) -> bool:
             "uploadId": requests.parse_response(create_response, "upload", key).findtext("UploadId", "")
         }
         if not upload_query["uploadId"]:
-            return False  # without it, the requests below would write and delete the object
+            return False  # without an ID, the requests below would write and delete the object
         send_part = partial(send, "PUT", query={**upload_query, "partNumber": "1"}, headers=_PART_HEADERS)
         try:
             intact_response = send_part(body=_INTACT_BODY)

@@ -52,7 +52,11 @@ def apply_aws_settings(
 
 
 def find_profile_region(target: Target, credentials: Mapping[str, str], doing: str) -> str:
-    """Return the region of the user's profile, even if other keys are used, or "" if there is none."""
+    """Return the region in the user's AWS profile, or "" if there is none.
+
+    The region is read even if the credentials do not come from the profile. An unreadable profile raises
+    StorageLoginError only if AWS_PROFILE selects it.
+    """
     # Keys for a custom endpoint are unrelated to a profile that was not selected explicitly.
     has_static_keys = "accessKeyId" in credentials or "AWS_ACCESS_KEY_ID" in os.environ
     is_profile_unrelated = has_static_keys and target.endpoint and not os.environ.get("AWS_PROFILE")

@@ -49,7 +49,10 @@ class S3Tiers:
         self._region = region
 
     def list(self, prefix: str) -> Iterator[Stored]:
-        """List objects with their `archived` flag, probing each backup whose state the listing omits."""
+        """List the objects whose keys start with `prefix`, with their `archived` flag.
+
+        If the listing does not show whether a snapshot is archived, that snapshot takes an extra request.
+        """
         return list_pages(
             partial(self._fetch_page, prefix), self._requests.format_action("list", prefix.rstrip("/"))
         )
@@ -80,7 +83,11 @@ class S3Tiers:
         )
 
     def exempt(self, key: str, until: datetime | None) -> bool:
-        """Implement `Store.exempt` by changing the tag that a lifecycle rule may filter on."""
+        """Exempt an object from lifecycle rules, or remove the exemption if `until` is None.
+
+        This changes the value of the object's `EXPIRY_TAG`, on which a rule may filter. Returns False, and
+        changes nothing, if the object does not have that tag.
+        """
         tags = self._request_with_retries("inspect", "GET", key, {"tagging": ""})
         if not update_expiry_tag(tags, until):
             return False
@@ -92,7 +99,12 @@ class S3Tiers:
         return True
 
     def _fetch_page(self, prefix: str, token: str) -> ListingPage:
-        """Fetch one page of a listing and set `archived`, probing backups concurrently where needed."""
+        """Fetch one page of a listing, and set each object's `archived` flag.
+
+        The listing is inconclusive in two cases: an archive class on a store other than Amazon S3, and an
+        Intelligent-Tiering object that is old enough to have been archived. Such snapshots are probed with
+        concurrent requests.
+        """
         query = page_query("", token)
         if prefix:
             query["prefix"] = prefix
@@ -125,7 +137,11 @@ class S3Tiers:
         return page._replace(objects=objects)
 
     def _probe_archive_state(self, stored: Stored) -> Stored:
-        """Return `stored` with `archived` determined by a request for the object itself."""
+        """Return `stored` with its `archived` flag corrected by a request for the object itself.
+
+        An object that is listed as archived is tested by reading it. Any other object is in
+        Intelligent-Tiering, whose headers report the archive state.
+        """
         if stored.archived:
             return replace(stored, archived=not self._is_readable(stored.key))
         with suppress(ObjectNotFoundError, StorageDeniedError):  # keep the state from the listing
@@ -135,9 +151,10 @@ class S3Tiers:
         return stored
 
     def _is_readable(self, key: str) -> bool:
-        """Return whether the object's first byte can be read.
+        """Return whether the object can be read without thawing it, by requesting its first byte.
 
-        No header reveals this: some stores serve a class named GLACIER immediately.
+        The storage class does not settle this: some stores serve objects of a class named GLACIER
+        immediately.
         """
         timeout = self._target.request_timeout_seconds
 

@@ -1,4 +1,4 @@
-"""Fetches temporary S3 keys with botocore, from the source that `identity` has chosen."""
+"""Fetches temporary S3 keys with botocore. The `identity` module chooses their source."""
 
 from __future__ import annotations
 
@@ -121,6 +121,7 @@ def fetch_keys(
 
 
 def _fetch_from_profile(identity: Profile, context: RequestContext) -> IssuedKeys:
+    """Fetch keys with the user's AWS profile, trusting the profile's CA bundle as well."""
     doing = f"{context.doing} with {identity.description}"
     ca_certificates = load_ca_certificates({}, read_profile(doing).variables)
 
@@ -135,7 +136,7 @@ def _fetch_from_profile(identity: Profile, context: RequestContext) -> IssuedKey
 
 
 def fetch_web_identity_keys(identity: WebIdentity, context: RequestContext) -> IssuedKeys:
-    """Exchange the token in the file for keys of the role."""
+    """Exchange the identity's token for temporary keys of its role (STS AssumeRoleWithWebIdentity)."""
     token = read_token(identity.token_file, context)
     transport = Transport(context, f"{context.doing} as {identity.role} via {identity.service.url}")
 
@@ -236,8 +237,8 @@ def _create_metadata_fetcher(fetcher_class: Any, url: str, transport: Transport)
     """Create a botocore metadata fetcher that uses `transport`, and only IMDSv2."""
     config = {
         "ec2_metadata_v1_disabled": True,
-        # botocore adds up to 600 s to this, and postpones an expiry that is nearer than the sum.
-        # `CredentialCache` needs the true one.
+        # botocore postpones an expiry that falls within this window plus up to 600 s of jitter. The negative
+        # window disables that, because `CredentialCache` needs the true expiry.
         "ec2_credential_refresh_window": -600,
     }
     fetcher = fetcher_class(base_url=url, env={}, config=config)
@@ -253,6 +254,7 @@ def _metadata_service_error(doing: str, response: HttpResponse) -> StorageError:
 
 
 def _assume_role_error(transport: Transport, token: str, response: HttpResponse) -> StorageError:
+    """Translate an error response of STS to the web identity token `token`."""
     match = _CODE_PATTERN.search(response.text)
     code = match.group(1) if match else ""
     row = find_row(TOKEN_SERVICE_CODES, code, response.text)

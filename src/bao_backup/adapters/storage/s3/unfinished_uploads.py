@@ -58,9 +58,11 @@ class UnfinishedUploads:
     def sweep(self, prefix: str, abandoned_after: float) -> int:
         """Abort abandoned uploads of backups and receipts directly in `prefix`, and return their number.
 
-        Other uploads belong to other programs, and are left alone. Age is measured by the local clock, which
-        is accurate to 15 minutes or the store would reject our signatures. An upload that changes between two
-        checks is never aborted.
+        An upload is abandoned if it has made no progress for `abandoned_after` seconds, and its parts are
+        unchanged at a second check. Uploads with other keys belong to other programs, and are left alone.
+
+        Age is measured by the local clock. It must be within 15 minutes of the store's, or the store would
+        reject our signatures.
 
         Raises StorageError if the listing fails, after aborting the abandoned uploads found until then.
         """
@@ -110,14 +112,17 @@ class UnfinishedUploads:
         )
 
     def _abort(self, upload: _Upload) -> bool:
+        """Abort an upload. Return False if it no longer exists."""
         return self._request("DELETE", upload.key, {"uploadId": upload.id}) is not None
 
     def _paginate(
         self, key: str, query: Mapping[str, str], markers: Mapping[str, str]
     ) -> Iterator[ET.Element]:
-        """Yield the pages of a listing. `markers` maps each parameter to the element with its next value.
+        """Yield the pages of a listing of uploads or parts.
 
-        Raises StorageError if a page repeats, so that the listing would never end.
+        `markers` maps each pagination parameter to the XML element that has its value for the next page, such
+        as "key-marker" to "NextKeyMarker". Raises StorageError if a page repeats, since the listing would
+        never end.
         """
         seen_positions: set[tuple[str, ...]] = set()
         position: tuple[str, ...] = ()
@@ -151,7 +156,11 @@ class UnfinishedUploads:
 
 
 def _may_be_abandoned(upload: _Upload, prefix: str, cutoff: datetime) -> bool:
-    """Return whether an upload is ours and started before `cutoff`, at a time plausible for its key."""
+    """Return whether an upload is for a backup or receipt in `prefix`, and started before `cutoff`.
+
+    Returns False if it supposedly started more than a day before the time in the backup's name, because the
+    store's timestamps are then unreliable.
+    """
     name = parse_key(backup_key_of_receipt(upload.key) or upload.key, prefix)
     if name is None or upload.initiated is None or upload.initiated >= cutoff:
         return False
