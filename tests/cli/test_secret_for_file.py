@@ -240,7 +240,9 @@ def variables_in_source():
             word for word in re.findall(r'"([A-Z][A-Z0-9_]+)"', file.read_text()) if named.fullmatch(word)
         }
         if file.parts[-2:] == ("selection", "server_options.py"):  # it adds the prefixes
-            words = {prefix + word for word in words for prefix in ("BAO_", "VAULT_")}
+            prefixes = ("BAO_", "VAULT_")
+            bare = {word for word in words if not word.startswith(prefixes)}
+            words = (words - bare) | {prefix + word for word in bare for prefix in prefixes}
         found |= words
     return sorted(word for word in found if "_" in word or word == "KUBECONFIG")
 

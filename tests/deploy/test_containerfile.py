@@ -207,8 +207,9 @@ def test_a_run_needs_no_more_than_its_image_has(tmp_path: Path) -> None:
         done = call("backup", "--target", f"file://{target}", **login)
     assert done.returncode == 0, done.stderr
     assert len(list(target.rglob("*.snap"))) == 1
-    clouds = ("s3.token_services", "gcs.federation", "azure.token_services", "server_logins.gcp")
+    clouds = ("s3.token_services", "gcs.federation", "azure.token_services")
     imports = "".join(f"import bao_backup.adapters.storage.{name};" for name in clouds)
+    imports += "import bao_backup.cloud_auth.gcp;"
     opening = "from bao_backup.adapters.keys.aes_gcm import load_aes_gcm; load_aes_gcm()"
     subprocess.run([sys.executable, "-S", "-c", imports + opening], env=path, check=True)
     operator = call("operator", "--no-lease", "--image", "registry.example/bao-backup:1")

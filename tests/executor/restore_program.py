@@ -107,7 +107,7 @@ def main() -> None:
                 lambda settings: cast("Bao", Watched(connect(settings), point)),
                 RestoreRetryPolicy(**json.loads(retry)),
             ),
-            last=True,
+            exits_after=True,
         )
     sys.exit(ended.result.exit_code)
 

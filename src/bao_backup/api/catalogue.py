@@ -389,7 +389,7 @@ class Catalogue:
                 trusted_keys=self._trusted_keys,
             )
 
-        ports = RestorePorts(store=self._targets.store_at, advice=ApiHints(), check_keys=check_keys)
+        ports = RestorePorts(store=self._targets.store_at, hints=ApiHints(), check_keys=check_keys)
         return target, settings, ports
 
     def _restore_choice(self, key: str, context: RunContext) -> BackupChoice:

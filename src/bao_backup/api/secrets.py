@@ -37,7 +37,7 @@ from bao_backup.flows.secrets.listing import ListedSecret, list_secrets
 from bao_backup.flows.secrets.single_restore import SingleRestore
 from bao_backup.flows.secrets.spill import Repeatable
 from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
-from bao_backup.flows.verify.reader import verify_after_listing, verify_on_error
+from bao_backup.flows.verify.reader import verify_on_error, verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource, open_source
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import load_identities
@@ -289,7 +289,7 @@ class OpenBackup:
         for warning in gaps.warnings:
             self._warn(f"{source.name}: {warning}")
         raise_if_damaged(source, gaps)
-        verify_after_listing(source)
+        verify_whole_snapshot(source)
 
     def _warn(self, message: str) -> None:
         self.warnings.append(message.removeprefix("warning: "))

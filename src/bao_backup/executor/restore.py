@@ -61,7 +61,7 @@ class RestorePorts(NamedTuple):
     retry: RestoreRetryPolicy | None = None
     clock: Callable[[], Clock] = SystemClock
     #: Formats hints, such as how to read from another target.
-    advice: LookupHints = DocumentLookupHints()
+    hints: LookupHints = DocumentLookupHints()
     #: Translates the messages of `run_restore` into the caller's terms: options or document fields.
     reword: Callable[[str], str] = str
     #: For a restore that initialises the server: the servers, and the unseal keys if any are given.
@@ -120,7 +120,7 @@ def run_restore(  # noqa: PLR0913 - all but one are named
     confirm: ConfirmProposal,
     hold: HoldLocks = nullcontext,
     ports: RestorePorts | None = None,
-    last: bool = False,
+    exits_after: bool = False,
     dry_run: bool = False,
 ) -> RestoreOutcome:
     """Execute or plan one restore, write its result to `result_file` if set, and return its outcome.
@@ -146,7 +146,7 @@ def run_restore(  # noqa: PLR0913 - all but one are named
         fail,
         doing="restore",
         result_file=result_file,
-        exits_after=last,
+        exits_after=exits_after,
         clock=ports.clock(),
         reporter=reporter,
         deadline_setting="--deadline (spec.activeDeadlineSeconds of an OpenBaoRestore)",
@@ -162,7 +162,7 @@ def execute_restore(
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Execute one restore, and return its outcome. `environment` may hold the store's credentials."""
-    return _execute_with_next_backup(settings, context, environment, confirm, hold, ports)
+    return _restore_with_drop_forecast(settings, context, environment, confirm, hold, ports)
 
 
 def plan_restore(
@@ -177,12 +177,12 @@ def plan_restore(
     def open_read_only(location: BackupLocation, variables: Mapping[str, str]) -> Store:
         return read_only_store(ports.store(location, variables))
 
-    return _execute_with_next_backup(
+    return _restore_with_drop_forecast(
         settings, context, environment, show, None, ports._replace(store=open_read_only)
     )
 
 
-def _execute_with_next_backup(
+def _restore_with_drop_forecast(
     settings: RestoreSettings,
     context: RunContext,
     environment: Mapping[str, str],
@@ -208,7 +208,7 @@ def _execute_with_next_backup(
         return with_forecast
 
     hold_and_record = partial(next_backup.recording, hold) if hold else None
-    outcome = _execute(settings, context, environment, review, hold_and_record, ports)
+    outcome = _locate_and_restore(settings, context, environment, review, hold_and_record, ports)
     return outcome.with_warnings(next_backup.warnings)
 
 
@@ -227,7 +227,7 @@ def _with_store_cache(ports: RestorePorts) -> RestorePorts:
     return ports._replace(store=open_cached)
 
 
-def _execute(
+def _locate_and_restore(
     settings: RestoreSettings,
     context: RunContext,
     environment: Mapping[str, str],
@@ -249,7 +249,7 @@ def _execute(
                 settings,
                 lambda location: ports.store(location, environment),
                 context,
-                ports.advice,
+                ports.hints,
             )
         )
     settings = located.settings
@@ -269,7 +269,7 @@ def _execute(
         trusted=parse_trusted_keys(settings.trusted_keys),
         copies=located.copies,
         lookup_warnings=located.warnings,
-        advice=ports.advice,
+        hints=ports.hints,
     )
     try:
         with flow:
@@ -315,7 +315,7 @@ def _build_init_flow(
         context,
         trusted=parse_trusted_keys(settings.trusted_keys),
         copies=located.copies,
-        advice=ports.advice,
+        hints=ports.hints,
     )
     return InitFlow(
         settings,

@@ -28,4 +28,4 @@ def test_one_edit_of_the_guides_document():
     edited = parse_cluster(body, strict=True)
     assert not cluster_violations(edited, Allowlist())
     (endpoint,) = edited.spec.connection.endpoints
-    assert (endpoint.tls, endpoint.authority) == (False, "openbao-internal.openbao.svc:8200")
+    assert (endpoint.tls, endpoint.host_and_port) == (False, "openbao-internal.openbao.svc:8200")

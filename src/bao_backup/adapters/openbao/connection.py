@@ -112,7 +112,7 @@ class ServerConnection(http.client.HTTPConnection):
         """Begin a request, adding the address's path prefix and any proxy headers. Call `connect` first."""
         endpoint = self.address.endpoint
         proxy = self._forward_proxy
-        origin = f"http://{endpoint.authority}" if proxy else ""
+        origin = f"http://{endpoint.host_and_port}" if proxy else ""
         super().putrequest(method, origin + endpoint.prefix + url, skip_host, skip_accept_encoding)
         for name, value in (proxy.headers if proxy else {}).items():
             self.putheader(name, value)

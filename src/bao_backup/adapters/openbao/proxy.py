@@ -39,7 +39,7 @@ def proxy_for(endpoint: Endpoint, settings: ServerAccess) -> Proxy | None:
         if exposed and not settings.connection.allow_insecure:
             why = "plain HTTP would expose the token to anyone on the network path to the proxy"
             raise ConfigurationError(doing, why, hint="use https for the server, or unset the variable")
-    elif settings.from_shell and is_remote_plain_http(f"http://{endpoint.authority}"):
+    elif settings.from_shell and is_remote_plain_http(f"http://{endpoint.host_and_port}"):
         with suppress(ConfigurationError):  # it may be meant for other programs
             proxy = rules.proxy_for(endpoint.address, all_proxy=False)
     return proxy
@@ -75,7 +75,7 @@ def connect_through(
 
 
 def _open_tunnel(stream: socket.socket, proxy: Proxy, endpoint: Endpoint) -> None:
-    target = endpoint.authority.encode("idna").decode()
+    target = endpoint.host_and_port.encode("idna").decode()
     extra_headers = "".join(f"{name}: {value}\r\n" for name, value in proxy.headers.items())
     stream.sendall(f"CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{extra_headers}\r\n".encode())
     with TimedResponse(stream, method="CONNECT") as response:

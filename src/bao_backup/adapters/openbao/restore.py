@@ -34,7 +34,7 @@ FORCE_PATH = "sys/storage/raft/snapshot-force"
 #: How much to hold back until the source has ended. Even without compression, this covers the archive's last
 #: member and the longest tar trailer (20 blocks).
 HOLD_BACK_BYTES = 64 << 10
-_MAX_RESPONSE_BYTES = 1 << 16
+_MAX_UPLOAD_RESPONSE_BYTES = 1 << 16
 _TOO_LARGE = 413
 _UNREADABLE_HINT = "nothing was applied; check the server's log for why it could not read the snapshot"
 _ABORTED_MESSAGE = "bao-backup closed the connection"
@@ -291,7 +291,7 @@ class _SnapshotUpload:
         sock = cast("socket.socket", _ReaderAsSocket(self._reader))
         with http.client.HTTPResponse(sock, method="POST") as response:
             response.begin()
-            return ApiResponse(response.status, response.headers, response.read(_MAX_RESPONSE_BYTES))
+            return ApiResponse(response.status, response.headers, response.read(_MAX_UPLOAD_RESPONSE_BYTES))
 
     def _describe_error(self, error: OSError | http.client.HTTPException, timeout: float) -> str:
         return _ABORTED_MESSAGE if self._connection.aborted else describe_connection_error(error, timeout)

@@ -27,7 +27,7 @@ from bao_backup.flows.catalog.find import LATEST
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable
 from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
-from bao_backup.flows.verify.reader import verify_after_listing, verify_on_error
+from bao_backup.flows.verify.reader import verify_on_error, verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource, find_object, open_source
 from bao_backup.terminal.output import print_message, quiet_option
 from bao_backup.terminal.progress import create_reporter
@@ -156,14 +156,14 @@ class SnapshotOpener:
             sources = [snapshot.source for snapshot in opened]
             if listing and verify_first:
                 for source in sources:
-                    verify_after_listing(source)
+                    verify_whole_snapshot(source)
             with ExitStack() as stack:
                 for source in sources:
                     stack.enter_context(verify_on_error(source, SecretNotInBackupError, SealUnsupportedError))
                 yield opened
             if listing and not verify_first:
                 for source in sources:
-                    verify_after_listing(source)
+                    verify_whole_snapshot(source)
 
 
 def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:

@@ -11,7 +11,7 @@ from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyrings
 from bao_backup.core.barrier.record_forms import RecordForm, classify_record
 from bao_backup.core.barrier.sealed import namespace_prefix
 from bao_backup.core.errors.base import printable
-from bao_backup.core.snapshot.areas import _AREA_PREFIX_PATTERN, OTHER, AreaCounters
+from bao_backup.core.snapshot.areas import AREA_PREFIX_PATTERN, OTHER, AreaCounters
 from bao_backup.core.snapshot.contents import Area
 from bao_backup.core.snapshot.entries import Entry
 from bao_backup.core.snapshot.inventory import SEAL_CONFIG_KEY
@@ -34,8 +34,8 @@ class RecordOpener:
         #: The namespaces in which a record was decrypted.
         self._opened_namespaces: set[bytes] = set()
         self._unreadable = AreaCounters()
-        self._closed: Counter[bytes] = Counter()
-        self._closed_sizes: Counter[bytes] = Counter()
+        self._undecrypted_counts: Counter[bytes] = Counter()
+        self._undecrypted_sizes: Counter[bytes] = Counter()
         self._parents: dict[bytes, bytes] = {}
         self._sealable: set[bytes] = set()
 
@@ -68,19 +68,21 @@ class RecordOpener:
         A namespace is closed if it has its own seal, whose keys were not provided. Its records cannot be
         decrypted, but do not count as unreadable.
         """
-        closed = {prefix for prefix in self._sealable - self._keyrings.prefixes if self._closed[prefix]}
+        closed = {
+            prefix for prefix in self._sealable - self._keyrings.prefixes if self._undecrypted_counts[prefix]
+        }
         closed_records = 0
         damaged = AreaCounters()
-        for prefix, count in self._closed.items():
+        for prefix, count in self._undecrypted_counts.items():
             if self._is_closed(prefix, closed):
                 closed_records += count
             elif prefix not in self._opened_namespaces:
                 # A sealable namespace that is being deleted loses its keyring before its other records.
-                self._count_unchecked(prefix[:-1].decode(), count, self._closed_sizes[prefix])
+                self._count_unchecked(prefix[:-1].decode(), count, self._undecrypted_sizes[prefix])
             else:
                 counts, _ = damaged.find_counter(prefix)
                 counts[0] += count
-                counts[1] += self._closed_sizes[prefix]
+                counts[1] += self._undecrypted_sizes[prefix]
         areas = (*self._unreadable.totals(), *damaged.totals())
         return OpenedRecords(
             opened=self._opened,
@@ -121,8 +123,8 @@ class RecordOpener:
             self._wrapped += form is RecordForm.SEAL_WRAPPED
             self._count_unchecked(_redact_path(prefix, name), 1, len(path) + len(value))
         elif prefix:
-            self._closed[prefix] += 1
-            self._closed_sizes[prefix] += len(path) + len(value)
+            self._undecrypted_counts[prefix] += 1
+            self._undecrypted_sizes[prefix] += len(path) + len(value)
         else:
             counts, _ = self._unreadable.find_counter(path)
             counts[0] += 1
@@ -157,6 +159,6 @@ def _redact_path(prefix: bytes, name: bytes) -> str:
 
     `prefix` is the namespace's folder, and `name` is the rest of the path.
     """
-    area = _AREA_PREFIX_PATTERN.match(name)
+    area = AREA_PREFIX_PATTERN.match(name)
     start = area.group()[:-1] if area else b"/".join(name.split(b"/")[:3])
     return printable((prefix + start[:_MAX_NAME_BYTES]).decode("ascii", "replace"))

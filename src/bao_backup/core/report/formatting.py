@@ -140,11 +140,11 @@ def backup_row(backup: ReportedBackup) -> tuple[str, ...]:
     )
 
 
-def format_check_result(finding: ReportedCheck) -> str:
+def format_check_result(check: ReportedCheck) -> str:
     """Format the result of a check: "passed", "failed", or a drill's level and duration."""
-    if not finding.passed:
+    if not check.passed:
         return "failed"
-    return f"{finding.drill.level} in {_format_seconds(finding.drill.seconds)}" if finding.drill else "passed"
+    return f"{check.drill.level} in {_format_seconds(check.drill.seconds)}" if check.drill else "passed"
 
 
 def _format_last_check(backup: ReportedBackup, kind: str) -> str:

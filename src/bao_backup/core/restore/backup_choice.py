@@ -127,8 +127,8 @@ def _count_with_remark(count: int, noun: str, remark: str) -> str:
     return f"{format_count(count, noun)}{remark}" if count else ""
 
 
-def _describe_later_backups(ordinary: list[StoredBackup], before: datetime | None) -> str:
+def _describe_later_backups(backups: list[StoredBackup], before: datetime | None) -> str:
     """Describe the backups that are too new for `before`. `backups` are sorted newest first."""
-    if not ordinary or before is None:
+    if not backups or before is None:
         return ""
-    return f"{format_count(len(ordinary), 'later one')}, the oldest from {format_time(ordinary[-1].taken)}"
+    return f"{format_count(len(backups), 'later one')}, the oldest from {format_time(backups[-1].taken)}"

@@ -77,16 +77,18 @@ def _strip_v_prefix(version: str) -> str:
 # --- the server ---------------------------------------------------------------------
 
 
-def compare_products(backup: str, server: str) -> tuple[str, ...]:
+def compare_products(snapshot_product: str, server_product: str) -> tuple[str, ...]:
     """Return a warning if a Vault backup is restored into OpenBao, or the reverse.
 
     Both arguments are product names: "OpenBao", "Vault", or "" if the product is unknown.
     """
-    if not backup or not server or backup == server:
+    if not snapshot_product or not server_product or snapshot_product == server_product:
         return ()
     warning = (
-        f"the backup is from {backup}, and the server is {server}: secrets engines and auth methods that"
-        f" {server} lacks will return 404, and it may not start with this data; restore into {backup},"
+        f"the backup is from {snapshot_product}, and the server is {server_product}: "
+        "secrets engines and auth methods that"
+        f" {server_product} lacks will return 404, and it may not start with this data; "
+        f"restore into {snapshot_product},"
         " unless you mean to migrate"
     )
     return (warning,)

@@ -59,7 +59,7 @@ def infer_server_namespace(addresses: Sequence[str], job_namespace: str) -> str:
 def restart_headline(stale: StaleStandbys) -> str:
     """Summarise, after the restore, which nodes to restart and why."""
     if stale.leader:
-        nodes = _describe_order(stale, stale.leader)
+        nodes = _describe_restart_order(stale, stale.leader)
         return f"restart {nodes}: the data is restored, but {_full_restart_reason(stale)}"
     return f"restart the standbys {stale.names}: the data is restored, but until then they {_USE_STALE_DATA}"
 
@@ -68,7 +68,7 @@ def restart_warning(stale: StaleStandbys) -> str:
     """Return the warning, shown before the restore, that nodes will need a restart."""
     unseal = f"must then be unsealed with {stale.unseal_with}" if stale.unseal_with else "unseal themselves"
     if stale.leader:
-        nodes = _describe_order(stale, stale.leader)
+        nodes = _describe_restart_order(stale, stale.leader)
         return f"afterwards restart {nodes}; they {unseal}; {_full_restart_reason(stale)}"
     return (
         f"afterwards the standbys {stale.names} need a restart, and {unseal}; "
@@ -76,7 +76,7 @@ def restart_warning(stale: StaleStandbys) -> str:
     )
 
 
-def _describe_order(stale: StaleStandbys, leader: Standby) -> str:
+def _describe_restart_order(stale: StaleStandbys, leader: Standby) -> str:
     return f"every node, first the standbys {stale.names} and then the leader {leader.describe()}"
 
 

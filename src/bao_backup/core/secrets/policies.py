@@ -116,27 +116,27 @@ def parse_rules(policy: str) -> list[Rule]:
     return rules
 
 
-def restricting_rules(rules: Collection[Rule], others: Collection[Rule]) -> Iterator[Rule]:
+def restricting_rules(rules: Collection[Rule], other_rules: Collection[Rule]) -> Iterator[Rule]:
     """Yield those `rules` that deny or limit something that `other_rules` may allow.
 
     Only the most specific path applies to a request, so a narrow grant also shadows a wider one.
     """
     for rule in rules:
         effective = rule.capabilities.union(
-            *(other.capabilities for other in others if other.path == rule.path)
+            *(other.capabilities for other in other_rules if other.path == rule.path)
         )
         if rule.has_constraints or any(
-            other.capabilities - effective and _shadows(rule.path, other.path) for other in others
+            other.capabilities - effective and _shadows(rule.path, other.path) for other in other_rules
         ):
             yield rule
 
 
-def restricts_grants(rules: Collection[Rule], others: Collection[Rule]) -> bool:
+def restricts_grants(rules: Collection[Rule], other_rules: Collection[Rule]) -> bool:
     """Return whether `rules` deny or limit access to a path that `other_rules` grant."""
-    granted = [_path_segments(other.path) for other in others if other.capabilities]
+    granted = [_path_segments(other.path) for other in other_rules if other.capabilities]
     return any(
         _patterns_overlap(_path_segments(rule.path), path)
-        for rule in restricting_rules(rules, others)
+        for rule in restricting_rules(rules, other_rules)
         for path in granted
     )
 

@@ -51,7 +51,7 @@ class Endpoint(Value, frozen=True, kw_only=True):
     prefix: str = ""
 
     @property
-    def authority(self) -> str:
+    def host_and_port(self) -> str:
         """The "host:port" of the address, as in a URL: an IPv6 address is in brackets."""
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
@@ -92,7 +92,7 @@ def plain_http_hint(endpoints: Iterable[Endpoint]) -> str:
     The hint tells the user to replace all of `spec.connection`, because `spec.connection.service` always uses
     https.
     """
-    addresses = [f"http://{endpoint.authority}{endpoint.prefix}" for endpoint in endpoints]
+    addresses = [f"http://{endpoint.host_and_port}{endpoint.prefix}" for endpoint in endpoints]
     exposed = any(is_remote_plain_http(address) for address in addresses)
     connection = f"{{addresses: {json.dumps(addresses)}{', allowInsecure: true' if exposed else ''}}}"
     risk = ", which exposes the token to anyone on the network path" if exposed else ""

@@ -28,7 +28,7 @@ OTHER = "other"
 MAX_AREAS = 1000
 
 #: Area prefixes with no other area below them, so that all keys with such a prefix share an area.
-_AREA_PREFIX_PATTERN = re.compile(
+AREA_PREFIX_PATTERN = re.compile(
     rb"(?:(?:logical|auth|audit|namespaces)/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
     rb"|sys/(?:expire/id|token/id|token/accessor|token/parent|policy|policy-egp|policy-rgp"
     rb"|quotas|counters|config))/"
@@ -76,7 +76,7 @@ class AreaCounters:
             self._local_mount_count += 1
             namespace = (local_mount[1] or b"").decode()
             self._local_mounts[namespace].add(f"{namespace}logical/{local_mount[2].decode()}")
-        match = _AREA_PREFIX_PATTERN.match(key)
+        match = AREA_PREFIX_PATTERN.match(key)
         if match is None:
             area = next((prefix for prefix in _FALLBACK_PREFIXES if key.startswith(prefix)), b"")
             return self._get_counter(area), b""

@@ -66,7 +66,7 @@ from bao_backup.flows.secrets.bulk_restore import BulkRestore, create_backoff
 from bao_backup.flows.secrets.get import locate_mount, read_mounts
 from bao_backup.flows.secrets.items import read_item, read_items, unrestored_warnings
 from bao_backup.flows.secrets.single_restore import SingleRestore
-from bao_backup.flows.verify.reader import verify_after_listing
+from bao_backup.flows.verify.reader import verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports.secrets import Destination
 
@@ -272,7 +272,7 @@ class _Planner:
             raise ConfigurationError(
                 doing, why, hint=f"{policies}bao-backup browse can read anything that the API returns"
             )
-        verify_after_listing(self._backup.source)
+        verify_whole_snapshot(self._backup.source)
         return build_engine_branch(self._session, stored, KINDS[mount.type], selection)
 
     def plan_existing_mount(self, mount: Mount, name: str) -> Branch:

@@ -96,7 +96,7 @@ def locate_restore(
     targets = TargetListings(named_targets, primary.prefix, context, warn=warnings.append)
     lookup = Lookup(targets, parse_trusted_keys(settings.trusted_keys), hints)
     try:
-        copies = _find_copies(settings, lookup)
+        copies = _find_backup_to_restore(settings, lookup)
     except BaoBackupError:
         for warning in warnings:  # there will be no proposal to show them
             context.reporter.report(f"warning: {warning}")
@@ -142,7 +142,7 @@ def _unmounted_targets(settings: RestoreSettings) -> list[str]:
     ]
 
 
-def _find_copies(settings: RestoreSettings, lookup: Lookup) -> FailoverCopies | None:
+def _find_backup_to_restore(settings: RestoreSettings, lookup: Lookup) -> FailoverCopies | None:
     """Find the backup that the settings select. None if the primary target alone must be searched."""
     choice = settings.choice
     targets = lookup.targets

@@ -44,11 +44,11 @@ def plan(request: ScrubRequest, context: RunContext) -> ScrubPlan:
     )
 
 
-def _scrub_after_next(goal: VerifyObjective, now: datetime) -> datetime | None:
+def _scrub_after_next(objective: VerifyObjective, now: datetime) -> datetime | None:
     """Return the time of the second scheduled scrub after `now`, or None without a schedule."""
-    if not goal.schedule:
+    if not objective.schedule:
         return None
-    schedule = Schedule.parse(goal.schedule, goal.time_zone)
+    schedule = Schedule.parse(objective.schedule, objective.time_zone)
     return schedule.next_after(schedule.next_after(now))
 
 

@@ -17,7 +17,7 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.entries import Entry, EntryReader, Span, SpanReader
 from bao_backup.core.snapshot.reader import SMALL_STEP_BYTES, ArchiveReader
 from bao_backup.flows.verify.damage import record_damage
-from bao_backup.flows.verify.reader import read_chunks, unknown_format_error, verify_after_listing
+from bao_backup.flows.verify.reader import read_chunks, unknown_format_error, verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource
 
 #: The first storage path after all namespaces.
@@ -103,7 +103,7 @@ def _parse_span(source: SnapshotSource, span: Span) -> list[Entry]:
     try:
         return span.entries()
     except ArchiveError as error:
-        verify_after_listing(source)
+        verify_whole_snapshot(source)
         raise unknown_format_error(source, error) from error
 
 

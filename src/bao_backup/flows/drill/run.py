@@ -68,7 +68,7 @@ class Drill:
         """Verify that a server loads the backup. Raises the errors of `run_with_keys`."""
         with self._step(READ_STEP):
             contents = read_contents(self._source)
-        self._restore_or_diagnose(
+        self._restore_with_retry(
             contents, lambda server: self._load(server, read_chunks(self._source), contents.size)
         )
         return replace(
@@ -105,9 +105,7 @@ class Drill:
             missing_feature = "its own seal"
         else:
             missing_feature = ""
-        result = self._restore_or_diagnose(
-            prepared.archive.original, restore, missing_feature=missing_feature
-        )
+        result = self._restore_with_retry(prepared.archive.original, restore, missing_feature=missing_feature)
         if not records.not_checked:
             return result
         unknown = f"{format_count(records.not_checked, 'record')} of unknown format, which no key opens"
@@ -151,7 +149,7 @@ class Drill:
             return [f"the backup is still recorded as damaged: {damaged.reason}: {damaged.message}"]
         return []
 
-    def _restore_or_diagnose(
+    def _restore_with_retry(
         self, contents: Contents, restore: Callable[[ScratchServer], T], *, missing_feature: str = ""
     ) -> T:
         """Call `restore` with a new server, and try once more if the backup may have caused a failure.

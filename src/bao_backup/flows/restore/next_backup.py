@@ -38,15 +38,15 @@ class NewestBackup(NamedTuple):
     backup: StoredBackup
     receipt: Receipt
 
-    def areas_lost_by(self, proposal: Proposal, percent: int) -> tuple[AreaChange, ...]:
+    def areas_lost_by(self, proposal: Proposal, drop_percent: int) -> tuple[AreaChange, ...]:
         """Return the inventory areas, such as mounts, that lose too many records in the proposed restore.
 
         The restored data is compared with this backup, and with the earlier peaks in its receipt.
         `drop_percent` is the percentage of its records that an area may lose without being returned.
         """
         restored = proposal.contents.inventory
-        since_newest = lost_areas(self.receipt.inventory, restored, percent)
-        since_peaks = losses_since_peaks(self.receipt.peaks, restored, percent)
+        since_newest = lost_areas(self.receipt.inventory, restored, drop_percent)
+        since_peaks = losses_since_peaks(self.receipt.peaks, restored, drop_percent)
         return outermost_changes((*since_newest, *since_peaks))
 
 
@@ -56,13 +56,13 @@ def find_newest_backup(store: Store, prefix: str) -> NewestBackup | None:
     return NewestBackup(newest, read_receipt(store, newest.key)) if newest else None
 
 
-def inventory_drop_warning(newest: NewestBackup, proposal: Proposal, percent: int) -> str:
+def inventory_drop_warning(newest: NewestBackup, proposal: Proposal, drop_percent: int) -> str:
     """Return a warning if the first backup after the restore will cause the finding InventoryDropped.
 
     That happens if an area of the inventory loses more than `drop_percent` percent of its records. Returns ""
     otherwise.
     """
-    areas = newest.areas_lost_by(proposal, percent)
+    areas = newest.areas_lost_by(proposal, drop_percent)
     if not areas:
         return ""
     name = display_id(newest.backup.key)

@@ -74,7 +74,7 @@ class RestoreFlow:
         trusted: if not empty, only a backup signed by one of these keys is restored.
         copies: the copies of the backup that the lookup across targets found.
         lookup_warnings: warnings from that lookup. The sequence grows while the copies are read.
-        advice: formats the hints in errors.
+        hints: formats the hints in errors.
     """
 
     #: The size of the blocks in which the sent data is compared with the verified data.
@@ -93,7 +93,7 @@ class RestoreFlow:
         trusted: Sequence[PublicKey] = (),
         copies: FailoverCopies | None = None,
         lookup_warnings: Sequence[str] = (),
-        advice: LookupHints | None = None,
+        hints: LookupHints | None = None,
     ) -> None:
         self._settings = settings
         self._lookup_warnings = lookup_warnings
@@ -109,7 +109,7 @@ class RestoreFlow:
             trusted=trusted,
             signing_key=signing_key,
             copies=copies,
-            advice=advice,
+            hints=hints,
             block=self.block,
         )
         self._submission = Submission(settings, self._server, self._source, context)

@@ -95,7 +95,7 @@ class BackupSource:
         trusted: if not empty, only a backup signed by one of these keys is accepted.
         signing_key: signs a record of damage.
         copies: the copies that the lookup across targets found. If set, `source` is not searched.
-        advice: formats the hints in errors.
+        hints: formats the hints in errors.
         block: the size of the blocks in which the two readings are compared, in bytes.
     """
 
@@ -108,11 +108,11 @@ class BackupSource:
         trusted: Sequence[PublicKey] = (),
         signing_key: SigningKey | None = None,
         copies: FailoverCopies | None = None,
-        advice: LookupHints | None = None,
+        hints: LookupHints | None = None,
         block: int = BLOCK_SIZE,
     ) -> None:
         self._copies = copies
-        self._advice = advice or DocumentLookupHints()
+        self._hints = hints or DocumentLookupHints()
         self._trusted = trusted
         self._signing_key = signing_key
         self._block_size = block
@@ -251,9 +251,9 @@ class BackupSource:
         if replacement is not None:
             is_expected = bool(choice.cluster_id) and choice.cluster_id == replacement.cluster_id
             if not is_expected:
-                raise replacement.to_error(self._advice)
+                raise replacement.to_error(self._hints)
         if fork is not None:
-            raise fork.to_error(self._advice)
+            raise fork.to_error(self._hints)
 
     def _open_copy(self, copy: BackupCopy) -> SnapshotSource:
         """Open one copy of the backup, and switch to its store for all further reads."""

@@ -121,13 +121,13 @@ def _describe_observation(
     assessment: Assessment,
     sample: HealthSample,
     evidence: Evidence,
-    missing: tuple[str, ...],
+    missing_reasons: tuple[str, ...],
     verdict: Verdict,
 ) -> str:
     """Describe the leader and the evidence about its data, for progress and error messages."""
     leader_name = sample.leader.address if sample.leader is not None else "the leader"
     if verdict is Verdict.RESTORED:
         return f"{assessment.why}, and {evidence.text}"
-    if evidence.basis is Basis.NONE and missing:
-        return f"{leader_name} leads; {missing[0]}"
+    if evidence.basis is Basis.NONE and missing_reasons:
+        return f"{leader_name} leads; {missing_reasons[0]}"
     return f"{leader_name} leads, and {evidence.text}"

@@ -35,7 +35,7 @@ class CopyContinuity:
         percent: the percentage of its entries that a mount may lose without a mark.
         trusted: if not empty, only what one of these keys signed counts.
         reporter: receives the run's messages.
-        authority: the source target, if a break that a user accepted there needs no mark here.
+        acceptance_source: the source target, if a break that a user accepted there needs no mark here.
     """
 
     def __init__(
@@ -46,7 +46,7 @@ class CopyContinuity:
         percent: int,
         trusted: Sequence[PublicKey],
         reporter: Reporter,
-        authority: Store | None = None,
+        acceptance_source: Store | None = None,
     ) -> None:
         self._store = store
         self._prefix = prefix
@@ -55,7 +55,7 @@ class CopyContinuity:
         self._percent = percent
         self._trusted = trusted
         self._reporter = reporter
-        self._authority = authority
+        self._acceptance_source = acceptance_source
         #: The breaks whose marks were copied or written during this run.
         self._new_breaks: list[ContinuityBreak] = []
 
@@ -121,9 +121,9 @@ class CopyContinuity:
     def _earlier_breaks(self) -> list[ContinuityBreak]:
         """The breaks that were marked or accepted in this target before, or accepted in the source."""
         breaks = read_known_breaks(self._store, self._prefix, self._backups, self._trusted)
-        if self._authority is not None:
+        if self._acceptance_source is not None:
             breaks += (
                 acceptance.accepted_break
-                for acceptance in read_acceptances(self._authority, self._prefix, self._trusted)
+                for acceptance in read_acceptances(self._acceptance_source, self._prefix, self._trusted)
             )
         return breaks

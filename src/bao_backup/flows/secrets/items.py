@@ -32,7 +32,7 @@ from bao_backup.flows.secrets.areas import AreaReader
 from bao_backup.flows.secrets.diff import engine_folder_of
 from bao_backup.flows.secrets.get import raise_for_gaps, read_records, read_secret, similar_paths_hint
 from bao_backup.flows.secrets.listing import list_secrets
-from bao_backup.flows.verify.reader import read_chunks, verify_after_listing
+from bao_backup.flows.verify.reader import read_chunks, verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource
 
 #: The position of the modification time in a tar header.
@@ -76,7 +76,7 @@ def read_items(
     doing = f"read {mount.full_path}{folder}"
     listed = list_secrets(source, keyrings, mount, name, gaps, values=True)
     raise_if_damaged(source, gaps)
-    verify_after_listing(source)
+    verify_whole_snapshot(source)
     for warning in gaps.warnings:
         warn(f"warning: {source.name}: {warning}")
     first_names = [secret.name for secret in islice(listed, 2)]

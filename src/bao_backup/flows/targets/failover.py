@@ -18,7 +18,7 @@ from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.flows.catalog.latest_checks import ClusterReplacement, Fork
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.targets.listings import ListedTarget
-from bao_backup.flows.verify.reader import verify_after_listing
+from bao_backup.flows.verify.reader import verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource, find_object, open_source
 
 T = TypeVar("T")
@@ -105,7 +105,7 @@ class FailoverCopies:
             raise
         source = replace(source, failures=self._failures)
         if partial_read and copy is not self.original and self._verified is not copy:
-            verify_after_listing(source)
+            verify_whole_snapshot(source)
             self._verified = copy
         return source
 

@@ -122,7 +122,7 @@ def check_backup(source: SnapshotSource) -> Contents | None:
     return None
 
 
-def verify_after_listing(source: SnapshotSource) -> None:
+def verify_whole_snapshot(source: SnapshotSource) -> None:
     """Read and verify the whole snapshot, for a caller whose own work reads only a part of it.
 
     A partial read never reaches the checksums. In a list of secrets, for example, a flipped bit in a path

@@ -279,7 +279,7 @@ class Session:
         retries = RetryState(self._leader.connect(), method, url, self._token)
         started = time.monotonic()
         endpoint = self.address.endpoint
-        url = f"http://{endpoint.authority}{endpoint.prefix}{url}"  # the connection itself handles TLS
+        url = f"http://{endpoint.host_and_port}{endpoint.prefix}{url}"  # the connection itself handles TLS
 
         def attempt() -> ApiResponse:
             request_headers = default_headers(self._token) | self._leader.forwarding_headers

@@ -276,11 +276,11 @@ def _run(
             hold=request.hold_lock,
             ports=RestorePorts(
                 retry=retry,
-                advice=request.advice,
+                hints=request.hints,
                 reword=request.reword,
                 check_keys=request.key_checker(reporter),
             ),
-            last=True,
+            exits_after=True,
             dry_run=request.dry_run,
         )
     for warning in (*outcome.result.warnings, *request.record_warnings(outcome)):

@@ -72,7 +72,7 @@ class InteractiveRestoreRequest(RestoreRequest):
     locks: RestoreLocks | None = field(default=None, repr=False)
 
     @property
-    def advice(self) -> LookupHints:
+    def hints(self) -> LookupHints:
         return hints_for_current_command(self.source)
 
     def key_checker(self, reporter: ScopedReporter) -> CheckKeys | None:

@@ -29,7 +29,7 @@ class RestoreRequest(ABC):
     verbose: bool = True
 
     @property
-    def advice(self) -> LookupHints:
+    def hints(self) -> LookupHints:
         """The formatter for hints, such as how to read from another target."""
         return DocumentLookupHints()
 
