@@ -14,7 +14,7 @@ from bao_backup.adapters.system import SystemClock
 
 def signal_run(number: signal.Signals = signal.SIGTERM) -> None:
     """Send the signal to this process, and wait until its run knows: only the main thread handles signals."""
-    stop = inspect.getclosurevars(signal.getsignal(number)).nonlocals["stop"]
+    stop = inspect.getclosurevars(signal.getsignal(number)).nonlocals["cancellation"]
     os.kill(os.getpid(), number)
     wait_until("the signal's handler", lambda: stop.error() is not None, seconds=10)
 

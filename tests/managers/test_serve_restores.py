@@ -26,7 +26,7 @@ import os, signal, sys
 from datetime import datetime, UTC
 from pathlib import Path
 from bao_backup.adapters.local.restore_lock import RestoreTarget, RestoreLocks
-own = RestoreTarget("default", "bao", (), by_name=True)
+own = RestoreTarget("default", "bao", (), match_by_name=True)
 with RestoreLocks(Path(sys.argv[1]), own).hold(datetime.now(UTC)):
     os.kill(os.getpid(), signal.SIGKILL)
 """

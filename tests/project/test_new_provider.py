@@ -22,7 +22,7 @@ TRAY = ProviderFacts(
     url="tray://BUCKET/PREFIX",
     url_options={},
     exclusive_fields=(),
-    lacks={"tags": "trays have none"},
+    unsupported_fields={"tags": "trays have none"},
 )
 """,
     "core/policies/tray.py": """
@@ -31,7 +31,7 @@ from bao_backup.core.policies.stores import StorePolicies
 
 
 def tray_bundle(request):
-    return PolicyBundle(subject="store", about=request.where, steps=(), notes=())
+    return PolicyBundle(subject="store", about=request.title, steps=(), notes=())
 
 
 POLICIES = StorePolicies(tray_bundle)

@@ -37,6 +37,9 @@ REASONS: dict[str, frozenset[str]] = {
     "a cluster in a target, open to work on, and only described to print its permissions": frozenset(
         {"SelectedBackups", "PolicyRequest"}
     ),
+    "a run, and the description from which its permissions are printed": frozenset(
+        {"RunSettings", "PolicyRequest"}
+    ),
     "a hold ends, and its release is a record that stays": frozenset({"Hold", "Release"}),
     "a report shows a part of each receipt": frozenset({"Receipt", "ReportedBackup"}),
     "retention as a document says it, with bounds and defaults, and as the plan needs it": frozenset(

@@ -115,7 +115,7 @@ def _describe_ignored(
 
 
 def _command_prefix(command: str) -> str:
-    """Return the prefix of a command's variables: "secrets get" -> "BAO_BACKUP_SECRETS_GET_"."""
+    """Return the prefix of a command's variables: "secrets get" -> `BAO_BACKUP_SECRETS_GET_`."""
     return f"{VARIABLE_PREFIX}{re.sub('[ -]', '_', command).upper()}_"
 
 
@@ -132,7 +132,7 @@ def _suggest_variable(variable: str, supported: Collection[str], prefix: str, *,
     """Return the supported variable that `variable` resembles, or "" if there is none.
 
     `supported` are the running command's variables, and `prefix` is their prefix, such as
-    "BAO_BACKUP_RESTORE_". `encrypts` means that the command can encrypt backups, so that a name such as
+    `BAO_BACKUP_RESTORE_`. `encrypts` means that the command can encrypt backups, so that a name such as
     ENCRYPT_TO is probably meant for it.
     """
     match = _SIMILAR_PREFIX_PATTERN.fullmatch(variable)

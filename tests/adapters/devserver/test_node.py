@@ -175,7 +175,7 @@ def test_serve(tmp_path: Path) -> None:
         if "curl" in line:
             said.set()
 
-    thread = threading.Thread(target=serve_development, kwargs={"say": say, "stop": stop, "port": 0})
+    thread = threading.Thread(target=serve_development, kwargs={"print_line": say, "stop": stop, "port": 0})
     thread.start()
     try:
         assert said.wait(60)

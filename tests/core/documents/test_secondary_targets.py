@@ -27,7 +27,7 @@ def test_each_target_has_its_own_rules():
     own = OFFSITE | {"fallback": True, "retention": {"keepDaily": 30}, "prune": PRUNE}
     backup = parse(own, copy=COPY, retentionPolicy={"keepDaily": 7}, timeZone="Asia/Tokyo")
     assert (backup.target_names, backup.fallback_names) == (("primary", "offsite", "copy"), ("offsite",))
-    primary, offsite, copy = map(backup.at, backup.target_names)
+    primary, offsite, copy = map(backup.for_target, backup.target_names)
     assert (primary.run_policy.keep_daily, primary.target_names) == (7, ("primary",))
     assert (offsite.target.bucket, offsite.target.path_prefix) == ("elsewhere", "raft")
     assert (offsite.policy.keep_daily, offsite.policy.time_zone, offsite.run_policy) == (

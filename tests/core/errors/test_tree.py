@@ -28,7 +28,7 @@ EXIT_CODES = range(1, 10)
 #: Modules in which the manager decides, and gives its reasons.
 DECIDING = (
     "reconcile/backup/config_check",
-    "reconcile/backup/run_ended",
+    "reconcile/backup/run_tracking",
     "reconcile/backup/missed_slots",
     "reconcile/backup/run_status",
     "reconcile/backup/preflight",

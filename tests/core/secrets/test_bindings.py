@@ -206,8 +206,8 @@ def test_an_entity_that_is_neither_bound_nor_readable_is_unchecked():
     """It may have been disabled after the backup."""
     backup = stored([EVE], groups=())
     live = Live(backup, hidden="no read on entities")
-    assert plan(backup, [EVE], live=live).unchecked == ""
-    assert plan(backup, [EVE], live=live, denied="denied").unchecked == "no read on entities"
+    assert plan(backup, [EVE], live=live).unchecked_reason == ""
+    assert plan(backup, [EVE], live=live, denied="denied").unchecked_reason == "no read on entities"
 
 
 def test_unreadable_records_may_hold_a_restriction():

@@ -10,6 +10,7 @@ from tests.project.tree import PACKAGE, source_files
 
 from bao_backup.api import OpenBackup
 from bao_backup.cli.commands.secrets.restore import restore_command
+from bao_backup.core.secrets.plan import Failures
 from bao_backup.executor.secrets.restore import SecretsRestoreRequest
 
 #: The modules that choose, plan and write items: all of `secrets`, except those that only read a backup.
@@ -29,8 +30,9 @@ def test_only_the_executor_plans_a_restore_of_items() -> None:
         imported = {
             alias.asname or alias.name
             for node in nodes
-            if isinstance(node, ast.ImportFrom) and WORK.match(node.module or "")
+            if isinstance(node, ast.ImportFrom)
             for alias in node.names
+            if WORK.match(node.module or "") or alias.name == Failures.__name__
         }
         if any(
             isinstance(node, ast.Call) and ast.unparse(node.func).split(".")[0] in imported for node in nodes

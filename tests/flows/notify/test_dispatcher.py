@@ -101,7 +101,7 @@ def test_the_life_of_a_finding():
     scene.run({"a": (CRITICAL,)}, after=3600)
     scene.run({"a": ()})
     assert inbox.states() == ["firing", "firing", "firing", "removed", "reminder", "resolved"]
-    assert [each.open for each in inbox] == [2, 1, 1, 0]
+    assert [each.open_count for each in inbox] == [2, 1, 1, 0]
     assert len({each.id for each in inbox}) == 4
 
 

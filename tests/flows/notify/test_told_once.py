@@ -27,7 +27,7 @@ def test_it_has_no_reminder_and_no_end():
             scene.dispatcher.wait(30)
     (message,) = scene.inboxes["team"]
     assert "restart the standbys b" in message.text
-    assert (message.open, scene.inboxes["ops"], fleet.worst) == (0, [], None)
+    assert (message.open_count, scene.inboxes["ops"], fleet.worst) == (0, [], None)
 
 
 def test_a_manager_tells_the_warnings_of_its_runs():

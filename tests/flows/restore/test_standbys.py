@@ -32,7 +32,7 @@ class TwoStandbys:
         """Of the leader's address."""
         return Route(balancing=self.balancing)
 
-    def read_own(self, node, path, *, login=True):
+    def read_without_forwarding(self, node, path, *, login=True):
         """The members' Raft addresses match no given address."""
         servers = [{"node_id": name, "address": f"host:{name}", "voter": True} for name in "123"]
         usual = {

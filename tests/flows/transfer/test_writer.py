@@ -43,7 +43,7 @@ def test_no_snapshot_bypasses_the_writer():
     pipeline, writer = "flows/transfer/pipeline.py", "flows/transfer/writer.py"
     assert calls["put"] == {pipeline, "flows/check/storage_checks.py", "flows/transfer/fail_fast.py"}
     assert calls["transfer"] | calls["transfer_with_restarts"] == {pipeline, writer}
-    assert calls["encrypted"] == {writer}
+    assert calls["encrypt_snapshot"] == {writer}
 
 
 @pytest.fixture(scope="module")

@@ -96,10 +96,13 @@ def named(name, **metadata):
 
 
 CHANGES = {
-    "document": (lambda s: s.server.put(CLUSTERS, named("new")), lambda c: c.named(NAMESPACE, "new")),
+    "document": (
+        lambda s: s.server.put(CLUSTERS, named("new")),
+        lambda c: c.find_cluster_by_name(NAMESPACE, "new"),
+    ),
     "trigger": (
         lambda s: s.put(named(NAME, annotations={TRIGGER_ANNOTATION: "now"})),
-        lambda c: c.named(NAMESPACE, NAME).trigger,
+        lambda c: c.find_cluster_by_name(NAMESPACE, NAME).trigger,
     ),
     "deletion": (lambda s: s.server.remove(CLUSTERS, NAMESPACE, NAME), lambda c: not c.clusters),
     "job": (lambda s: s.put_job(complete_job()), lambda c: any(map(is_finished, c.jobs.all()))),
