@@ -96,7 +96,10 @@ class Cancellation:
         return self.peek_error()
 
     def peek_error(self) -> BaoBackupError | None:
-        """Like `error`, but does not count as progress. For a thread that only waits for the work."""
+        """Return the error of a cancelled or timed-out run, or None if the run may continue.
+
+        This is for a thread that only waits for the work. Unlike `error`, it does not reset the stall timer.
+        """
         if self._cancelled:
             self._worker_noticed |= threading.current_thread() is not threading.main_thread()
             return InterruptedRunError("finish the run", self._why)

@@ -187,7 +187,8 @@ def _is_explicit(source: ParameterSource | None) -> bool:
 def _allow_user_login(*, allowed: bool) -> Iterator[None]:
     """Within this context, allow the user's own cloud login, and report its use.
 
-    Managers' runs have neither --config nor --target, so it is not `allowed` for them.
+    The caller sets `allowed` for a command with --config or --target. A manager starts its runs with neither,
+    so they never use a personal login.
     """
     if not allowed:
         yield

@@ -164,7 +164,7 @@ class Schedule(Value, frozen=True, kw_only=True):
         return count
 
     def starts_at(self, slot: datetime) -> datetime:
-        """Return the slot's start time: the slot plus a jitter that identity and slot determine.
+        """Return the slot's start time: the slot plus a jitter from the hash of `identity` and the slot.
 
         The jitter is at most `jitter_seconds`, and always ends before the next slot, so that slots never
         change order.

@@ -64,9 +64,9 @@ def keys_to_decrypt(
 def as_copies_in_plain_target(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
     """Return the backups with the state that their copies would have in a target without encryption.
 
-    Each encrypted backup that a fallback target took becomes `relayed`, even if it is signed. Such a copy
-    says nothing about the destination's encryption, and a backup that needs a private key must not justify
-    deleting one that does not.
+    A backup that needs a private key must not justify deleting one that does not. So each encrypted backup
+    that a fallback target took gets the flag `relayed`, which justifies no deletion. Normally only unsigned
+    ones get it. Such a copy is also no sign that the destination encrypts its backups.
     """
     return tuple(
         replace(backup, relayed=True) if backup.taken_by_fallback and is_encrypted(backup.key) else backup

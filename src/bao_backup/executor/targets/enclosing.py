@@ -92,10 +92,10 @@ def find_enclosing_target(opened: OpenTarget) -> EnclosingTarget | None:
 
 
 def check_not_cluster_folder(opened: OpenTarget) -> None:
-    """Raise ConfigurationError if the target of a backup is really a cluster's folder.
+    """Raise ConfigurationError if a backup would create a cluster's folder inside another one.
 
-    The backup would land in NAMESPACE/NAME/NAMESPACE/NAME. That is allowed if earlier runs have already
-    nested backups there.
+    That happens if the target is itself a cluster's folder: the backup would land in
+    NAMESPACE/NAME/NAMESPACE/NAME. A nested folder that already has backups stays in use.
     """
     with suppress(TimeoutError):  # the backup itself reports a store that does not respond
         enclosing = call_with_timeout(PROBE_TIMEOUT_SECONDS, lambda: find_enclosing_target(opened))

@@ -129,7 +129,9 @@ def _compare_nodes(old: ComparedBackup, new: ComparedBackup) -> Iterator[Structu
         hidden = subject is Subject.AUDIT_DEVICE and missing_from.non_items.audit_table_unreadable
         if node.built_in or hidden or missing_from.may_hide_mounts_in(location.namespace):
             continue
-        count = sum(area.count for (folder, _), area in present_in.non_items.areas.items() if folder == key)
+        # A mount's key is its storage folder. Count its records that are not compared as items.
+        areas = present_in.non_items.areas
+        count = sum(area.count for (folder, _), area in areas.items() if folder == key)
         note = node.title
         if count and key in present_in.mounts:
             note += f"; not compared: {format_count(count, 'record')}"

@@ -30,6 +30,7 @@ class _Marker:
         self._session = session
         self._flag_path = path
         self._name = f"cubbyhole/bao-backup/{hashlib.sha256(path.encode()).hexdigest()}"
+        #: `_name` with the namespace of the token's cubbyhole. Empty if no cubbyhole can be read.
         self._path = ""
         self.exists = False
         #: The earlier values of the fields that are changed together with the flag.

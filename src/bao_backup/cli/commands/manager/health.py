@@ -222,7 +222,10 @@ def _query_health(
     *,
     timeout: float,
 ) -> _HealthResult:
-    """Query the manager or the targets, depending on the options."""
+    """Query the manager or the targets, depending on the options.
+
+    `manager` selects an operator on Kubernetes. If it is None, the manager is `serve` on this machine.
+    """
     manager_findings: tuple[Finding, ...] = ()
     unchecked = ""
     if not _uses_manager(max_age, source):

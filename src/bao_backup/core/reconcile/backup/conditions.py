@@ -153,7 +153,7 @@ def record_holds(context: ReconcileContext, result: Result, *, by_fallback: bool
 
 
 def record_copy_holds(context: ReconcileContext, target: str, result: Result) -> None:
-    """Set or remove a secondary target's retention hold conditions according to the result of a copy.
+    """After a copy, update the conditions that say whether retention is on hold in a secondary target.
 
     Their types end with the target's name, as in `ClusterForked-offsite`. A hold that the primary target also
     has is not reported a second time.
