@@ -12,6 +12,7 @@ from tests.harness.storage.gcs_identities import AccountKey
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.storage.providers import Provider
 from bao_backup.flows.retention.pins import delete_mark
 
@@ -60,3 +61,20 @@ def test_a_mark_with_the_hold_of_a_pin_can_be_deleted():
         store.exempt("mark", FOREVER)
         delete_mark(store, "mark")
     assert deleted == ["/bucket/mark"]
+
+
+@pytest.mark.parametrize("failing_method", ["GET", "PATCH"])
+def test_a_missing_object_is_not_a_missing_bucket(failing_method):
+    """`pin` skips a receipt that does not exist, but fails for a bucket that does not."""
+
+    def respond(request):
+        if request.method != failing_method:
+            return json_response(200, {})
+        error = {"code": 404, "message": "No such object: bucket/gone", "errors": [{"reason": "notFound"}]}
+        return json_response(404, {"error": error})
+
+    with HttpServer(respond) as service:
+        target = target_with(Provider.GCS, bucket="bucket", endpoint=service.url)
+        store = open_store(target, {"credentials.json": AccountKey().file})
+        with pytest.raises(ObjectNotFoundError, match="gone"):
+            store.exempt("gone", FOREVER)

@@ -49,13 +49,18 @@ class GcsClient(NamedTuple):
         """Return the path of an object in the JSON API."""
         return f"/storage/v1/b/{self.quoted_bucket}/o/{quote(key, safe='')}"
 
-    def get(self, verb: str, path: str) -> HttpResponse:
-        """Fetch a resource, with retries. `verb` names the operation in errors. Raises StorageError."""
-        return self._send_with_retries(verb, "GET", path)
+    def get(self, verb: str, path: str, key: str = "") -> HttpResponse:
+        """Fetch a resource, with retries. Raises StorageError.
 
-    def patch(self, verb: str, path: str, body: bytes) -> HttpResponse:
-        """Update a resource with a JSON body, with retries. Raises StorageError."""
-        return self._send_with_retries(verb, "PATCH", path, body, {"Content-Type": "application/json"})
+        `verb` and `key` name the operation and the object in errors. Without a key, a 404 means that the
+        bucket is missing.
+        """
+        return self._send_with_retries(verb, key, "GET", path)
+
+    def patch_object(self, verb: str, key: str, body: bytes) -> HttpResponse:
+        """Update an object's metadata with a JSON body, with retries. Raises StorageError."""
+        headers = {"Content-Type": "application/json"}
+        return self._send_with_retries(verb, key, "PATCH", self.object_path(key), body, headers)
 
     def persistent_connection(self) -> Client:
         """Return an HTTP client for `send` that reuses one connection. The caller must close it."""
@@ -91,16 +96,17 @@ class GcsClient(NamedTuple):
     def _send_with_retries(
         self,
         verb: str,
+        key: str,
         method: str,
         path: str,
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> HttpResponse:
         def attempt() -> HttpResponse:
-            response = self.send(self.translator.format_action(verb), method, path, body, headers)
+            response = self.send(self.translator.format_action(verb, key), method, path, body, headers)
             if response.status >= 300:
                 raise self.translator.response_error(
-                    response.status, response.text, verb, "", response.headers
+                    response.status, response.text, verb, key, response.headers
                 )
             return response
 
@@ -124,21 +130,21 @@ def exempt(client: GcsClient, key: str, until: datetime | None) -> bool:
         return False
     path = client.object_path(key)
     try:
-        state = msgspec.json.decode(client.get("inspect", path).body, type=_HoldState)
+        state = msgspec.json.decode(client.get("inspect", path, key).body, type=_HoldState)
     except msgspec.MsgspecError as error:
         raise StorageError(
             client.translator.format_action("inspect", key), "the response is not valid object metadata"
         ) from error
     if until is not None and not state.temporary_hold:
-        client.patch(
+        client.patch_object(
             "hold",
-            path,
+            key,
             msgspec.json.encode(_HoldState(temporary_hold=True, metadata={HOLD_METADATA_KEY: "pin"})),
         )
     elif until is None and state.metadata.get(HOLD_METADATA_KEY):
-        client.patch(
+        client.patch_object(
             "hold",
-            path,
+            key,
             msgspec.json.encode(_HoldState(temporary_hold=False, metadata={HOLD_METADATA_KEY: None})),
         )
     return True

@@ -47,6 +47,7 @@ _CODES: tuple[CodeRow, ...] = (
     *rows(403, _HELD, "objectUnderActiveHold", "ObjectUnderActiveHold"),
     *rows(403, _REQUESTER_PAYS, "UserProjectAccountProblem", "UserProjectAccessDenied"),
     *rows(400, _REQUESTER_PAYS, "UserProjectMissing", "userProjectMissing", "UserProjectInvalid"),
+    CodeRow(404, "notFound", m.NO_OBJECT, phrase="No such object"),
     *rows(404, m.NO_BUCKET, "notFound"),
     *rows(412, m.CHANGED, "conditionNotMet"),
     row(
