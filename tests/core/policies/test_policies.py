@@ -33,6 +33,7 @@ from bao_backup.core.policies.bundle import PLACEHOLDERS, shell_command, to_json
 from bao_backup.core.policies.from_document import policy_request_for_document
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
+from bao_backup.core.server.auth_methods import AuthMethod
 
 DROPS = {"retention": {"maxCount": 3}}
 PRUNE = {"schedule": "@daily", "credentialsSecretRef": {"name": "may-delete"}}
@@ -556,6 +557,15 @@ def test_every_blank_is_explained() -> None:
     for case in CASES.values():
         found = set(re.findall(r"<[A-Z-]+>", script(case)))
         assert found - {"<ID>"} <= PLACEHOLDERS.keys()  # an element of XML
+
+
+@pytest.mark.parametrize("method", AuthMethod)
+def test_the_placeholders_of_every_login_are_explained(method):
+    """Also those of the auth methods that no case uses."""
+    for case in CASES.values():
+        if case.auth is not None:
+            printed = script(replace(case, auth=replace(case.auth, method=method)))
+            assert set(re.findall(r"<[A-Z_-]+>", printed)) - {"<ID>"} <= PLACEHOLDERS.keys()
 
 
 def test_the_parts_of_a_cluster_are_asked_for() -> None:

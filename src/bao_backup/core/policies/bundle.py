@@ -33,6 +33,14 @@ PLACEHOLDERS = {
     "<STORAGE-ACCOUNT>": "the name of the storage account",
     "<PRINCIPAL>": "the object ID of the runs' identity: az identity show --query principalId",
     "<IDENTITY>": "the name of the runs' managed identity",
+    "<LDAP_URL>": "the URL of the LDAP server",
+    "<USER_DN>": "the base DN under which the LDAP server keeps its users",
+    "<CA_FILE>": "the PEM file of the CA that issues the runs' client certificate",
+    "<COMMON_NAME>": "the common name of the runs' client certificate",
+    "<ROLE_ARN>": "the ARN of the IAM role that the runs log in with",
+    "<TENANT>": "the Microsoft Entra tenant ID",
+    "<OBJECT_ID>": "the object ID of the managed identity or application that the runs log in with",
+    "<SERVICE_ACCOUNT>": "the email address of the Google service account that the runs log in with",
 }
 
 
