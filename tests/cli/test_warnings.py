@@ -14,7 +14,7 @@ from bao_backup.core.check.report import CheckReport, report_to_result, warning_
 from bao_backup.executor.tasks import table
 from bao_backup.executor.tasks.runner import TaskKind
 
-TASKS = ["backup", *(kind.doing for kind in vars(table).values() if isinstance(kind, TaskKind))]
+TASKS = ["backup", *(kind.name for kind in vars(table).values() if isinstance(kind, TaskKind))]
 
 
 def mistyped(world, _command):

@@ -76,5 +76,8 @@ def _run_gpg(home: str, *arguments: str, stdin: bytes = b"") -> subprocess.Compl
     command = ["gpg", "--batch", "--quiet", "--no-options", "--homedir", home, *arguments]
     try:
         return subprocess.run(command, input=stdin, capture_output=True, check=False, timeout=60)  # noqa: S603 - no shell
+    except subprocess.TimeoutExpired as error:
+        why = f"gpg did not finish within {error.timeout:.0f} seconds"
+        raise ConfigurationError(_DOING, why, hint="check that gpg --show-keys can read the key") from None
     except OSError:
         raise ConfigurationError(_DOING, "gpg is not installed", hint="install GnuPG") from None

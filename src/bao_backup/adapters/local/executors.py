@@ -281,7 +281,10 @@ class Processes:
         if code is None:
             return "the process no longer exists"
         if code < 0:
-            return f"the process was killed by {signal.Signals(-code).name}"
+            try:
+                return f"the process was killed by {signal.Signals(-code).name}"
+            except ValueError:  # most real-time signals have no name
+                return f"the process was killed by signal {-code}"
         return f"the process exited with {code}"
 
     def close(self) -> None:

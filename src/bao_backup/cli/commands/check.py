@@ -12,7 +12,6 @@ from contextlib import suppress
 from pathlib import Path
 
 import click
-from click.core import ParameterSource
 from msgspec.structs import replace
 
 from bao_backup.cli.notifications import record_run_result
@@ -32,6 +31,7 @@ from bao_backup.cli.selection.encryption import (
     reject_encrypt_to,
     with_environment_recipients,
 )
+from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.manager import ManagerSelection, import_with_operator_extra, manager_options
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
@@ -185,16 +185,12 @@ def _should_check_kubernetes(source: ClusterSelection) -> bool:
     If only the environment enables --kubernetes, a configuration, a target or a Job's settings take
     precedence.
     """
-    parameter_source = click.get_current_context().get_parameter_source
-    explicit = {
-        name
-        for name in (*_KUBERNETES_PARAMETERS, *_LOCAL_PARAMETERS)
-        if parameter_source(name) is ParameterSource.COMMANDLINE
-    }
-    if not explicit & _KUBERNETES_PARAMETERS:
+    explicit = explicit_option_names()
+    if not explicit.keys() & _KUBERNETES_PARAMETERS:
         return source.config is None and source.target is None and SETTINGS_VARIABLE not in os.environ
-    if local := sorted(explicit & _LOCAL_PARAMETERS):
-        why = f"--{local[0]} is for checking the server and the store, but --kubernetes only reads documents"
+    if local := sorted(explicit.keys() & _LOCAL_PARAMETERS):
+        option = explicit[local[0]]
+        why = f"{option} is for checking the server and the store, but --kubernetes only reads documents"
         raise ConfigurationError("run the check", why, hint="omit one of the two options")
     return True
 

@@ -30,8 +30,8 @@ OutcomeT = TypeVar("OutcomeT")
 class TaskKind(Generic[RequestT, PlanT, OutcomeT]):
     """The definition of a task: how to plan it, execute it and build its result."""
 
-    #: The action, for error messages.
-    doing: str
+    #: The task's name, for error messages.
+    name: str
     #: Decides what to do. It changes nothing, so a signal abandons it immediately.
     plan: Callable[[RequestT, RunContext], PlanT]
     execute: Callable[[RequestT, PlanT, RunContext], OutcomeT]
@@ -105,7 +105,7 @@ def run_task(
         lambda: _Timeouts(read_timeout(), read_stall_timeout()),
         run,
         fail,
-        doing=f"run the {kind.doing} task",
+        doing=f"run the {kind.name} task",
         result_file=result_file,
         exits_after=True,
         clock=clock,

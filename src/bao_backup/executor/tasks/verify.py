@@ -133,4 +133,4 @@ def _build_file_result(outcome: VerifyOutcome, started: datetime, finished: date
     return replace(build_result(outcome, started, finished), warnings=())
 
 
-VERIFY_FILE = TaskKind("verify the file", _open_file, _verify_file, _build_file_result)
+VERIFY_FILE = TaskKind("verify", _open_file, _verify_file, _build_file_result)
