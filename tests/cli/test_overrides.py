@@ -225,6 +225,17 @@ def test_a_backup_obeys_a_trusted_key(command, world, server):
     assert old not in world.files()
 
 
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize("name", ["backup", "check"])
+def test_a_trusted_key_without_signing_warns(command, world, name):
+    """Also in an empty target: a restore with the same option would refuse the new backup."""
+    assert command("key", "generate", "signing", config=None).code == 0
+    (public,) = world.folder.glob("signing*.pub")
+    result = command(name, "--trusted-key", str(public))
+    assert result.code == 0
+    assert (result.out + result.err).count("new backups are not signed") == 1
+
+
 @pytest.mark.parametrize("name", ["backup", "check"])
 def test_a_run_by_url_obeys_a_trusted_key(command, world, server, name):
     """It warns of the backups that the key did not sign, and a missing file is an error."""

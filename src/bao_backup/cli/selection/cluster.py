@@ -262,7 +262,13 @@ def with_trusted_keys(settings: RunSettings, source: ClusterSelection) -> RunSet
         return settings
     from bao_backup.wiring import read_trusted_keys
 
-    return replace(settings, trusted_keys=read_trusted_keys(source.trusted_keys))
+    trusted_keys = read_trusted_keys(source.trusted_keys)
+    if not settings.signing_key:
+        print_message(
+            "warning: new backups are not signed, so commands with this --trusted-key will refuse them; to"
+            " sign them, use --config with a document that sets spec.backup.signing"
+        )
+    return replace(settings, trusted_keys=trusted_keys)
 
 
 def load_all_settings(config: Path, secrets: Path | None) -> list[RunSettings]:
