@@ -46,7 +46,7 @@ def passed_over(world, _command):
     """A warning of a flow, through its reporter."""
     world.add(0)
     world.add(1, proven=False)
-    return ["latest"], "is newer and was passed over"
+    return ["latest"], "is newer, but was skipped"
 
 
 def passed_over_and_failed(world, command):

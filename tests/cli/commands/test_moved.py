@@ -68,7 +68,7 @@ def test_a_native_backup_is_latest_and_retention_leaves_moved_ones(command, worl
     others = [{"name": "far", "target": place(world, "far")}] if several else []
     configure(world, retention={"maxCount": 1}, secondaryTargets=others)
     shown = command("show", "latest", "-o", "json")
-    assert (shown.json["key"], f"{moved} is newer and was passed over" in shown.err) == (native[1], True)
+    assert (shown.json["key"], f"{moved} is newer, but was skipped" in shown.err) == (native[1], True)
     assert command("list", "--latest", "-o", "json").json["backups"][0]["key"] == native[1]
     assert command("prune").code == 0
     assert {name for name in world.files() if name.endswith(".snap")} == {native[1], moved}

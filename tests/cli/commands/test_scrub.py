@@ -50,7 +50,7 @@ def test_a_damaged_one_is_latest_no_more(command: Command, world: World, tmp_pat
     assert "1 intact" in answer.err
     latest = command("show", "latest", "--output", "json")
     assert latest.json["key"] == good
-    assert f"{bad} is newer and was passed over: damaged" in latest.err
+    assert f"{bad} is newer, but was skipped: damaged" in latest.err
     listed = command("list").out.splitlines()[1:]
     assert [" damaged " in row for row in listed] == [True, False]
 

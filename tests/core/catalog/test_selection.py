@@ -160,4 +160,4 @@ def test_what_latest_passed_over() -> None:
     assert line.startswith(backups[0].key)
     assert line.endswith("so were 2 more")
     (line,) = describe_skipped_newer(backups[4], backups, before=backups[3].taken)
-    assert line.startswith(f"{backups[3].key} is newer and was passed over: it has no receipt")
+    assert line.startswith(f"{backups[3].key} is newer, but was skipped: it has no receipt")

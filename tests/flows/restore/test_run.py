@@ -140,7 +140,7 @@ def test_a_damaged_receipt_is_passed_over_and_told(wanted: BackupChoice, receipt
     restored = site.run(choice=wanted)
     assert restored.key == EARLIER
     (warning,) = restored.warnings
-    assert warning.startswith(f"{NEWER} is newer and was passed over: ")
+    assert warning.startswith(f"{NEWER} is newer, but was skipped: ")
     assert why in warning
     site.check(data="old", submissions=1, safety=True)
 
@@ -160,7 +160,7 @@ def test_a_newer_backup_that_is_not_whole_is_told(missing: str, why: str) -> Non
     restored = site.run(choice=BackupChoice(latest=True))
     assert restored.key == EARLIER
     (warning,) = restored.warnings
-    assert warning.startswith(f"{NEWER} is newer and was passed over: ")
+    assert warning.startswith(f"{NEWER} is newer, but was skipped: ")
     assert warning.endswith(why)
 
 

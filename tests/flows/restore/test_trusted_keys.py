@@ -44,7 +44,7 @@ def test_the_newest_trusted_backup_is_restored(site: RestoreSite, before: bool) 
     wanted = BackupChoice(before=site.clock.now()) if before else LATEST
     restored = site.run(choice=wanted)
     assert restored.key == EARLIER
-    assert f"{LATER} is newer and was passed over: the backup is not signed" in restored.warnings
+    assert f"{LATER} is newer, but was skipped: the backup is not signed" in restored.warnings
     site.check(data="old", submissions=1, safety=True)
 
 

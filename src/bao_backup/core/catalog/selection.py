@@ -210,7 +210,7 @@ def describe_skipped_newer(
             skipped.setdefault(describe_fault(backup), []).append(backup)
     warnings = []
     for fault, faulty in skipped.items():
-        warning = f"{faulty[0].key} is newer and was passed over: {fault}"
+        warning = f"{faulty[0].key} is newer, but was skipped: {fault}"
         if more := len(faulty) - 1:
             warning += f"; so {'was' if more == 1 else 'were'} {more} more"
         warnings.append(warning)
@@ -222,7 +222,7 @@ def describe_moved(receipt: Receipt, *, chosen: bool) -> str:
     origin = f"it was moved here from {receipt.moved_from}, so it may be another cluster's"
     if chosen:
         return f"{receipt.key} is the latest only because no good backup was made in this folder: {origin}"
-    return f"{receipt.key} is newer and was passed over: {origin}; give its ID to select it"
+    return f"{receipt.key} is newer, but was skipped: {origin}; give its ID to select it"
 
 
 def describe_fault(backup: StoredBackup) -> str:

@@ -27,8 +27,8 @@ from bao_backup.core.snapshot.inventory import version_sort_key
 _MIN_STANDBY_READS_VERSION = (2, 5)
 _USE_STALE_DATA = "use the policies, mounts and identities from before the restore"
 _OLD_TLS_KEY = (
-    "after another cluster's backup the running nodes may keep their former Raft TLS key, which cuts them off"
-    " from every node that starts later"
+    "when a backup from other servers is restored, the running nodes may keep their former Raft TLS key,"
+    " which cuts them off from every node that starts later"
 )
 #: Hints for when the number of nodes is unknown.
 RESTART_ANY_STANDBYS_HINT = (

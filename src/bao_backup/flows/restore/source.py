@@ -430,7 +430,7 @@ class BackupSource:
                 raise ObjectArchivedError(error.doing, f"{error.why}{tip}", hint=error.hint) from error
             except (ObjectNotFoundError, VerificationError) as error:
                 tip = "" if self._trusted else f"; --key {backup.key} restores it"
-                self._warnings.append(f"{backup.key} is newer and was passed over: {error.why}{tip}")
+                self._warnings.append(f"{backup.key} is newer, but was skipped: {error.why}{tip}")
                 receipt_errors.append(error)
                 continue
             if not taken_too_late(choice, receipt):

@@ -254,7 +254,7 @@ class Lookup:
         if storage_error is not None:
             raise storage_error  # the caller did not ask for an older backup
         if backup.good:  # `describe_skipped_newer` reports the others
-            self.targets.warn(f"{backup.key} is newer and was passed over: {fault.why}")
+            self.targets.warn(f"{backup.key} is newer, but was skipped: {fault.why}")
         return None
 
     def _warn_about_better_backups(
