@@ -190,6 +190,7 @@ GOOGLE = (
     *_all("gs", "StorageDenied", "enable the Cloud Storage API", "403 accessNotConfigured"),
     *_all("gs", "StorageDenied", "an organization policy", "412 orgPolicyConstraintFailed"),
     *_all("gs", "BucketNotFound", "create it", "404 notFound: The specified bucket does not exist."),
+    *_all("gs", "ObjectNotFound", "bao-backup list", "404 notFound: No such object: bucket/key"),
     *_all("gs", "ObjectChanged", "try again", "412 conditionNotMet"),
     *_all(
         *("gs", "StorageUnavailable", "try again later"),
