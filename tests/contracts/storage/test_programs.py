@@ -9,9 +9,10 @@ import pytest
 from tests.contracts.storage.operations import KEY, blocks, keys, read
 from tests.contracts.storage.stores import STORES, Place
 from tests.contracts.storage.streaming import start
-from tests.harness.process import wait_until
+from tests.harness.process import SLOWER, wait_until
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.core.storage.providers import Provider
 
 OUTSIDE = [store for store in STORES if store.id in {"file", "s3", "azure", "gcs"}]
 pytestmark = pytest.mark.parametrize("place", OUTSIDE, indirect=True)
@@ -31,9 +32,11 @@ def killed(place: Place) -> Place:
 
 @pytest.mark.thorough
 def test_memory(place: Place) -> None:
-    """256 MiB go in and out in a memory that grows by far less."""
-    with start(place, KEY, 256) as program:
-        output, _ = program.communicate(timeout=120)
+    """An object is written and read without being held in memory."""
+    # fake-gcs-server hashes the whole object again after each part.
+    mebibytes = 128 if place.settings.provider is Provider.GCS else 256
+    with start(place, KEY, mebibytes) as program:
+        output, _ = program.communicate(timeout=120 * SLOWER)
     assert program.returncode == 0
     grown = json.loads(output)
     assert grown["put"] < 80 * 1024
