@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
-from tests.harness import isolation, trust
+from tests.harness import isolation, trust, tuning
 
 from bao_backup.managers.folders import default_state_directory
 
@@ -32,11 +32,7 @@ os.environ["GCE_METADATA_HOST"] = os.environ["GCE_METADATA_IP"] = "127.0.0.1:9"
 os.environ["AZURE_POD_IDENTITY_AUTHORITY_HOST"] = "http://127.0.0.1:9"
 
 trust.distrust_public_authorities()
-
-# Dozens of Go programs share the cores. With one thread each they need a third less CPU time.
-os.environ["GOMAXPROCS"] = "1"
-# Their heaps are small, so they would spend a tenth of their time on collecting them.
-os.environ["GOGC"] = "250"
+tuning.apply()
 
 # The time to make or to run an example depends on the machine, so it fails no property.
 settings.register_profile("random", deadline=None, suppress_health_check=[HealthCheck.too_slow])

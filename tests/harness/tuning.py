@@ -1,0 +1,24 @@
+"""Settings that cut the CPU time of the dozens of servers that share the cores during the tests."""
+
+import ctypes
+import os
+import sys
+
+GO_VARIABLES = {
+    # With one thread each, they need a third less CPU time.
+    "GOMAXPROCS": "1",
+    # Their heaps are small, so they would spend a tenth of their time on collecting them.
+    "GOGC": "250",
+    # Freed memory stays mapped until Linux needs it: page faults are expensive in a virtual machine.
+    "GODEBUG": "madvdontneed=0",
+}
+PR_SET_TIMERSLACK = 29
+#: Go's monitor thread sleeps for 20 microseconds at a time. With this slack, it wakes far less often.
+TIMER_SLACK_NANOSECONDS = 2_000_000
+
+
+def apply() -> None:
+    """Call this before any thread starts: threads and child processes inherit the timer slack."""
+    os.environ.update(GO_VARIABLES)
+    if sys.platform == "linux":
+        ctypes.CDLL(None).prctl(PR_SET_TIMERSLACK, ctypes.c_ulong(TIMER_SLACK_NANOSECONDS))
