@@ -39,8 +39,8 @@ PROGRESS_EVERY = 15.0
 FREE = 3 << 30
 #: Stripped binaries are a third smaller, and link sooner.
 LDFLAGS = "-s -w "
-#: No inlining and no debug information: a build takes longer than all that its server ever computes.
-GCFLAGS = "all=-l -dwarf=false"
+#: No optimisation and no debug information: a build takes longer than all that its server ever computes.
+GCFLAGS = "all=-N -l -dwarf=false"
 #: Google's libraries then leave out a quarter of fake-gcs-server's sources, which it never calls.
 TAGS = "disable_grpc_modules,grpcnotrace"
 
