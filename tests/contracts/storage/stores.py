@@ -90,7 +90,7 @@ def in_minio(request: pytest.FixtureRequest) -> Place:
         lambda: [upload.key for upload in minio.root.uploads(bucket)],
         settings,
         credentials,
-        many=2_050,  # three pages; 10,050 take half a minute
+        many=1_050,  # two pages; object_store/test_listing.py has eleven
         gaps=MINIO_GAPS,
     )
 
@@ -159,7 +159,7 @@ def in_fake_gcs(request: pytest.FixtureRequest) -> Place:
         list,
         settings,
         credentials,
-        many=2_050,
+        many=1_050,
         leaves=0,
         make=lambda key: server.put(bucket, key, b""),
     )

@@ -20,30 +20,23 @@ from tests.harness.running import Running
 class FakeGcs(Running):
     """One server; its content goes with it."""
 
-    def __init__(
-        self, folder: Path, binary: Path, port: int = 0, public_host: str = "", data: Path | None = None
-    ) -> None:
-        """`public_host`: the clients' host and port, for example a proxy's; the XML API checks it.
-
-        `data` contains a folder for each initial bucket with its objects.
-        """
+    def __init__(self, folder: Path, binary: Path, port: int = 0, public_host: str = "") -> None:
+        """`public_host`: the clients' host and port, for example a proxy's; the XML API checks it."""
         self.port = port or free_ports(1)[0]
-        self.has_data = data is not None
         self.url = f"http://127.0.0.1:{self.port}"
         self.process = ServerProcess(
             "fake-gcs-server",
             [
                 *(binary, "-scheme", "http", "-host", "127.0.0.1", "-port", str(self.port)),
                 *("-backend", "memory", "-public-host", public_host or f"127.0.0.1:{self.port}"),
-                *(("-data", data) if data else ()),
             ],
             log=folder / "fake-gcs-server.log",
         )
 
     def start(self) -> None:
-        """Start it and wait until it answers: it reads all of `data` first."""
+        """Start it and wait until it answers."""
         self.process.start()
-        self.process.wait_ready(self.answers, seconds=280 if self.has_data else 30)
+        self.process.wait_ready(self.answers)
 
     def answers(self) -> bool:
         """Whether it serves now."""

@@ -12,12 +12,10 @@ from urllib.parse import parse_qs, quote, urlsplit
 import pytest
 from tests.adapters.storage.errors.answering import Answering, open_vendor
 from tests.contracts.storage.stores import s3_credentials
-from tests.harness import build
 from tests.harness.http_server import HttpResponse
 from tests.harness.proxies.calls import Call
 from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.harness.storage.azurite import ACCOUNT, KEY, Azurite
-from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.minio import Minio
 
 from bao_backup.adapters.storage import open_store
@@ -256,21 +254,6 @@ def test_foreign_keys_in_azurite(azurite: Azurite, container: str) -> None:
     store = open_store(settings, {"accountKey": KEY})
     assert [stored.key for stored in store.list("many")] == ["many/1", "many/z", "many/ä b+%2F"]
     assert len(list(store.list(""))) == 4
-
-
-@pytest.mark.servers
-@pytest.mark.thorough
-def test_gcs(servers_folder: Path, tmp_path: Path) -> None:
-    """fake-gcs-server returns everything at once. Its time for a write grows with its objects."""
-    names = NAMES[:1_050]
-    for name in [*names, *BESIDE]:
-        path = tmp_path / "data" / "bucket" / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.touch()
-    binary, folder = build.binary("fake-gcs-server"), servers_folder / "gcs-many"
-    with FakeGcs(folder, binary, data=tmp_path / "data") as server:
-        store = open_vendor("gs", server.url, request_timeout_seconds=30)
-        assert [stored.key for stored in store.list("many")] == sorted(names)
 
 
 def test_file(tmp_path: Path) -> None:
