@@ -39,9 +39,13 @@ def test_each_part_of_a_kind_has_a_scenario(servers, kind):
 @pytest.mark.parametrize(("source", "target"), ROUTES)
 @pytest.mark.parametrize("kind", ALL_KINDS)
 def test_mounts_come_back_whole_and_part_by_part(servers, kind, source, target):
-    """Each mount is restored into an empty server. Then each of its parts is lost, and restored alone."""
+    """Each mount is restored into an empty server. Then each of its parts is lost, and restored alone.
+
+    Mounts of one family differ only in their key size, so a part is restored alone once per family.
+    """
     route = Route(servers[source], servers[target])
     possible = {name_of(mount, part) for mount in servers[target].mounts[kind] for part in mount.parts}
+    restored_alone = set()
     for mount in servers[source].mounts[kind]:
         parts = [part for part in mount.parts if name_of(mount, part) in possible]
         foreign = [part for part in mount.parts if part not in parts]
@@ -51,8 +55,10 @@ def test_mounts_come_back_whole_and_part_by_part(servers, kind, source, target):
                 with naming(f"{mount.path}{part.path}, which the server cannot hold"):
                     route.refused(mount, part)
             for part in parts:
-                with naming(f"{mount.path}{part.path} alone"):
-                    route.alone(mount, part)
+                if name_of(mount, part) not in restored_alone:
+                    restored_alone.add(name_of(mount, part))
+                    with naming(f"{mount.path}{part.path} alone"):
+                        route.alone(mount, part)
         finally:
             route.site.ask("DELETE", mount.call)
 
