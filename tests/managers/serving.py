@@ -36,7 +36,7 @@ def ask(site: Site, *arguments: str) -> subprocess.CompletedProcess[str]:
 class Serving:
     """A `bao-backup serve` in a separate process."""
 
-    def __init__(self, site: Site, process: subprocess.Popen[bytes]) -> None:
+    def __init__(self, site: Site, process: subprocess.Popen[bytes] | forks.Forked) -> None:
         self.site = site
         self.process = process
         self.url = ""
@@ -62,12 +62,15 @@ class Serving:
 
 
 @contextmanager
-def serving(site: Site, *options: str, variables: Mapping[str, str] | None = None) -> Iterator[Serving]:
-    """A manager that manages."""
+def serving(
+    site: Site, *options: str, variables: Mapping[str, str] | None = None, forked: bool = True
+) -> Iterator[Serving]:
+    """A running manager. If it is `forked`, `/proc` shows the fork server's arguments and variables."""
+    start = forks.start if forked else subprocess.Popen
     line = command("serve", "--config", site.config, "--secrets", site.secrets, "--state", site.state)
     line += ["--listen", "127.0.0.1:0", *options]
     with site.log.open("wb") as log:
-        process = subprocess.Popen(line, stdout=log, stderr=log, env={**os.environ, **(variables or {})})
+        process = start(line, stdout=log, stderr=log, env={**os.environ, **(variables or {})})
     try:
         serving = Serving(site, process)
         site.until("it manages", lambda: process.poll() is not None or "managing" in site.log.read_text())

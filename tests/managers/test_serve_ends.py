@@ -73,7 +73,7 @@ def test_secrets(site: Site, server: DevelopmentServer) -> None:
     """The token is nowhere but in its file: not in the memory, logs, run folders, status or arguments."""
     server.rate = 1
     site.configure(site.document())
-    with serving(site, "--verbose", "--log-format", "json") as manager:
+    with serving(site, "--verbose", "--log-format", "json", forked=False) as manager:
         site.until("the cluster", site.row)
         site.ask()
         site.until("the stream", site.streams)
