@@ -16,7 +16,9 @@ import pytest
 _FIRST = (
     *("tests/servers/restore/", "tests/servers/balancers/", "tests/servers/barrier/", "tests/managers/"),
     *("tests/servers/test_", "tests/servers/policies/", "tests/deploy/"),
-    *("tests/contracts/secrets/", "tests/year/"),
+    *("tests/contracts/secrets/", "tests/contracts/storage/", "tests/year/"),
+    *("tests/servers/backup/test_targets.py", "tests/servers/secrets/test_identities.py"),
+    *("tests/servers/secrets/test_pki.py", "tests/servers/secrets/test_roles.py"),
 )
 
 
