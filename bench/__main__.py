@@ -166,16 +166,13 @@ def _machine() -> str:
 
 def _versions() -> str:
     curl = subprocess.run(["curl", "--version"], capture_output=True, text=True, check=True).stdout
-    packaged = {
-        "Vault": "vault",
-        "MinIO": "minio-server",
-        "rclone": "rclone",
-        "Kubernetes": "kubernetes-server",
-    }
     versions = {
         "Python": platform.python_version(),
         "OpenBao": OPENBAO.split()[1],
-        **{name: build.PROGRAMS.version_of(package) for name, package in packaged.items()},
+        "Vault": build.PROGRAMS.version_of("vault"),
+        "MinIO": build.MINIO.version_of("minio-server"),
+        "rclone": build.PROGRAMS.version_of("rclone"),
+        "Kubernetes": build.PROGRAMS.version_of("kubernetes-server"),
         "curl": curl.split()[1],
     }
     return ", ".join(f"{name} {number}" for name, number in versions.items())

@@ -72,20 +72,24 @@ class Target:
 
 
 AZURITE = Package("azurite", "node_modules/azurite/dist/src/blob/main.js", PACKAGES / "azurite")
-PROGRAMS = CondaPrograms("programs", REQUIREMENTS / "programs.lock")
+#: Apart from the other programs, because `make test` needs none of those.
+MINIO = CondaPrograms("minio-server", REQUIREMENTS / "minio.lock", space=256 << 20)
+PROGRAMS = CondaPrograms("programs", REQUIREMENTS / "programs.lock", space=4 << 30)
 NEWEST_PYTHON = NewestPython("newest-python", REQUIREMENTS / "dev.lock", PROGRAMS)
 #: Left out where their installer is missing; it is not for Python, Go or this harness to install.
 NEED_INSTALLER = {target.name: target for target in (AZURITE,)}
-#: What `binary` finds in the folder of `PROGRAMS`.
-PACKAGED = (
-    *("vault", "minio", "rclone", "garage", "weed", "nginx", "fish", "zsh", "python3", "etcd", "helm"),
+_IN_PROGRAMS = (
+    *("vault", "rclone", "garage", "weed", "nginx", "fish", "zsh", "python3", "etcd", "helm"),
     *("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kubectl"),
 )
+#: The programs of conda-forge, and in whose folder `binary` finds each.
+PACKAGED = {"minio": MINIO} | dict.fromkeys(_IN_PROGRAMS, PROGRAMS)
 #: Whatever way its program comes.
 AnyTarget: TypeAlias = Target | Package | Wheel | Wheels | PythonProgram | CondaPrograms | NewestPython
 TARGETS: dict[str, AnyTarget] = {
     target.name: target
     for target in (
+        MINIO,
         PROGRAMS,
         openbao("2.7.2"),
         openbao("2.6.2"),
@@ -128,7 +132,7 @@ def ready(target: AnyTarget) -> Path | None:
 def binary(name: str, say: Callable[[str], None] = print) -> Path:
     """The binary of that name, built now if need be."""
     if name in PACKAGED:
-        return binary(PROGRAMS.name, say) / "bin" / name
+        return binary(PACKAGED[name].name, say) / "bin" / name
     build([TARGETS[name]], say, quiet=True)
     return cache_folder() / name
 

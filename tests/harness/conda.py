@@ -1,6 +1,6 @@
-"""Programs of the channel conda-forge, pinned by hash in `requirements/programs.lock`.
+"""Programs of the channel conda-forge, pinned by hash in `requirements/minio.lock` and `programs.lock`.
 
-python -m tests.harness.conda                     pins the newest versions of what `programs.in` names
+python -m tests.harness.conda                     pins the newest versions of what each `NAME.in` names
 python -m tests.harness.conda LOCK FRESH PLACE    installs a lock into FRESH, which then moves to PLACE
 """
 
@@ -22,8 +22,6 @@ from tests.harness.space import require_space
 from tests.harness.wheels import REQUIREMENTS, ROOT
 
 CHANNEL = "conda-forge"
-#: What the packages take with their downloads.
-FREE = 4 << 30
 
 
 class Pin(NamedTuple):
@@ -55,6 +53,8 @@ class CondaPrograms:
     name: str
     #: Pins every package of one platform, with its build and its hash.
     lock: Path
+    #: The bytes that the packages take with their downloads.
+    space: int
 
     def version_of(self, package: str) -> str:
         """The pinned version of one package."""
@@ -67,7 +67,7 @@ class CondaPrograms:
     def prepare(self, folder: Path, fresh: Path, say: Callable[[str], None]) -> tuple[list[str], Path]:
         """The command that installs them into the folder `fresh`, and where to run it."""
         del say
-        require_space(folder, FREE, self.name)
+        require_space(folder, self.space, self.name)
         shutil.rmtree(fresh, ignore_errors=True)
         return [sys.executable, "-m", __name__, str(self.lock), str(fresh), str(folder / self.name)], ROOT
 
@@ -117,18 +117,19 @@ def install(lock: Path, fresh: Path, place: Path, source: str = CHANNEL) -> None
         asyncio.run(installing)
 
 
-def pin() -> None:
-    """Write the lock for the platform of this machine."""
+def pin(requirements: Path) -> None:
+    """Write the lock beside this file, for the platform of this machine."""
     import rattler  # noqa: PLC0415
 
-    wanted = (REQUIREMENTS / "programs.in").read_text(encoding="utf-8").splitlines()
+    wanted = requirements.read_text(encoding="utf-8").splitlines()
     records = asyncio.run(rattler.solve([CHANNEL], wanted, virtual_packages=rattler.VirtualPackage.detect()))
     lines = sorted(f"{each.subdir}/{each.file_name} {each.sha256.hex()}\n" for each in records)
-    (REQUIREMENTS / "programs.lock").write_text("".join(lines), encoding="utf-8")
+    requirements.with_suffix(".lock").write_text("".join(lines), encoding="utf-8")
 
 
 if __name__ == "__main__":
     if sys.argv[1:]:
         install(*map(Path, sys.argv[1:]))
     else:
-        pin()
+        for file in sorted(REQUIREMENTS.glob("*.in")):
+            pin(file)

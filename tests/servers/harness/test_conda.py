@@ -39,7 +39,7 @@ def test_a_pinned_package_is_installed(tmp_path, package):
     """Its name may have hyphens."""
     install(tmp_path, package, f"{FILE} {hashlib.sha256(package).hexdigest()}")
     assert (tmp_path / "fresh/bin/hello").read_text() == "echo hello\n"
-    assert conda.CondaPrograms("hello", tmp_path / "lock").version_of("hello-there") == "1.0"
+    assert conda.CondaPrograms("hello", tmp_path / "lock", space=0).version_of("hello-there") == "1.0"
 
 
 def test_another_file_is_refused(tmp_path, package):
