@@ -62,6 +62,7 @@ spec:
     target:                       # default: where the cluster's own backups go; the fields of clusters.yaml
       bucket: backups-of-staging
       endpoint: https://minio.example.com
+      usePathStyle: true
       credentialsSecretRef: {name: minio-of-staging}
   jwtAuthRole: restore            # short for auth {method: jwt, role: restore}
   force: true                     # it is unsealed afterwards with the keys of the time of the backup
