@@ -26,6 +26,6 @@ decode()
 
 
 def test_threads_decode_their_first_answers_together():
-    """Unless the types are prepared at the import, this ends in a segmentation fault."""
+    """Before msgspec 0.23, this ends in a segmentation fault."""
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout, done.stderr) == (0, "1\n", "")
+    assert (done.returncode, done.stdout, done.stderr) == (0, "1\n1\n", "")

@@ -23,7 +23,7 @@ from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.executor.targets.selected import OpenTarget
 from bao_backup.flows.catalog.find import backups_by_folder
-from bao_backup.flows.storage.read import DECODE_LOCK, read_small
+from bao_backup.flows.storage.read import read_small
 
 #: How long a folder is probed, in seconds. The work that follows reports a store that does not respond.
 PROBE_TIMEOUT_SECONDS = 10.0
@@ -118,8 +118,7 @@ def infer_original_target(opened: OpenTarget, folder: str, backups: Sequence[Sto
     for backup in islice((backup for backup in backups if backup.proven), _MAX_RECEIPTS):
         with suppress(StorageError, VerificationError):
             body = read_small(opened.store, receipt_key(backup.key), MAX_RECEIPT_BYTES)
-            with DECODE_LOCK:
-                receipt = decode_receipt(body, f"{cluster}/{backup.key.rpartition('/')[2]}")
+            receipt = decode_receipt(body, f"{cluster}/{backup.key.rpartition('/')[2]}")
             prefix = receipt.as_written().key.rpartition("/")[0]
             in_place = _full_path(target, folder).endswith(f"/{prefix}")
             return _target_for_cluster_folder(target, folder, prefix if in_place else cluster)

@@ -27,7 +27,7 @@ from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES
 from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
 from bao_backup.core.retention.policy import EVIDENCE_DAYS
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.storage.read import DECODE_LOCK, Readable, read_small
+from bao_backup.flows.storage.read import Readable, read_small
 from bao_backup.ports import Store
 
 #: The kinds of attestations that the history keeps, with their size limits. Only `taken` holds a receipt.
@@ -106,8 +106,7 @@ def save_attestation_to_history(store: Store, backup: Stored, key: str, now: dat
 def read_history_record(store: Readable, name: HistoryName) -> HistoryRecord:
     """Read one record. Raises VerificationError and StorageError."""
     body = read_small(store, history_key(name), MAX_HISTORY_RECORD_BYTES)
-    with DECODE_LOCK:
-        return decode_record(body, name)
+    return decode_record(body, name)
 
 
 class HistoryEntryStore:

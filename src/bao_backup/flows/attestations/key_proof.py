@@ -11,7 +11,7 @@ from bao_backup.core.catalog.names import AttestationName, attestation_key
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.flows.attestations.statements import ValidAttestation, read_attestation
-from bao_backup.flows.storage.read import DECODE_LOCK, Readable, read_small
+from bao_backup.flows.storage.read import Readable, read_small
 
 
 def find_last_prove_result(
@@ -49,8 +49,7 @@ def read_prove_result(
         if trusted:
             raise
         body = read_small(store, attestation_key(*name), MAX_ATTESTATION_BYTES)
-        with DECODE_LOCK:
-            opened = decode_legacy_opened(body, name.backup)
+        opened = decode_legacy_opened(body, name.backup)
         return ValidAttestation(opened.sha256, opened, ())
 
 

@@ -25,7 +25,7 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.storage import ObjectExistsError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.storage.read import DECODE_LOCK, Readable, read_small
+from bao_backup.flows.storage.read import Readable, read_small
 from bao_backup.ports import Store
 
 P = TypeVar("P", bound=Predicate)
@@ -121,9 +121,8 @@ def read_attestation(
     """
     kind = AttestationKind(name.kind)
     body = read_small(store, attestation_key(*name), MAX_ATTESTATION_BYTES)
-    with DECODE_LOCK:
-        attestation = decode_attestation(body, kind, name.backup, trusted, name.moment)
-        predicate = decode_predicate(attestation, type_)
+    attestation = decode_attestation(body, kind, name.backup, trusted, name.moment)
+    predicate = decode_predicate(attestation, type_)
     doing = f"read the {kind} attestation of {name.backup}"
     if predicate.time is None or predicate.time.replace(microsecond=0) != name.moment:
         raise VerificationError(doing, "the attestation's time does not match its name")

@@ -47,7 +47,7 @@ from bao_backup.core.retention.holds import (
     describe_mark,
 )
 from bao_backup.flows.attestations.statements import read_attestation
-from bao_backup.flows.storage.read import DECODE_LOCK, Readable, read_small
+from bao_backup.flows.storage.read import Readable, read_small
 
 _UNREADABLE_REASON = "its record cannot be read"
 
@@ -79,8 +79,7 @@ def read_hold(store: Readable, name: AttestationName) -> Hold:
     if name.kind == PINNED:
         try:
             body = read_small(store, attestation_key(*name), MAX_ATTESTATION_BYTES)
-            with DECODE_LOCK:
-                pin = decode_json(body, Pin)
+            pin = decode_json(body, Pin)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, ObjectArchivedError):
             pin = Pin(reason=_UNREADABLE_REASON)
         kind = HoldKind.PINNED

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from threading import Lock
 from typing import Protocol, TypeVar
 
 from bao_backup.core.catalog.names import is_encrypted, receipt_key
@@ -25,11 +24,6 @@ from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.age import AGE_MAGIC, StreamMeter, decrypt
-
-#: Held while JSON from a store is decoded, since several threads may read concurrently. msgspec prepares a
-#: type when it is first decoded, and crashes the process if another thread needs it meanwhile (seen with
-#: 0.22.0).
-DECODE_LOCK = Lock()
 
 T = TypeVar("T")
 #: The maximum number of requests in flight.
@@ -60,8 +54,7 @@ class Readable(Protocol):
 def read_receipt(store: Readable, key: str) -> Receipt:
     """Read the receipt of the backup `key`. Raises ObjectNotFoundError if there is none."""
     body = read_small(store, receipt_key(key), MAX_RECEIPT_BYTES)
-    with DECODE_LOCK:
-        return decode_receipt(body, key)
+    return decode_receipt(body, key)
 
 
 def read_small(store: Readable, key: str, max_bytes: int) -> bytes:

@@ -40,7 +40,6 @@ from bao_backup.flows.retention.holds import read_breaks
 from bao_backup.flows.retention.release import was_released
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import (
-    DECODE_LOCK,
     check_against_receipt,
     read_fingerprint,
     read_receipt,
@@ -293,8 +292,7 @@ class CopyFlow:
         """
         key = backup.key
         body = read_small(self._source, receipt_key(key), MAX_RECEIPT_BYTES)
-        with DECODE_LOCK:
-            receipt = decode_receipt(body, key)
+        receipt = decode_receipt(body, key)
         if self._trusted:
             verify_receipt_signature(self._source, receipt, self._trusted)
         if self._writer.recipients and not receipt.encryption:

@@ -24,11 +24,8 @@ from bao_backup.core.secrets.kv_plan import (
     unstored_metadata,
 )
 from bao_backup.core.secrets.plan import UNVERSIONED_LOSS, Comparison, PathCapability, Presence
-from bao_backup.core.values import prepare_for_threads
 
 T = TypeVar("T")
-
-prepare_for_threads(ServerMetadata, EngineConfig)
 
 
 class _KvFolder(ServerFolder, ABC):

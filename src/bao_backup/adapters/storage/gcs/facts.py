@@ -9,7 +9,6 @@ import msgspec
 from bao_backup.adapters.storage.gcs.client import GcsClient
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError
 from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts, UnknownFact
-from bao_backup.core.values import prepare_for_threads
 
 _FIELDS = "versioning,retentionPolicy,objectRetention,lifecycle,encryption"
 _SECONDS_PER_DAY = 24 * 3600
@@ -53,9 +52,6 @@ class _Bucket(msgspec.Struct, rename="camel"):
     object_retention: _Retention | None = None
     lifecycle: _Lifecycle = msgspec.field(default_factory=_Lifecycle)
     encryption: _Encryption = msgspec.field(default_factory=_Encryption)
-
-
-prepare_for_threads(_Bucket)
 
 
 def fetch_facts(client: GcsClient) -> StoreFacts:

@@ -19,7 +19,6 @@ from bao_backup.adapters.storage.gcs.external_account import CredentialSource, S
 from bao_backup.adapters.storage.http.connection import split_endpoint
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.values import prepare_for_threads
 from bao_backup.user_input import load_json, read_text
 
 if TYPE_CHECKING:
@@ -117,9 +116,6 @@ class _Credentials(msgspec.Struct):
     subject_token_type: str = ""
     credential_source: CredentialSource = msgspec.field(default_factory=CredentialSource)
     service_account_impersonation_url: str = ""
-
-
-prepare_for_threads(CredentialSource, _Credentials)
 
 
 def choose_identity(credentials: Mapping[str, str], environment: Mapping[str, str], doing: str) -> Identity:

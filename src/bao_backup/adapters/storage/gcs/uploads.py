@@ -27,7 +27,6 @@ from bao_backup.core.errors.storage import StorageError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import LockMode
-from bao_backup.core.values import prepare_for_threads
 from bao_backup.net.client import Client
 
 #: Google's size limit for one object.
@@ -61,9 +60,6 @@ class CreatedObject(msgspec.Struct, rename="camel"):
     #: In base64.
     md5_hash: str = ""
     retention: ObjectRetention | None = None
-
-
-prepare_for_threads(CreatedObject)
 
 
 class _Session(NamedTuple):

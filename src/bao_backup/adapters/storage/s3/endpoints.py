@@ -20,7 +20,6 @@ from bao_backup.adapters.storage.http.connection import ENDPOINT_FIELD, split_en
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.plain_http import is_remote_plain_http
-from bao_backup.core.values import prepare_for_threads
 
 STS_ENDPOINT_FIELD = "spec.backup.target.s3.stsEndpoint"
 #: The credential service of an ECS task (Amazon ECS Developer Guide, "Task IAM role").
@@ -165,9 +164,6 @@ class _Partition(msgspec.Struct, rename="camel"):
 
 class _Partitions(msgspec.Struct):
     partitions: tuple[_Partition, ...]
-
-
-prepare_for_threads(_Partitions)
 
 
 def amazon_url(service: str, region: str, environment: Mapping[str, str]) -> str:
