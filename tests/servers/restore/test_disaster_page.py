@@ -294,8 +294,7 @@ def roll_back(person: Person) -> None:
     cluster.ask("PUT", KNOWN, BAD)
     person.paste(ROLL_BACK_CHOOSE, **values)
     person.paste(ROLL_BACK, 1, [(TOKEN_ASKED, person.old.token)])
-    person.paste(ROLL_BACK, 2)
-    printed = person.paste(ROLL_BACK, 3, [CONFIRMATION])
+    printed = person.paste(ROLL_BACK, 2, [CONFIRMATION])
     assert ("\nnext: restart the standbys " in printed) == cluster.program.is_openbao, printed
     assert cluster.ask("GET", KNOWN)["data"] == OLD
 
@@ -321,7 +320,7 @@ def change_keys(person: Person, command: str) -> None:
 def test_no_block_is_left_out() -> None:
     """These are the blocks that the tests paste. A new block needs a place in one of them."""
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
-    pasted |= {NO_LOGIN: 2, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 3}
+    pasted |= {NO_LOGIN: 2, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 2}
     assert Counter(block.heading for block in BLOCKS if block.heading != SURVIVOR) == pasted
 
 
