@@ -75,7 +75,7 @@ spec:
       - name: offsite             # required
         schedule: ""              # default: after every backup
         fallback: true            # default false: true takes the backup when the primary target cannot
-        retention: {keepDaily: 30, keepMonthly: 12}  # default: it keeps everything; `prune` works here, too
+        retention: {keepDaily: 30, keepMonthly: 12, minKeep: 5}  # default: it keeps everything; `prune` works here, too
         target:
           bucket: bao-backups-offsite
           credentialsSecretRef: {name: offsite}
@@ -125,7 +125,7 @@ spec:
       keepWeekly: 8               # default 0: ISO weeks,
       keepMonthly: 12             # default 0: months,
       keepYearly: 5               # default 0: and years
-      minKeep: 3                  # default 1: always keep this number of good backups
+      minKeep: 5                  # default 1: always keep this number of good backups
       countAdopted: false         # default false: true also counts backups that `verify` adopted
       evidenceDays: 400           # default 400: how long `report` knows of a deleted backup
       preUpgrade:                 # default: keep all backups from before an upgrade; else the same fields as above
@@ -170,7 +170,7 @@ spec:
       role: backup                # required with jwt and kubernetes
       audience: openbao-internal  # default: spec.selfInit.oidc.audience, else the manager's own
       file: /run/secrets/bao-jwt  # with jwt: where the JWT is; with approle, a folder in place of secretRef
-    retentionPolicy: {maxCount: 48}  # another name of retention
+    retentionPolicy: {maxCount: 48, minKeep: 5}  # another name of retention
 ---
 # --- 4. fields that only mean something on Kubernetes; `serve` accepts them --------------------------
 apiVersion: openbao.org/v1alpha1

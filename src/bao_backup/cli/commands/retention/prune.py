@@ -42,8 +42,8 @@ EPILOG = """\b
 Examples:
   bao-backup prune --config clusters.yaml --dry-run
   bao-backup prune --config clusters.yaml
-  bao-backup prune --target s3://backups --cluster default/vault \\
-    --keep-daily 7 --keep-monthly 12 --time-zone Europe/Berlin --dry-run
+  bao-backup prune --target s3://backups --cluster default/vault --dry-run \\
+    --keep-daily 7 --keep-monthly 12 --min-keep 5 --time-zone Europe/Berlin
 Without rules in options, each target that has a policy is pruned.
 Backups without a receipt, such as those of the OpenBao operator, are an
 exception: they do not count for the other rules, and only --max-age deletes
