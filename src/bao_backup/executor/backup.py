@@ -93,13 +93,10 @@ def execute_backup(
         completed = flow.take()
 
         def finish() -> Result:
-            lifetimes = bao.lifetimes()
-            with_warnings = replace(
-                completed, warnings=settings.warnings + completed.warnings + lifetimes.warnings
-            )
+            with_warnings = replace(completed, warnings=settings.warnings + completed.warnings)
             result = _finish_backup(settings, with_warnings, watch, store, bao, context, trusted)
             expiries = (
-                *lifetimes.expiries,
+                *bao.lifetimes().expiries,
                 *store_credential_expiries(settings.target, settings.credentials, environment),
                 *signing_key_expiries(settings, signing_key),
             )

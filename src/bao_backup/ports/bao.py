@@ -106,7 +106,8 @@ class Bao(Protocol):
     def lifetimes(self) -> Lifetimes:
         """Return the expiry times of the certificates used so far.
 
-        After `revoke`, also includes that of a configured token. Sends nothing, and never raises.
+        After `revoke`, also includes that of a configured token, and a warning if it could not be looked up
+        or renewed. Sends nothing, and never raises.
         """
         ...
 

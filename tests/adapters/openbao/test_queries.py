@@ -171,10 +171,6 @@ TOLD: dict[str, tuple[Script, TokenInfo]] = {
     "a root token": (told({"data": ENDLESS}), TokenInfo(valid=True)),
     "one of few uses": (told({"data": {**ENDLESS, "num_uses": 5}}), TokenInfo(valid=True, uses_left=5)),
     "one that ends": (told({"data": {**ENDLESS, "ttl": 60}}), TokenInfo(valid=True, seconds_left=60)),
-    "a periodic one": (
-        told({"data": {**ENDLESS, "ttl": 60, "period": 90}}),
-        TokenInfo(valid=True, seconds_left=60, periodic=True),
-    ),
     "one of which it says nothing": (told({"data": {}}), TokenInfo(valid=True)),
     "nonsense": (told({"data": {"num_uses": None}}), TokenInfo(valid=True)),
 }

@@ -209,7 +209,7 @@ class BaoContract:
             bao.look_up_token(leader)
         bao.login(leader)
         facts = bao.look_up_token(leader)
-        assert (facts.valid, facts.uses_left, facts.periodic) == (True, None, False)
+        assert (facts.valid, facts.uses_left) == (True, None)
         bao.revoke(leader)
         with pytest.raises(InternalError):
             bao.look_up_token(leader)

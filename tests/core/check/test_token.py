@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
+
 import pytest
 
 from bao_backup.core.check.server_checks import evaluate_token
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, Lifetimes
 from bao_backup.core.server.auth_methods import TokenInfo
 
 DAY = 24 * 3600
@@ -15,19 +18,26 @@ DAY = 24 * 3600
     [
         (TokenInfo(valid=True), "does not expire", ""),
         (TokenInfo(valid=True, seconds_left=3 * DAY), "expires in 3d", "every backup will fail"),
-        (TokenInfo(valid=True, seconds_left=DAY, periodic=True), "without a run it expires in 1d", ""),
         (
             TokenInfo(valid=True, uses_left=5, seconds_left=DAY),
             "5 uses left",
             "each backup takes several uses",
         ),
         (TokenInfo(valid=False), "the next line shows", ""),
-        (TokenInfo(), "not allowed to look up its own expiry", "auth/token/lookup-self"),
     ],
 )
 def test_what_is_left_of_a_token(facts: TokenInfo, words: str, remedy: str) -> None:
     """A token that ends is named with its end, and with a login that does not."""
-    line = evaluate_token(facts)
+    line = evaluate_token(facts, Lifetimes())
     assert words in line.words
     assert remedy in line.remedy
     assert bool(remedy) == bool(line.remedy)
+
+
+def test_a_renewed_token_lasts_as_long_as_the_renewal_says() -> None:
+    """The lookup came before the renewal, so its TTL is outdated."""
+    now = datetime(2026, 11, 22, tzinfo=UTC)
+    renewed = Expiry(subject=Credential.TOKEN, time=now + timedelta(days=3), renewed=now)
+    line = evaluate_token(TokenInfo(valid=True, seconds_left=DAY), Lifetimes(expiries=(renewed,)))
+    assert line.words.endswith("expires in 3d")
+    assert not line.remedy

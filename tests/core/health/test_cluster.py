@@ -282,6 +282,14 @@ def test_credentials():
     assert [each.subject for each in assessed(world, ends + 90 * DAY).findings] == ["CA", "Token"]
 
 
+def test_the_earlier_of_a_tokens_two_ends_decides():
+    """The end of the granted TTL is critical, although the token's limit is only a warning yet."""
+    world = back_up(World(schedule="@daily", objectives={"maxAge": "999d"}))
+    granted = Expiry(subject="Token", time=world.now + 2 * DAY, renewed=world.now)
+    limit = Expiry(subject="Token", time=world.now + 6 * DAY)
+    assert codes(back_up(world, expiries=(granted, limit)), granted.time) == ["CredentialExpiring!"]
+
+
 def test_a_new_short_token_began_to_expire_when_it_was_seen():
     """Not 14 days before its end, and not anew with each run."""
     world = back_up(World(schedule="@daily"))

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from tests.harness.certificates import Authority
+from tests.harness.fixtures import every_server
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, enable_approle
 
@@ -32,12 +33,12 @@ def warned(ended):
     return [(line["name"], line["words"]) for line in ended.json["lines"] if line["state"] == "Warning"]
 
 
-def by_token(site, cluster, in_bucket, **asked):
-    """Describe a daily cluster with a token of these properties."""
+def by_token(site, cluster, in_bucket, schedule="@daily", **asked):
+    """Describe a cluster with a token of these properties."""
     created = cluster.ask("PUT", "auth/token/create", {"policies": [allow_snapshots(cluster)], **asked})
     secret = site.secret("short", token=created["auth"]["client_token"])
     auth = {"method": "token", "secretRef": {"name": secret}}
-    site.describe("prod", cluster, in_bucket.target(site), auth=auth, schedule="@daily")
+    site.describe("prod", cluster, in_bucket.target(site), auth=auth, schedule=schedule)
 
 
 @pytest.mark.parametrize(
@@ -59,6 +60,41 @@ def test_the_end_of_a_token(site, openbao, in_bucket, asked, hours, warns):
     assert [name for name, _ in lines] == (["login"] if warns else [])
 
 
+@every_server
+def test_the_server_decides_how_long_a_periodic_token_lasts(site, openbao, in_bucket):
+    """`max_lease_ttl` caps the period, so the token ends before the next slot, whatever its own limit."""
+    openbao.ask("POST", "sys/auth/token/tune", {"default_lease_ttl": "1h", "max_lease_ttl": "1h"})
+    try:
+        by_token(site, openbao, in_bucket, schedule="0 0 29 2 *", period="768h", explicit_max_ttl="99999h")
+        ended = site.backup("prod")
+        checked = site.run("check", "prod", "--output", "json")
+    finally:
+        openbao.ask("POST", "sys/auth/token/tune", {"default_lease_ttl": "system", "max_lease_ttl": "system"})
+    granted = ended.result["expiries"][0]
+    lifetime = datetime.fromisoformat(granted["time"]) - datetime.fromisoformat(granted["renewed"])
+    assert (granted["subject"], lifetime) == ("Token", timedelta(hours=1))
+    assert [name for name, _ in warned(checked)] == ["login"]
+
+
+@every_server
+@pytest.mark.parametrize("cause", ["permission denied", "not renewable"])
+def test_a_refused_renewal_has_its_own_cause(site, openbao, in_bucket, cause):
+    """Only a denial is blamed on the policy. The token ends when the lookup said."""
+    denied = cause == "permission denied"
+    rule = 'path "auth/token/renew-self" { capabilities = ["deny"] }'
+    openbao.ask("PUT", "sys/policies/acl/no-renewal", {"policy": rule})
+    asked = {"policies": [allow_snapshots(openbao), "no-renewal"]} if denied else {"renewable": False}
+    by_token(site, openbao, in_bucket, period="72h", **asked)
+    ended = site.backup("prod")
+    assert (ended.code, hours_left(ended)["Token"]) == (0, 72)
+    checked = site.run("check", "prod", "--output", "json")
+    assert [name for name, _ in warned(checked)] == ["login", "expiry"]
+    for warning, *_ in (ended.result["warnings"], checked.result["warnings"]):
+        assert cause in warning
+        assert ("auth/token/renew-self" in warning) is denied
+        assert "revoke" not in warning
+
+
 def test_a_token_that_may_not_look_itself_up_still_backs_up(site, openbao, in_bucket):
     """Earlier versions printed such a policy. The run says what it cannot know."""
     by_token(site, openbao, in_bucket, ttl="2h", no_default_policy=True)
@@ -66,6 +102,7 @@ def test_a_token_that_may_not_look_itself_up_still_backs_up(site, openbao, in_bu
     assert ended.code == 0
     assert "Token" not in hours_left(ended)
     assert "auth/token/lookup-self" in json.dumps(ended.result["warnings"])
+    assert [name for name, _ in warned(site.run("check", "prod", "--output", "json"))] == ["login"]
 
 
 def test_the_ends_of_certificates_and_of_the_signing_key(site, in_bucket, server_binary, tmp_path):

@@ -166,9 +166,9 @@ class HttpBao:
         """End the use of the token: revoke it if `login` obtained it from an auth method.
 
         A token that the user configured is never revoked. Instead, its expiry is looked up, and it is renewed
-        if it is periodic.
+        if it is periodic. `lifetimes` has the outcome.
 
-        Raises LoginError if the token could not be renewed or revoked (then it is valid until it expires), or
+        Raises LoginError if the token could not be revoked (then it is valid until it expires), or
         ServerUntrustedError.
         """
         token, self._token = self._token, None

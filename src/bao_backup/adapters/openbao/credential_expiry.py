@@ -15,13 +15,24 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.calls import call
 from bao_backup.adapters.openbao.connection import ServerConnection
-from bao_backup.adapters.openbao.responses import is_unknown_token
+from bao_backup.adapters.openbao.responses import ApiResponse, is_unknown_token
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.server import LoginError
-from bao_backup.core.schedule.credential_expiry import Credential, Expiry, Lifetimes, build_expiry
-from bao_backup.core.server.auth_methods import ALLOW_LOOKUP_HINT, EXPIRY_UNKNOWN_WARNING
+from bao_backup.core.schedule.credential_expiry import (
+    Credential,
+    Expiry,
+    Lifetimes,
+    TokenWarning,
+    build_expiry,
+)
 from bao_backup.net.tls import chain_validity_periods, parse_validity_periods
 from bao_backup.user_input import read_text
+
+_LOOKUP_DENIED = TokenWarning(
+    "the token is not allowed to look up its own expiry, so it would expire without a warning",
+    'add to the token\'s policy: path "auth/token/lookup-self" { capabilities = ["read"] }',
+)
+_ALLOW_RENEWAL_HINT = 'add to the token\'s policy: path "auth/token/renew-self" { capabilities = ["update"] }'
+_REPLACE_TOKEN_HINT = "if this persists, replace the token with a renewable one before it expires"  # noqa: S105 - a hint
 
 
 class TokenLifetime:
@@ -33,14 +44,13 @@ class TokenLifetime:
     def look_up_and_renew(self, connect: Callable[[], ServerConnection], token: str) -> None:
         """Store the token's expiry in `self.lifetimes`, and renew the token if it is periodic.
 
-        Raises LoginError if the server rejects the renewal. A denied lookup only stores a warning, and
-        connection errors are ignored.
+        A denied lookup or a refused renewal stores a warning. Connection errors are ignored.
         """
         try:
             response = call(connect(), "GET", "/v1/auth/token/lookup-self", token=token)
             data = response.decode().get("data")
-            if response.status == 403 and not is_unknown_token(response):
-                self.lifetimes = Lifetimes(warnings=(f"{EXPIRY_UNKNOWN_WARNING}: {ALLOW_LOOKUP_HINT}",))
+            if _is_denied(response):
+                self.lifetimes = Lifetimes(warnings=(_LOOKUP_DENIED,))
             if not isinstance(data, dict):
                 return
             self.lifetimes = Lifetimes(expiries=_parse_token_expiry(data))
@@ -49,14 +59,23 @@ class TokenLifetime:
             response = call(connect(), "POST", "/v1/auth/token/renew-self", token=token, body={})
         except (OSError, http.client.HTTPException):
             return  # the next run renews it
-        if response.status != 200:
-            hint = 'the policy needs: path "auth/token/renew-self" { capabilities = ["update"] }'
-            why = (
-                "the token is periodic and must be renewed, but the server returned "
-                f"{response.describe((token,))}"
-            )
-            raise LoginError("renew the configured token", why, hint=hint)
-        self.lifetimes = Lifetimes(expiries=_expiry_after_renewal(data))
+        if response.status == 200:
+            self.lifetimes = Lifetimes(expiries=_expiries_after_renewal(data, response.decode()))
+        else:
+            self.lifetimes = replace(self.lifetimes, warnings=(_describe_refused_renewal(response, token),))
+
+
+def _describe_refused_renewal(response: ApiResponse, token: str) -> TokenWarning:
+    """Return the server's reason, with a remedy: only a denial is the policy's fault."""
+    return TokenWarning(
+        f"the periodic token was not renewed: the server returned {response.describe((token,))}",
+        _ALLOW_RENEWAL_HINT if _is_denied(response) else _REPLACE_TOKEN_HINT,
+    )
+
+
+def _is_denied(response: ApiResponse) -> bool:
+    """Whether the server knows the token, but its policy does not allow the request."""
+    return response.status == 403 and not is_unknown_token(response)
 
 
 def _parse_token_expiry(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
@@ -71,18 +90,21 @@ def _parse_token_expiry(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
     return build_expiry(Credential.TOKEN, end, start)
 
 
-def _expiry_after_renewal(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
-    """Return a renewed token's expiry: its `explicit_max_ttl` if set, or else the end of the new period."""
+def _expiries_after_renewal(token: Mapping[str, Any], renewal: Mapping[str, Any]) -> tuple[Expiry, ...]:
+    """Return the end of the TTL that the renewal granted, and the token's `explicit_max_ttl` if it has one.
+
+    The granted TTL may be shorter than the token's period, because `max_lease_ttl` caps it. It must only last
+    until the next run, whereas no run can extend `explicit_max_ttl`.
+    """
     now = datetime.now(UTC).replace(microsecond=0)
     try:
-        if max_ttl := token.get("explicit_max_ttl"):
-            return build_expiry(
-                Credential.TOKEN, datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC)
-            )
-        expiries = build_expiry(Credential.TOKEN, now + timedelta(seconds=token["period"]))
+        granted = now + timedelta(seconds=renewal["auth"]["lease_duration"])
+        max_ttl = token.get("explicit_max_ttl")
+        limit = datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC) if max_ttl else None
     except (KeyError, TypeError, ValueError, OverflowError, OSError):
-        return ()
-    return tuple(replace(expiry, renewed=now) for expiry in expiries)
+        return _parse_token_expiry(token)
+    renewed = (replace(expiry, renewed=now) for expiry in build_expiry(Credential.TOKEN, granted))
+    return (*renewed, *build_expiry(Credential.TOKEN, limit))
 
 
 def read_chain_expiries(connection: ssl.SSLSocket) -> tuple[Expiry, ...]:

@@ -95,7 +95,6 @@ def fetch_token_info(connection: ServerConnection, token: str) -> TokenInfo:
         valid=True,
         uses_left=uses if isinstance(uses, int) and uses > 0 else None,
         seconds_left=ttl if isinstance(ttl, int) and ttl > 0 else None,
-        periodic=bool(data.get("period")),
     )
 
 

@@ -170,7 +170,7 @@ def add_expiry_warnings(
 ) -> list[CheckLine]:
     """Return the lines, with a warning for each credential that expires soon.
 
-    The warning for a token replaces the "login" line.
+    The warning for a token replaces the "login" line, unless that line has a warning of its own.
     """
     result = list(lines)
     for expiry in expiries:
@@ -179,7 +179,8 @@ def add_expiry_warnings(
         warning = warning_line(
             "expiry", f"{expiry.describe(now)}, {format_age(expiry.time, now)}", expiry.remedy
         )
-        if expiry.subject == Credential.TOKEN:
+        login_passed = any(line.name == "login" and line.state is LineState.PASSED for line in result)
+        if expiry.subject == Credential.TOKEN and login_passed:
             result = [replace(warning, name="login") if line.name == "login" else line for line in result]
         else:
             result.append(warning)

@@ -9,12 +9,8 @@ from bao_backup.core.check.report import CheckLine, not_permitted_line, passed_l
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.formatting import format_count, humanize_duration
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities, always_reaches_leader
-from bao_backup.core.server.auth_methods import (
-    ALLOW_LOOKUP_HINT,
-    EXPIRY_UNKNOWN_WARNING,
-    AuthMethod,
-    TokenInfo,
-)
+from bao_backup.core.schedule.credential_expiry import Lifetimes
+from bao_backup.core.server.auth_methods import AuthMethod, TokenInfo
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.server.routes import Balancing, Route
@@ -26,10 +22,10 @@ _LOGIN_EXPIRY_HINT = "use a periodic token, or an auth method that logs in on ea
 MAX_RAFT_LAG = 1000
 
 
-def evaluate_token(facts: TokenInfo) -> CheckLine:
-    """Report how long a configured token will keep working."""
-    if facts.valid is None:
-        return warning_line("login", EXPIRY_UNKNOWN_WARNING, ALLOW_LOOKUP_HINT)
+def evaluate_token(facts: TokenInfo, lifetimes: Lifetimes) -> CheckLine:
+    """Report how long a configured token will keep working. `lifetimes` has the outcome of its renewal."""
+    if lifetimes.warnings:
+        return warning_line("login", *lifetimes.warnings[0])
     if not facts.valid:
         return passed_line("login", "a token is configured; the next line shows whether it is valid")
     if facts.uses_left is not None:
@@ -37,11 +33,13 @@ def evaluate_token(facts: TokenInfo) -> CheckLine:
         return warning_line("login", message, f"each backup takes several uses; {_LOGIN_EXPIRY_HINT}")
     if facts.seconds_left is None:
         return passed_line("login", "the token does not expire")
+    for expiry in lifetimes.expiries:
+        if expiry.renewed is not None:
+            ttl = humanize_duration(expiry.time - expiry.renewed)
+            return passed_line(
+                "login", f"the token is periodic, and each run renews it; without a run it expires in {ttl}"
+            )
     time_left = humanize_duration(timedelta(seconds=facts.seconds_left))
-    if facts.periodic:
-        return passed_line(
-            "login", f"the token is periodic, and each run renews it; without a run it expires in {time_left}"
-        )
     return passed_line(
         "login",
         f"the token expires in {time_left}",

@@ -116,8 +116,9 @@ def assess(
     objectives = evaluate_objectives(backup, schedule, status, first_seen)
     if schedule is not None:
         deadline = objectives[Subject.BACKUP].deadline
+        # A token may have two expiries. The earlier one comes last, so that its finding wins.
         recheck_times = {
-            expiry: no_expiry_warning_before(expiry, schedule, now) for expiry in status.expiries
+            expiry: no_expiry_warning_before(expiry, schedule, now) for expiry in reversed(status.expiries)
         }
         expiring_soon = (expiry for expiry, recheck_at in recheck_times.items() if recheck_at is None)
         deadline_findings.append(backup_overdue_finding(status, deadline))

@@ -228,7 +228,7 @@ def _token_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Polic
     why = (
         "Create a token. Move the file into the run's Secret, which on a machine is the folder "
         f"secrets/{auth.secret or 'NAME'}/. Each backup renews the token, so it expires only after 32 days "
-        "without a backup."
+        "without a backup, or after the server's max_lease_ttl if that is shorter."
     )
     return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
@@ -37,7 +37,10 @@ class Credential(StrEnum):
 _NAMES_AND_REMEDIES: dict[str, tuple[str, str]] = {
     Credential.TOKEN: (
         "the token",
-        "replace it, use a periodic token that outlasts the gap between backups, or log in by AppRole or JWT",
+        (
+            "replace it, use a periodic token that outlasts the gap between backups (the server's "
+            "max_lease_ttl caps its period), or log in by AppRole or JWT"
+        ),
     ),
     Credential.SERVER_CERTIFICATE: ("the server's certificate", "renew it, and reload the server"),
     Credential.CA: (
@@ -90,12 +93,21 @@ class Expiry(Value, frozen=True, kw_only=True):
         return f"{self.name} {'expires' if now < self.time else 'expired'} at {format_time(self.time)}"
 
 
+class TokenWarning(NamedTuple):
+    """Why a configured token's expiry is unknown or was not extended, and what to do."""
+
+    message: str
+    remedy: str
+
+    def __str__(self) -> str:
+        return f"{self.message}; {self.remedy}"
+
+
 class Lifetimes(Value, frozen=True, kw_only=True):
     """What a client has learned about the expiry of its credentials."""
 
     expiries: tuple[Expiry, ...] = ()
-    #: Warnings about credentials whose expiry the client was not allowed to read.
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[TokenWarning, ...] = ()
 
 
 def build_expiry(

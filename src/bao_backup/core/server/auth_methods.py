@@ -10,12 +10,6 @@ from typing import NamedTuple
 
 from bao_backup.core.values import Value
 
-#: The warning for a configured token that may not look itself up, and its remedy.
-EXPIRY_UNKNOWN_WARNING = (
-    "the token is not allowed to look up its own expiry, so it would expire without a warning"
-)
-ALLOW_LOOKUP_HINT = 'add to the token\'s policy: path "auth/token/lookup-self" { capabilities = ["read"] }'
-
 
 class CredentialKind(Enum):
     """The kind of credential with which a run authenticates."""
@@ -136,5 +130,3 @@ class TokenInfo(Value, frozen=True, kw_only=True):
     uses_left: int | None = None
     #: The remaining lifetime in seconds. None: unlimited or unknown.
     seconds_left: int | None = None
-    #: Whether it is periodic: valid as long as it is renewed in time.
-    periodic: bool = False

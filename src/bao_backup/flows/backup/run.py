@@ -289,7 +289,7 @@ class BackupFlow:
             )
 
     def _revoke_token(self, leader: Leader | None) -> None:
-        """Revoke the token. A failure is a warning."""
+        """Revoke the token, or renew a configured one. A failure is a warning."""
         if leader is None or not self._logged_in or self._login_is_borrowed:
             return
         if self._leader_may_have_changed:
@@ -299,3 +299,4 @@ class BackupFlow:
             self._bao.revoke(leader)
         except BaoBackupError as error:
             self._backup_object.warnings.append(f"the login token was not revoked: {error.why}")
+        self._backup_object.warnings.extend(map(str, self._bao.lifetimes().warnings))

@@ -20,6 +20,11 @@ class CheckLines:
         """Add a line."""
         self.all.append(line)
 
+    def replace(self, line: CheckLine) -> None:
+        """Replace the earlier line that has the same name."""
+        names = [earlier.name for earlier in self.all]
+        self.all[names.index(line.name)] = line
+
     def attempt(self, name: str, check: Callable[[], CheckLine]) -> BaoBackupError | None:
         """Add the line that `check` returns, or a failed line for its error. Returns the error.
 

@@ -21,7 +21,7 @@ from bao_backup.core.errors.verification import ArchiveTruncatedError
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH
 from bao_backup.core.schedule.clock_skew import clock_offset
 from bao_backup.core.schedule.credential_expiry import Expiry
-from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.server.auth_methods import AuthMethod, TokenInfo
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.reader import ArchiveReader
@@ -109,11 +109,13 @@ class ServerCheck:
 
     def _check_with_login(self, bao: Bao, leader: Leader) -> None:
         """Log in, check the snapshot, the seal and the nodes, and revoke the token."""
+        tokens: list[TokenInfo] = []
 
         def login() -> CheckLine:
             bao.login(leader)
             if self._method is AuthMethod.TOKEN:
-                return evaluate_token(bao.look_up_token(leader))
+                tokens.append(bao.look_up_token(leader))
+                return passed_line("login", "a token is configured")
             return accepted_login_line(self._method, leader.address)
 
         if self._lines.attempt("login", login) is not None:
@@ -129,6 +131,8 @@ class ServerCheck:
             )
         finally:
             self._lines.add(self._revoke(bao, leader))
+        if tokens:  # its lifetime is known only now, because `revoke` renews a configured token
+            self._lines.replace(evaluate_token(tokens[0], bao.lifetimes()))
 
     def _check_snapshot_and_seal(self, bao: Bao, leader: Leader) -> None:
         """Read the beginning of a snapshot, and add the check lines "snapshot" and "seal".

@@ -32,6 +32,6 @@ bao policy write bao-backup bao-backup.hcl
 
 # 2. Create a token. Move the file into the run's Secret, which on a machine is the folder
 #    secrets/token/. Each backup renews the token, so it expires only after 32 days without a
-#    backup.
+#    backup, or after the server's max_lease_ttl if that is shorter.
 umask 077
 bao token create -orphan -no-default-policy -policy=bao-backup -period=768h -field=token > token

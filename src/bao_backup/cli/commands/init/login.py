@@ -111,7 +111,11 @@ class LoginPrompt:
                 bao.revoke(leader)
             except LoginError as error:
                 print_message(f"warning: {error.message}")
-        line = evaluate_token(facts) if facts and facts.valid else accepted_login_line(method, leader.address)
+        line = (
+            evaluate_token(facts, bao.lifetimes())
+            if facts and facts.valid
+            else accepted_login_line(method, leader.address)
+        )
         return "login: " + "; ".join(filter(None, (line.words, line.remedy, _permission_hint(capabilities))))
 
 
