@@ -16,6 +16,7 @@ from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.names import backup_key, pin_key, receipt_key
 from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, decode_receipt, encode_receipt
 from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.storage.objects import probe_keys
 from bao_backup.flows.retention.plan import MAX_CACHED_RECEIPT_BYTES, build_justified_plan
 from bao_backup.flows.retention.prune import delete_orphaned_attestations, execute_plan
 
@@ -110,6 +111,16 @@ def test_a_run_deletes_orphaned_statements_without_another_listing(run):
     run.settings = replace(SETTINGS, retention=RetentionPolicy(max_count=1))
     run.end()
     assert (run.site.visible(), run.store.listings) == ([KEY, receipt_key(KEY)], 2)
+
+
+def test_a_prune_deletes_the_probes_of_earlier_checks(run):
+    """A check without the permission to delete leaves them. That of a running check stays."""
+    (earlier, _), (running, _) = probe_keys(PREFIX, 1), probe_keys(PREFIX, 2)
+    run.site.store.create(earlier, b"")
+    run.site.clock.pass_(3600)
+    run.site.store.create(running, b"")
+    delete_orphaned_attestations(run.store, PREFIX, run.site.clock.now(), None)
+    assert {earlier, running} & {stored.key for stored in run.store.list(PREFIX)} == {running}
 
 
 def test_a_statement_stays_if_its_backup_arrived_after_the_listing(run):

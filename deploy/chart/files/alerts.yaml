@@ -89,8 +89,9 @@ groups:
         annotations:
           summary: "Too many or too few backups of {{ $labels.namespace }}/{{ $labels.name }} are kept."
           description: >-
-            With `RetentionFailed`, grant backup runs delete permission. With `BackupsMissing`, a target has lost its
-            backups: check that its disk is mounted, and the bucket's lifecycle rules.
+            With `RetentionFailed`, set `spec.backup.prune`; without it, backup runs need delete permission. With
+            `BackupsMissing`, a target has lost its backups: check that its disk is mounted, and the bucket's
+            lifecycle rules.
       - alert: BaoBackupHoldsLess
         expr: openbao_backup_finding{code="InventoryDropped"}
         labels: {severity: critical}

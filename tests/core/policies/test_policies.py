@@ -133,6 +133,32 @@ def test_what_is_done_with_objects(purpose: Purpose, backup: dict[str, Any], exp
     assert backups["Resource"] == "arn:aws:s3:::b/openbao/prod/*"
 
 
+@pytest.mark.parametrize(
+    "target",
+    [
+        {"bucket": "b"},
+        MINIO | KEYS,
+        {"provider": "gcs", "bucket": "backups"},
+        {"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "acme"}},
+    ],
+)
+def test_beside_a_prune_secret_backups_cannot_delete(target) -> None:
+    """The retention is still known, to the notes and to the lifecycle rules."""
+    request = asked(cluster(target, retention={"maxAge": "720h"}, prune=PRUNE))
+    printed = script(request)
+    assert not re.search(r"DeleteObject|objects\.delete|blobs/delete|racwdl|Contributor", printed)
+    assert "no retention policy" not in printed
+    assert [expiry.days for expiry in lifecycle.plan_expiries(request)[0]] == [30]
+
+
+def test_beside_a_prune_secret_copies_at_google_delete_only_marks() -> None:
+    """Replacing an object would need the permission to delete any."""
+    target = {"provider": "gcs", "bucket": "backups"}
+    request = replace(asked(cluster(target, **DROPS, prune=PRUNE)), purpose=Purpose.COPY)
+    deleting = [grant for grant in gcs.build_grants(request) if "storage.objects.delete" in grant.permissions]
+    assert [(grant.suffix, ".pinned-" in grant.expression) for grant in deleting] == [("delete", True)]
+
+
 def test_who_verifies_writes_receipts_and_results_alone() -> None:
     """Never a body, a pin or a mark. It deletes only records of damage."""
     found = statements(s3_policy.aws_policy(asked(AWS, Purpose.VERIFY)))

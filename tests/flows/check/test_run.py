@@ -354,11 +354,11 @@ def test_a_right_that_is_missing(fault: Fault, name: str) -> None:
     ],
 )
 def test_no_deletion(error: Exception, retention: RetentionPolicy | None, state: LineState) -> None:
-    """Without retention no deletion is needed; a lock is intended; the remedy is shown."""
+    """Without retention no deletion is needed, and none is advised; a lock is intended."""
     report = Checked().report([Fault("delete", error, times=9)], retention=retention)
     assert not_passed(report) == {"delete": state}
     (line,) = (line for line in report.lines if line.name == "delete")
-    assert line.remedy
+    assert bool(line.remedy) == (error is not DENIED or state is F)
 
 
 class Strange(MemoryStore):

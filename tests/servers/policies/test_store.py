@@ -53,9 +53,9 @@ class Least:
         found = self.place.target(self.site, keys=self.user.keys, pathPrefix="backups", **target)
         self.site.describe(CLUSTER, self.openbao, found, retention=retention or {"maxCount": 1})
 
-    def printed(self, purpose: str = "backup") -> Policy:
+    def printed(self, purpose: str = "backup", *options: str) -> Policy:
         """The policy as the program prints it."""
-        ended = self.site.run("policy", CLUSTER, "store", "--for", purpose, "--output", "json")
+        ended = self.site.run("policy", CLUSTER, "store", "--for", purpose, *options, "--output", "json")
         assert ended.code == 0, ended.err
         policy: Policy = ended.json["store"]["files"]["store-policy.json"]
         return policy
@@ -346,20 +346,70 @@ def proven(least: Least) -> set[str]:
     return {key for key in visible if key.startswith(PREFIX) and f"{key}.json" in visible}
 
 
-def test_accept_and_unpin_delete_with_the_secret_of_prune(least):
-    """The runs' own keys may not delete. They write the record, which those of `prune` may not."""
-    site, minio = least.site, least.place.minio
-    target = least.place.target(site, keys=least.user.keys, pathPrefix="backups")
+@pytest.fixture
+def pruner(least: Least) -> Iterator[Least]:
+    """A second user of the bucket, without any rights yet."""
+    minio = least.place.minio
+    user = minio.add_user("who-prunes", "the-secret-key-of-who-prunes", ["s3:GetObject"], ["no-such-bucket"])
+    yield Least(least.site, least.place, least.openbao, user)
+    minio.remove_user("who-prunes")
+
+
+def check_lines(site: Site, *options: str) -> dict[str, dict[str, str]]:
+    """The lines of a check that passes, by name."""
+    ended = site.run("check", CLUSTER, *options, "--output", "json")
+    assert ended.code == 0, ended.out
+    return {line["name"]: line for line in ended.json["lines"]}
+
+
+@pytest.mark.parametrize("name", ["primary", "far"])
+def test_commands_delete_with_the_secret_of_prune(least, pruner, tmp_path, name):
+    """Both users have the printed policies. Nothing advises letting the runs' own keys delete."""
+    site, place, chosen = least.site, least.place, ("--target-name", name)
+    target = place.target(site, keys=least.user.keys)
     prune = {"schedule": "@daily", "credentialsSecretRef": {"name": "pruner"}}
-    site.describe(CLUSTER, least.openbao, target, retention={"maxCount": 1}, prune=prune)
-    key = least.as_owner(least.printed()).result["key"]
-    minio.root.put(least.place.bucket, f"{key}.forked-2026-01-01T00-00-00Z.json", b"{}")
-    assert site.run("pin", CLUSTER, key).code == 0
-    assert site.run("accept", CLUSTER, key).code == 5
-    site.secret("pruner", accessKeyId=minio.root.keys.access_key, secretAccessKey=minio.root.keys.secret_key)
-    assert [site.run(command, CLUSTER, key).code for command in ("accept", "unpin")] == [0, 0]
-    kinds = {name.removeprefix(f"{key}.").partition("-")[0] for name in least.place.visible()}
+    rules = {"retention": {"maxCount": 1}, "prune": prune}
+    if name == "primary":
+        site.describe(CLUSTER, least.openbao, target, **rules)
+    else:
+        far = {"name": name, "target": target, **rules}
+        site.describe(
+            CLUSTER, least.openbao, {"provider": "file", "path": str(tmp_path)}, secondaryTargets=[far]
+        )
+    least.allow(least.printed("backup", *chosen))
+    key = site.backup(CLUSTER).json["key"]
+    place.minio.root.put(place.bucket, f"{key}.forked-2026-01-01T00-00-00Z.json", b"{}")
+    assert site.run("pin", CLUSTER, key, *chosen).code == 0
+
+    def probes():
+        return {each for each in place.visible() if ".bao-backup-check-" in each}
+
+    line = check_lines(site, *chosen)["delete"]
+    assert (line["state"], line["remedy"]) == ("NotPermitted", "")
+    keys = pruner.user.keys
+    site.secret("pruner", accessKeyId=keys.access_key, secretAccessKey=keys.secret_key)
+    assert check_lines(site, *chosen)["delete"]["state"] == "Warning"
+    pruner.allow(least.printed("prune", *chosen))
+    earlier = probes()
+    assert (check_lines(site, *chosen)["delete"]["state"], probes()) == ("Passed", earlier)
+
+    assert [site.run("accept", CLUSTER, key).code, site.run("unpin", CLUSTER, key, *chosen).code] == [0, 0]
+    kinds = {each.removeprefix(f"{key}.").partition("-")[0] for each in place.visible()}
     assert kinds & {"forked", "pinned", "accepted", "unpinned"} == {"accepted", "unpinned"}
+
+    receipt = place.read(f"{key}.json")
+    for body, code in ((receipt.replace(b'"sha256": "', b'"sha256": "0', 1), 6), (receipt, 0)):
+        place.minio.root.put(place.bucket, f"{key}.json", body)
+        assert site.run("verify", CLUSTER, key, *chosen).code == code
+    assert not [each for each in place.visible() if each.startswith(f"{key}.damaged-")]
+
+    place.minio.root.put(place.bucket, key, b"overwritten")
+    (site.secrets / "pruner").rename(tmp_path / "elsewhere")
+    refused = site.run("discard", CLUSTER, key, *chosen, "--yes")
+    assert (refused.code, "pruner" in refused.err, "DeleteObject" in refused.err) == (5, True, False)
+    (tmp_path / "elsewhere").rename(site.secrets / "pruner")
+    discarded = site.run("discard", CLUSTER, key, *chosen, "--yes")
+    assert (discarded.code, {key, f"{key}.json"} & set(place.visible())) == (0, set()), discarded.err
 
 
 def test_the_policy_of_who_prunes_is_enough(least: Least) -> None:

@@ -34,6 +34,7 @@ from bao_backup.cli.selection.encryption import (
 from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.manager import ManagerSelection, import_with_operator_extra, manager_options
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
+from bao_backup.cli.selection.prune_credentials import prune_location
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
 from bao_backup.cli.selection.target import open_target
 from bao_backup.cli.selection.target_root import resolve_target_root
@@ -41,6 +42,7 @@ from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.cli.selection.without_document import cluster_name_for_target, find_server
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.check.report import CheckReport, LineState
+from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -279,7 +281,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         return _plan_target_check(with_environment_recipients(source), server, leader_wait)
     reject_server_options(server)
     reject_encrypt_to(source)
-    settings, schedule, suspended = _load_settings_and_schedule(source)
+    settings, schedule, spec = _load_settings_and_schedule(source)
     for warning in settings.warnings:
         print_message(f"warning: {warning}")
     if source.config is not None:
@@ -301,11 +303,17 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
     request = replace(
         prepared.request,
         schedule=schedule,
-        suspended=suspended,
+        suspended=spec is not None and spec.suspend,
         other_recipients=other_recipients,
         is_primary=source.target_name in {None, PRIMARY},
     )
-    return prepared._replace(request=request)
+    prune = prune_location(source, spec, settings.prefix)
+    if spec is None or prune is None:
+        return prepared._replace(request=request)
+    # The settings of backup runs leave out the retention that a prune applies.
+    expected = replace(request.expected, retention=spec.policy, has_prune_secret=True)
+    is_here = os.path.isdir(prune.credentials.folder)
+    return prepared._replace(request=replace(request, expected=expected), prune=prune if is_here else None)
 
 
 def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
@@ -340,11 +348,13 @@ def _plan_target_check(source: ClusterSelection, options: ServerOptions, leader_
     return prepare_check(namespace, name, location, bao, leader_wait=leader_wait)._replace(trusted=trusted)
 
 
-def _load_settings_and_schedule(source: ClusterSelection) -> tuple[RunSettings, Schedule | None, bool]:
-    """Return a run's settings, its schedule, and whether that is suspended. A Job has no schedule."""
+def _load_settings_and_schedule(
+    source: ClusterSelection,
+) -> tuple[RunSettings, Schedule | None, BackupSpec | None]:
+    """Return a run's settings, its schedule, and `spec.backup`. A Job has only the settings."""
     if source.config is None:
-        return load_settings(None, source.cluster, source.secrets), None, False
+        return load_settings(None, source.cluster, source.secrets), None, None
     with open_document(source.config, source.cluster) as full_document:
         document = document_for_target(full_document, source.target_name)
         settings = settings_from_document(document, resolve_secrets_folder(source.config, source.secrets))
-    return settings, document.schedule, document.spec.backup is not None and document.spec.backup.suspend
+    return settings, document.schedule, document.spec.backup

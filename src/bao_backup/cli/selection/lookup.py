@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.printed_commands import CommandLine, CommandPart, format_command, has_pipe
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, resolve_secrets_folder
+from bao_backup.cli.selection.prune_credentials import deleting_as_prune, prune_location
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.name_matching import parse_backup_path
 from bao_backup.core.catalog.names import display_id
@@ -82,7 +82,10 @@ def _build_lookup(
         recorder = DamageRecorder(
             target, lambda: selected.signing_key, credentials=credentials, target_name=name
         )
-        return NamedTarget(name, target, partial(open_store_at, location), authoritative, recorder)
+        prune = prune_location(source, spec.for_target(name), prefix)
+        return NamedTarget(
+            name, target, lambda: deleting_as_prune(open_store_at(location), prune), authoritative, recorder
+        )
 
     clock = SystemClock()
     context = context or RunContext(clock, Cancellation(clock), LogReporter())

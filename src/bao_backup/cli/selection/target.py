@@ -19,6 +19,7 @@ from bao_backup.cli.selection.cluster import (
     load_settings,
 )
 from bao_backup.cli.selection.lookup import open_document_lookup, open_lookup
+from bao_backup.cli.selection.prune_credentials import deleting_as_prune, prune_location
 from bao_backup.cli.selection.target_root import open_target_url, resolve_target_root, warn_of_nesting
 from bao_backup.cli.selection.without_document import cluster_name_for_target
 from bao_backup.core.catalog.listing import ClusterBackups, build_cluster_catalogs
@@ -151,11 +152,13 @@ def _select_from_configuration(
         settings, spec = load_document(
             source.config, source.cluster, source.secrets, task, source.target_name
         )
+    target = _open_run_target(settings)
+    store = deleting_as_prune(target.store, prune_location(source, spec, settings.prefix))
     selected = SelectedBackups(
-        replace(_open_run_target(settings), tiers=tiers),
+        replace(target, store=store, tiers=tiers),
         settings.namespace,
         settings.name,
-        settings.retention,
+        spec.policy if spec else settings.retention,
         trusted or parse_trusted_keys(settings.trusted_keys),
         readable_signing_file(settings),
         settings,

@@ -29,8 +29,6 @@ CLOCK_SKEW_WARNING = timedelta(seconds=30)
 #: The skew that servers tolerate in JWT logins (OpenBao documentation, "JWT/OIDC auth method",
 #: `clock_skew_leeway`); S3 tolerates 15 minutes.
 MAX_CLOCK_SKEW = timedelta(seconds=60)
-#: Probes of other checks that are older than this belong to killed checks.
-STALE_PROBE_AGE = timedelta(minutes=15)
 
 SLOTS_SHOWN = 5
 #: More than one slot an hour is probably a mistake in the schedule.

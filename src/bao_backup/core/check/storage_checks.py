@@ -21,7 +21,7 @@ from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.policies.lifecycle import CENTURY_PREFIX
 from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin, rule_deletes_before
-from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
+from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy, deletes_backups
 from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
 from bao_backup.core.values import Value
 
@@ -40,6 +40,8 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     #: The folder of the backups.
     prefix: str
     retention: RetentionPolicy | None = None
+    #: Whether other credentials apply the retention.
+    has_prune_secret: bool = False
     #: The days for which each object is locked. 0: no lock.
     lock_days: int = 0
     #: Whether the target says that the bucket's default locks objects.
@@ -58,6 +60,11 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     lock_seen: bool | None = None
     #: Whether the identity deleted the probes, and so could prune.
     may_delete: bool = False
+
+    @property
+    def must_delete(self) -> bool:
+        """Whether the identity has to delete backups, to apply the retention."""
+        return deletes_backups(self.retention) and not self.has_prune_secret
 
 
 def evaluate_store_facts(facts: StoreFacts, expected: StoreExpectations) -> tuple[CheckLine, ...]:
@@ -102,11 +109,7 @@ def _unreadable_lock_warning(facts: StoreFacts, expected: StoreExpectations) -> 
     if expected.locked_by_default and expected.lock_seen is False:
         remedy = "set a default retention on the bucket, and grant the identity s3:GetObjectRetention"
         return warning_line("lock", "s3.objectLock is set, but no lock was found on the test object", remedy)
-    if (
-        not facts.locks_unreadable
-        or facts.lock is False
-        or not (expected.may_delete or deletes_backups(expected.retention))
-    ):
+    if not facts.locks_unreadable or facts.lock is False or not (expected.may_delete or expected.must_delete):
         return None
     remedy = "grant the identity s3:GetObjectRetention, which bao-backup policy store includes for retention"
     if facts.locks_expected or facts.lock_default:
@@ -257,11 +260,3 @@ def _evaluate_space(facts: StoreFacts, expected: StoreExpectations) -> CheckLine
         )
         return passed_line(name, message, remedy)
     return passed_line(name, message)
-
-
-def deletes_backups(retention: RetentionPolicy | None) -> bool:
-    """Whether the retention policy ever deletes a backup."""
-    if retention is None:
-        return False
-    policies = (retention, retention.pre_upgrade)
-    return any(policy is not None and (policy.has_limit or policy.keep_rules) for policy in policies)

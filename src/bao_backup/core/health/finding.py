@@ -130,7 +130,7 @@ CODES = {
     ),
     Code.CHECK_FAILED: CodeFacts(_WARNING, "run bao-backup check, and follow its advice"),
     Code.RETENTION_FAILED: CodeFacts(
-        _WARNING, "grant backup runs delete permission, or set spec.backup.prune"
+        _WARNING, "set spec.backup.prune; without it, backup runs need delete permission"
     ),
     Code.SCRUB_FAILED: CodeFacts(_EITHER, "run bao-backup scrub --verbose"),
     Code.SCRUB_OVERDUE: CodeFacts(_WARNING, "check spec.backup.scrub, and the cluster's events"),

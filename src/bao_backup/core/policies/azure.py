@@ -88,10 +88,7 @@ def assignment_condition(request: PolicyRequest) -> str:
 def _role_step(request: PolicyRequest) -> PolicyStep:
     create = shell_command("az", "role", "definition", "create", "--role-definition", f"@{ROLE_FILE}")
     return PolicyStep(
-        why=(
-            "Create the role. If you cannot create roles, use Storage Blob Data Contributor, which grants "
-            "more permissions."
-        ),
+        why="Create a role with only the required permissions.",
         files=(File(name=ROLE_FILE, content=role_definition(request)),),
         commands=(create,),
     )
@@ -165,7 +162,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         ),
         (
             "Roles do not restrict an account key, which has full access. A SAS token has its own "
-            "permissions: it needs racwl, or racwdl with retention."
+            "permissions: it needs racwl, and d only if the role above may delete backups."
         ),
     ]
     if request.purpose is Purpose.RESTORE:

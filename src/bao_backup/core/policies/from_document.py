@@ -33,14 +33,14 @@ def policy_request_for_document(
         raise DocumentError(f"read the document {metadata.namespace}/{metadata.name}", [problem])
     target = backup.target
     oidc = document.spec.self_init.oidc
-    retention = backup.run_policy
-    if purpose is Purpose.PRUNE:
-        retention = backup.policy
+    retention = backup.policy
+    has_prune_secret = backup.prune is not None
     if purpose is Purpose.COPY:
         if backup.copy is None:
             raise _missing_copy_error(metadata.namespace, metadata.name)
         target = replace(backup.copy.target, path_prefix=target.path_prefix)
         retention = None
+        has_prune_secret = False
     if backup.job_template and backup.job_template.service_account_name:
         accounts = accounts._replace(backup=backup.job_template.service_account_name)
     request = PolicyRequest(
@@ -49,6 +49,7 @@ def policy_request_for_document(
         prefix=cluster_prefix(target.path_prefix, metadata.namespace, metadata.name),
         target=target,
         retention=retention,
+        has_prune_secret=has_prune_secret,
         auth=document.login,
         deadline_seconds=backup.active_deadline_seconds,
         account=accounts.backup,

@@ -201,15 +201,13 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "The KMS key is used by the Cloud Storage service agent, not by runs: gcloud storage "
             f"service-agent --authorize-cmek {request.target.kms_key}"
         )
-    if request.purpose is Purpose.BACKUP:
+    if request.may_replace:
         notes.append(
-            "storage.objects.delete is needed for retention, and to replace the object from an earlier "
-            "attempt of the same run."
+            "storage.objects.delete is needed for retention, and to replace a damaged copy or the object "
+            "from an earlier attempt of the same run. With a prune Secret, it is left out."
         )
     if request.purpose is Purpose.COPY:
-        notes.append(
-            "storage.objects.delete is needed to replace a damaged copy, and to replicate unpin and accept."
-        )
+        notes.append("Copies delete pins and marks, to replicate unpin and accept.")
     if request.purpose is Purpose.RESTORE:
         notes.append("storage.objects.create is for the safety backup. Remove it if safetyBackup is false.")
     if request.purpose is Purpose.PRUNE:

@@ -11,7 +11,7 @@ import msgspec
 
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.target import Target
-from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.retention.policy import RetentionPolicy, deletes_backups
 from bao_backup.core.values import Value
 
 #: The default audience of a pod's token for OpenBao.
@@ -107,6 +107,8 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
     prefix: str
     target: Target
     retention: RetentionPolicy | None = None
+    #: Whether other credentials apply the retention, so that backups and copies must not be able to delete.
+    has_prune_secret: bool = False
     #: None if the document has no login.
     auth: Auth | None = None
     #: The time limit of a run, in seconds.
@@ -148,10 +150,15 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         """Whether a run of this purpose deletes old backups."""
         if self.purpose is Purpose.PRUNE:
             return True
-        if self.purpose not in {Purpose.BACKUP, Purpose.COPY} or self.retention is None:
-            return False
-        classes = (self.retention, self.retention.pre_upgrade)
-        return any(policy is not None and bool(policy.has_limit or policy.keep_rules) for policy in classes)
+        return self.may_replace and deletes_backups(self.retention)
+
+    @property
+    def may_replace(self) -> bool:
+        """Whether a run may replace a backup: that of an earlier attempt, or a damaged copy.
+
+        Google requires the permission to delete for that, so it is withheld beside a `prune` Secret.
+        """
+        return self.purpose in {Purpose.BACKUP, Purpose.COPY} and not self.has_prune_secret
 
     @property
     def operations(self) -> Operations:
@@ -178,9 +185,8 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
             # that it could not delete.
             writable_patterns = (*_RECEIPT_PATTERNS, ".bao-backup-check-*")
             return Operations({*read, Operation.DELETE}, write, writable_patterns)
-        # The remaining purposes all upload: a restore takes a safety backup. A backup may also replace the
-        # object of an earlier attempt, and a copy may replace a damaged copy.
-        replaces = {Operation.REPLACE} if self.purpose in {Purpose.BACKUP, Purpose.COPY} else set()
+        # The remaining purposes all upload: a restore takes a safety backup.
+        replaces = {Operation.REPLACE} if self.may_replace else set()
         deletes = {Operation.DELETE} if self.deletes_backups else set()
         # Copying replicates `accept` and `unpin`, by deleting the attestations that those commands removed.
         deletable_patterns = (

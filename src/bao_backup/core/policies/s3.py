@@ -279,9 +279,14 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     """Return the explanatory notes that are printed with the S3 access policy."""
     notes = []
     if request.purpose is Purpose.BACKUP and not request.deletes_backups:
+        why = (
+            "The prune Secret applies the retention"
+            if request.has_prune_secret
+            else "There is no retention policy"
+        )
         notes.append(
-            "There is no retention policy, so runs get no delete permission. If an uploaded backup turns "
-            "out to be damaged, it is reported and left without a receipt."
+            f"{why}, so runs get no delete permission. If an uploaded backup turns out to be damaged, it is "
+            "reported and left without a receipt."
         )
     if request.purpose is Purpose.RESTORE:
         notes.append(

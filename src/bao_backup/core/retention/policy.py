@@ -55,3 +55,11 @@ class RetentionPolicy(ClassPolicy, frozen=True, kw_only=True):
     count_adopted: bool = False
     #: How long the history keeps the evidence of a deleted backup.
     evidence_days: int = EVIDENCE_DAYS
+
+
+def deletes_backups(retention: RetentionPolicy | None) -> bool:
+    """Whether the retention policy ever deletes a backup."""
+    if retention is None:
+        return False
+    policies = (retention, retention.pre_upgrade)
+    return any(policy is not None and (policy.has_limit or policy.keep_rules) for policy in policies)

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime
+from collections.abc import Iterable
+from datetime import datetime, timedelta
 
 from bao_backup.core.storage.settings import check_prefix
 from bao_backup.core.values import Value
 
 #: The content of a probe: an explanation for anyone who finds one.
 PROBE_CONTENT = b"Written by bao-backup check, which removes it again. It may be deleted at any time.\n"
+
+#: No check is still using a probe that is older than this.
+STALE_PROBE_AGE = timedelta(minutes=15)
 
 _PROBE_NAME_PATTERN = re.compile(r"\.bao-backup-check-[0-9a-f]{8}(?:-stream)?")
 
@@ -42,3 +46,12 @@ def is_probe(key: str, prefix: str) -> bool:
     """Return whether `key` names a probe directly in the folder `prefix`."""
     folder, _, name = key.rpartition("/")
     return folder == prefix and _PROBE_NAME_PATTERN.fullmatch(name) is not None
+
+
+def stale_probes(objects: Iterable[Stored], prefix: str, store_now: datetime) -> list[str]:
+    """Return the keys of the probes that earlier checks left behind. `store_now` is by the store's clock."""
+    return [
+        stored.key
+        for stored in objects
+        if is_probe(stored.key, prefix) and store_now - stored.modified > STALE_PROBE_AGE
+    ]

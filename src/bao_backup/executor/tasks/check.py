@@ -56,6 +56,8 @@ class PreparedCheck(NamedTuple):
     identities: tuple[object, ...] = ()
     #: The folder with the identities of the drills. Empty: they have none.
     drill_identities: str = ""
+    #: The store with its `prune` Secret. None: there is none, or it is not here.
+    prune: BackupLocation | None = None
 
     def build_flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
         """Build the check's flow. No request is sent yet.
@@ -66,6 +68,7 @@ class PreparedCheck(NamedTuple):
         bao = self.bao
         location = _probe_location(self.location)
         copies = None if self.copies is None else _probe_location(self.copies)
+        prune = None if self.prune is None else _probe_location(self.prune)
         store_expiries = store_credential_expiries(location.target, location.credentials, environment)
         load_drill_identities = (
             partial(load_identities, [self.drill_identities]) if self.drill_identities else None
@@ -77,6 +80,7 @@ class PreparedCheck(NamedTuple):
             context=context._replace(identities=self.identities),
             trusted=self.trusted,
             open_copies=None if copies is None else lambda: open_store_at(copies, environment),
+            open_prune_store=None if prune is None else lambda: open_store_at(prune, environment),
             probe_isolation=_try_isolation if self.runs_drills else None,
             drill_identities=load_drill_identities,
         )

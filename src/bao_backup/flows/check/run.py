@@ -72,13 +72,14 @@ class CheckFlow:
         connect: connects to the server. Raises BaoBackupError. None: no server is configured.
         open_store: opens the store. Raises BaoBackupError.
         open_copies: opens the store of the secondary target, which copies go to. None: there is none.
+        open_prune_store: opens the store with its `prune` Secret. None: that is not on this machine.
         context: the context of the run.
         probe_isolation: tests the isolation of drills. Raises BaoBackupError. None: no drill runs here.
         drill_identities: reads the identities of the drills. Raises BaoBackupError. None: they have none.
         trusted: the keys that the document trusts.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - the last ones are optional
         self,
         request: CheckRequest,
         *,
@@ -86,6 +87,7 @@ class CheckFlow:
         open_store: Callable[[], Store],
         context: RunContext,
         open_copies: Callable[[], Store] | None = None,
+        open_prune_store: Callable[[], Store] | None = None,
         probe_isolation: Callable[[], None] | None = None,
         drill_identities: Callable[[], Sequence[object]] | None = None,
         trusted: Sequence[PublicKey] = (),
@@ -104,7 +106,9 @@ class CheckFlow:
             method=request.method,
             context=context,
         )
-        self._store = StoreCheck(self._lines, open_store, request.expected, request.probe_id, context.clock)
+        self._store = StoreCheck(
+            self._lines, open_store, request.expected, request.probe_id, context.clock, open_prune_store
+        )
 
     @property
     def report(self) -> CheckReport:

@@ -11,20 +11,20 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.check.report import (
-    STALE_PROBE_AGE,
     CheckLine,
     evaluate_store_clock,
     failed_line,
     not_permitted_line,
     passed_line,
+    warning_line,
 )
 from bao_backup.core.check.storage_checks import (
     FACT_LINE_NAMES,
     StoreExpectations,
-    deletes_backups,
     evaluate_store_facts,
 )
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     ObjectLockedError,
     ObjectNotFoundError,
@@ -36,7 +36,7 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.schedule.clock_skew import clock_offset
-from bao_backup.core.storage.objects import PROBE_CONTENT, Stored, is_probe, probe_keys
+from bao_backup.core.storage.objects import PROBE_CONTENT, Stored, probe_keys, stale_probes
 from bao_backup.flows.backup.write_probe import backups_missing_error, enforces_conditional_create
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.check.lines import CheckLines
@@ -61,8 +61,18 @@ def _is_rejection(error: BaoBackupError) -> bool:
     return type(error) is StorageError or isinstance(error, _REJECTION_ERRORS)
 
 
+def _locked_probe_line(error: ObjectLockedError) -> CheckLine:
+    message = f"the test object remains until its lock expires: {error.why}"
+    return not_permitted_line(
+        "delete", message, "no action is needed: a later check will remove the test object"
+    )
+
+
 class StoreCheck:
-    """Tests one store, and always removes its probes."""
+    """Tests one store, and removes its probes.
+
+    `open_prune_store` opens the store with its `prune` Secret. None: there is no such Secret on this machine.
+    """
 
     def __init__(
         self,
@@ -71,9 +81,11 @@ class StoreCheck:
         expected: StoreExpectations,
         probe_id: int,
         clock: Clock,
+        open_prune_store: Callable[[], Store] | None = None,
     ) -> None:
         self._lines = lines
         self._open_store = open_store
+        self._open_prune_store = open_prune_store
         self._expected = expected
         self._clock = clock
         self._probe_key, self._stream_key = probe_keys(expected.prefix, probe_id)
@@ -261,11 +273,7 @@ class StoreCheck:
         store_now = next((stored.modified for stored in objects if stored.key == self._probe_key), None)
         if store_now is None:
             return 0
-        stale = [
-            stored.key
-            for stored in objects
-            if is_probe(stored.key, self._expected.prefix) and store_now - stored.modified > STALE_PROBE_AGE
-        ]
+        stale = stale_probes(objects, self._expected.prefix, store_now)
         if not stale:
             return 0
         failures = store.delete_many(stale)
@@ -279,26 +287,39 @@ class StoreCheck:
 
     def _check_delete(self, store: Store) -> CheckLine:
         try:
-            for key in tuple(self._cleanup_keys):
-                store.delete(key)
-                check_deleted(store, key)
-                self._cleanup_keys.remove(key)
+            self._delete_probes(store)
         except ObjectLockedError as error:
-            message = f"the test object remains until its lock expires: {error.why}"
-            return not_permitted_line(
-                "delete", message, "no action is needed: a later check will remove the test object"
-            )
+            return _locked_probe_line(error)
         except StorageDeniedError as error:
-            if deletes_backups(self._expected.retention):
+            if self._expected.must_delete:
                 return failed_line("delete", error)
-            message = f"{error.summary}; the test object remains, but nothing else needs deleting here"
-            return not_permitted_line(
-                "delete",
-                message,
-                f"delete permission is needed only for retention; to use retention, {error.hint}",
+            if self._open_prune_store is not None:
+                return self._check_prune_secret(self._open_prune_store)
+            message = (
+                "backups need no permission to delete; the test objects remain until a prune removes them"
             )
+            return not_permitted_line("delete", message)
         self._expected = replace(self._expected, may_delete=True)
         return passed_line("delete", "removed the test objects")
+
+    def _check_prune_secret(self, open_store: Callable[[], Store]) -> CheckLine:
+        """Delete the probes with the `prune` Secret. A failure only warns, since backups do not need it."""
+        try:
+            store = open_store()
+            self._delete_stale_probes(store, list(store.list(self._expected.prefix)))
+            self._delete_probes(store)
+        except ObjectLockedError as error:
+            return _locked_probe_line(error)
+        except (StorageError, ConfigurationError) as error:
+            remedy = "check its keys; bao-backup policy store --for prune prints their permissions"
+            return warning_line("delete", f"the prune Secret does not work: {error.summary}", remedy)
+        return passed_line("delete", "backups may not delete; the prune Secret removed the test objects")
+
+    def _delete_probes(self, store: Store) -> None:
+        for key in tuple(self._cleanup_keys):
+            store.delete(key)
+            check_deleted(store, key)
+            self._cleanup_keys.remove(key)
 
     def _clean_up(self, store: Store) -> None:
         """Try to delete this check's remaining probe objects. If that fails, a later check removes them."""

@@ -15,7 +15,7 @@ from itertools import chain, islice
 from types import MappingProxyType
 from typing import NamedTuple
 
-from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import (
     AttestationName,
@@ -36,7 +36,7 @@ from bao_backup.core.retention.holds import MARKS_BY_RELEASE, RELEASE_RETENTION
 from bao_backup.core.retention.plan import Plan
 from bao_backup.core.retention.policy import EVIDENCE_DAYS
 from bao_backup.core.run.outcome import RetentionOutcome
-from bao_backup.core.storage.objects import Stored
+from bao_backup.core.storage.objects import Stored, stale_probes
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.retention.plan import check_deleted, read_receipts
 from bao_backup.flows.retention.save_history import HistoryWriter
@@ -371,12 +371,15 @@ def delete_orphaned_attestations(
     """Delete attestations whose backup is gone. Releases are kept until `RELEASE_RETENTION` has passed.
 
     `listed_keys` come from an earlier listing. Orphans among them are listed again, since their backup may
-    have arrived. Returns the folder's keys, from that listing or a new one.
+    have arrived. Returns the folder's keys, from that listing or a new one. With a new listing, the probes
+    that checks had no permission to delete are deleted, too.
     """
     with suppress(StorageError):  # the next prune tries again
         if listed_keys is None:
-            listed_keys = {stored.key for stored in store.list(folder)}
-            store.delete_many(list(_find_orphans(listed_keys, now)))
+            objects = list(store.list(folder))
+            listed_keys = {stored.key for stored in objects}
+            store_now = max((stored.modified for stored in objects), default=FOREVER)
+            store.delete_many([*_find_orphans(listed_keys, now), *stale_probes(objects, folder, store_now)])
         elif candidates := _find_orphans(listed_keys, now):
             relisted = list_between(store, min(candidates.values()), max(candidates.values()))
             orphans = _find_orphans({stored.key for stored in relisted}, now)

@@ -7,7 +7,7 @@ functions.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import NamedTuple
@@ -68,13 +68,10 @@ def release_hold(
     reason: str,
     now: datetime,
     signing_key: SigningKey | None = None,
-    open_prune_store: Callable[[], Store] | None = None,
 ) -> str:
     """Release a hold: record the user and the reason, then delete the backup's marks or pins.
 
-    `kind` is `ACCEPTED` to delete `shrunk` and `forked` marks, or `UNPINNED` to delete pins. If `store`
-    denies a deletion, it is retried in the store that `open_prune_store` opens with the credentials for
-    pruning.
+    `kind` is `ACCEPTED` to delete `shrunk` and `forked` marks, or `UNPINNED` to delete pins.
 
     If the record is denied or does not fit, the hold is released anyway and a warning is returned. So delete
     permission is enough, and a hold cannot keep a full disk full. Raises StorageError.
@@ -101,12 +98,7 @@ def release_hold(
     except (StorageDeniedError, StorageFullError) as error:
         warning = f"this change was not recorded, so reports and copies will not reflect it: {error.why}"
     for mark in marks:
-        try:
-            _delete_hold(store, kind, mark.key)
-        except StorageDeniedError:
-            if open_prune_store is None:
-                raise
-            _delete_hold(open_prune_store(), kind, mark.key)
+        _delete_hold(store, kind, mark.key)
     return warning
 
 
@@ -296,13 +288,11 @@ def accept_everywhere(
     reason: str,
     now: datetime,
     signing_key: SigningKey | None,
-    prune_store_opener: Callable[[str], Callable[[], Store] | None],
 ) -> AcceptResult:
     """Release the marks on the backup `key`, and those that the same event left on other backups.
 
     Another backup's mark stays if its loss exceeds the accepted loss by more than `percent` of a mount's
     entries. `targets` has the store and the backups of each target, the primary one first.
-    `prune_store_opener` returns a target's `open_prune_store` for `release_hold`.
 
     Raises ConfigurationError if no target has marked the backup, and StorageError if the first release fails.
     """
@@ -328,14 +318,7 @@ def accept_everywhere(
                 continue
             kind = AttestationKind.ACCEPTED
             warning = release_hold(
-                entry.store,
-                entry.backup,
-                kind,
-                by=by,
-                reason=reason,
-                now=now,
-                signing_key=signing_key,
-                open_prune_store=prune_store_opener(entry.target),
+                entry.store, entry.backup, kind, by=by, reason=reason, now=now, signing_key=signing_key
             )
         except StorageError as error:
             if not result.released:

@@ -142,7 +142,8 @@ def test_each_code(server: Answering, each: Documented, act: str) -> None:
         assert error.reason == "ObjectExists"
         return
     assert error.reason == each.reason
-    assert each.remedy in error.message
+    is_denied_deletion = act == "delete" and each.remedy == "grant these credentials"
+    assert ("prune Secret" if is_denied_deletion else each.remedy) in error.message
     if each.status >= 400 or act == "sweep":  # the library keeps no code of a redirect
         assert error.why.endswith(f"({each.status} {each.code})")
 
@@ -330,6 +331,20 @@ TOLD = [
         "StorageDenied",
         ("storage.objects.delete",),
         "delete",
+    ),
+    Told(
+        "gs",
+        gs(403, "forbidden", "Caller does not have storage.objects.delete access to the object."),
+        "StorageDenied",
+        ("this needs storage.objects.delete; if there is a prune Secret",),
+        "put",
+    ),
+    Told(
+        "gs",
+        gs(403, "forbidden", "Caller does not have storage.objects.delete access to the object."),
+        "ObjectExists",
+        ("already exists",),
+        "create",
     ),
     Told(
         "azure",
@@ -614,10 +629,9 @@ def test_denied_names_the_permission(server: Answering, vendor: str, act: str) -
     error = failure(vendor, act, server)
     assert type(error) is storage_errors.StorageDeniedError
     check_form(error, vendor, act)
-    assert (
-        error.hint
-        == f"grant these credentials {TABLES[vendor].permissions[error.doing.partition(' ' + vendor)[0]]}"
-    )
+    verb = error.doing.partition(f" {vendor}")[0]
+    assert TABLES[vendor].permissions[verb] in error.hint
+    assert error.hint.startswith("grant these credentials") == (verb != "delete")
 
 
 #: As the providers write permissions.

@@ -2,7 +2,7 @@
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
-#   permissions: it needs racwl, or racwdl with retention.
+#   permissions: it needs racwl, and d only if the role above may delete backups.
 # - The condition limits writes to receipts and check results, and deletes to damage records. Remove
 #   both permissions if you only need list, show and download.
 # fill in <ISSUER>: the issuer URL of the runs' tokens: kubectl get --raw
@@ -12,8 +12,7 @@
 # fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
 # fill in <IDENTITY>: the name of the runs' managed identity
 
-# 1. Create the role. If you cannot create roles, use Storage Blob Data Contributor, which grants
-#    more permissions.
+# 1. Create a role with only the required permissions.
 cat > store-role.json <<'END'
 {
   "Name": "bao-verify-openbao-prod",

@@ -2,14 +2,13 @@
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
-#   permissions: it needs racwl, or racwdl with retention.
+#   permissions: it needs racwl, and d only if the role above may delete backups.
 # fill in <SUBSCRIPTION>: the Azure subscription ID
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
 # fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
 # fill in <IDENTITY>: the name of the runs' managed identity
 
-# 1. Create the role. If you cannot create roles, use Storage Blob Data Contributor, which grants
-#    more permissions.
+# 1. Create a role with only the required permissions.
 cat > store-role.json <<'END'
 {
   "Name": "bao-backup-openbao-prod",

@@ -2,7 +2,9 @@
 # - Conditions require uniform bucket-level access. The list permission exposes all object names in
 #   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
 #   own bucket.
-# - storage.objects.delete is needed to replace a damaged copy, and to replicate unpin and accept.
+# - storage.objects.delete is needed for retention, and to replace a damaged copy or the object from
+#   an earlier attempt of the same run. With a prune Secret, it is left out.
+# - Copies delete pins and marks, to replicate unpin and accept.
 # fill in <PROJECT>: the Google Cloud project ID
 # fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
 

@@ -2,8 +2,8 @@
 # - Conditions require uniform bucket-level access. The list permission exposes all object names in
 #   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
 #   own bucket.
-# - storage.objects.delete is needed for retention, and to replace the object from an earlier
-#   attempt of the same run.
+# - storage.objects.delete is needed for retention, and to replace a damaged copy or the object from
+#   an earlier attempt of the same run. With a prune Secret, it is left out.
 
 # 1. Create roles with only the required permissions.
 gcloud iam roles create bao_backup_openbao_prod --project acme --title 'bao-backup, backup' \

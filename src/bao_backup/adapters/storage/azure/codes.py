@@ -124,22 +124,17 @@ _CODES: tuple[CodeRow, ...] = (
 )
 
 _BLOB_ACTION_PREFIX = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
-_ROLE_NOTE = "included in the Storage Blob Data Contributor role; SAS permissions:"
 
 STORE_ERRORS = StoreErrors(
     _CODES,
     {
-        "upload": f"{_BLOB_ACTION_PREFIX}/write ({_ROLE_NOTE} c and w)",
-        "create": f"{_BLOB_ACTION_PREFIX}/write ({_ROLE_NOTE} c and w)",
-        "read": f"{_BLOB_ACTION_PREFIX}/read ({_ROLE_NOTE} r)",
-        "inspect": f"{_BLOB_ACTION_PREFIX}/read ({_ROLE_NOTE} r)",
-        "list": f"{_BLOB_ACTION_PREFIX}/read ({_ROLE_NOTE} l)",
-        "delete": f"{_BLOB_ACTION_PREFIX}/delete ({_ROLE_NOTE} d)",
-        "lock": (
-            f"{_BLOB_ACTION_PREFIX}/immutableStorage/runAsSuperUser/action "
-            "(included in the Storage Blob Data Owner "
-            "role; SAS permissions: i)"
-        ),
+        "upload": f"{_BLOB_ACTION_PREFIX}/write (SAS permissions: c and w)",
+        "create": f"{_BLOB_ACTION_PREFIX}/write (SAS permissions: c and w)",
+        "read": f"{_BLOB_ACTION_PREFIX}/read (SAS permissions: r)",
+        "inspect": f"{_BLOB_ACTION_PREFIX}/read (SAS permissions: r)",
+        "list": f"{_BLOB_ACTION_PREFIX}/read (SAS permissions: l)",
+        "delete": f"{_BLOB_ACTION_PREFIX}/delete (SAS permissions: d)",
+        "lock": f"{_BLOB_ACTION_PREFIX}/immutableStorage/runAsSuperUser/action (SAS permissions: i)",
     },
 )
 

@@ -56,8 +56,8 @@ INTERFERING_VARIABLES = ("AZURE_ENCRYPTION_KEY",)
 #: Azure's names for the modes.
 LOCK_MODES = {LockMode.GOVERNANCE: "Unlocked", LockMode.COMPLIANCE: "Locked"}
 _LOCK_HINT = (
-    "objectLock requires a container with version-level immutability, and the Storage Blob Data Owner role "
-    "(SAS permission i)"
+    "objectLock requires a container with version-level immutability, and the role that "
+    "bao-backup policy store prints (SAS permission i)"
 )
 
 

@@ -254,10 +254,7 @@ class ErrorTranslator:
         elif meaning is WRONG_REGION and (region := parse_region(response.text, response.headers)):
             why = f"{why}: {region}"
         elif error_type is DENIED.type and hint is None:
-            required_permission = parse_missing_permission(response.text) or self._store.permissions.get(
-                response.verb
-            )
-            hint = f"grant these credentials {required_permission}" if required_permission else None
+            hint = self._permission_hint(response.text, response.verb)
         elif error_type is StorageKeyError and (permission := parse_missing_permission(response.text)):
             hint = f"grant {permission} on the key, and check the key's state"
         elif self.proxy and not response.status and issubclass(error_type, _CONNECTION_ERRORS):
@@ -266,6 +263,16 @@ class ErrorTranslator:
         codes = " ".join(part for part in (response.status, response.code) if part)
         why = f"{why} ({codes})" if codes else why
         return self.add_user_login_hint(error_type(doing, why, hint=hint, details=details))
+
+    def _permission_hint(self, response_text: str, verb: str) -> str | None:
+        """Return the hint for a denied request, or None if the missing permission is unknown."""
+        permission = parse_missing_permission(response_text) or self._store.permissions.get(verb)
+        if permission is None:
+            return None
+        # These credentials may lack it on purpose. Google also asks for it to overwrite an object.
+        if verb == "delete" or permission == self._store.permissions.get("delete"):
+            return f"this needs {permission}; if there is a prune Secret, use that, and let only that delete"
+        return f"grant these credentials {permission}"
 
 
 def _first_group(pattern: re.Pattern[str], text: str) -> str:

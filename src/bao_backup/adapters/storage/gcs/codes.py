@@ -71,7 +71,7 @@ STORE_ERRORS = StoreErrors(
     # The XML API also uses codes of Amazon.
     (*_CODES, *S3_STORE.codes),
     {
-        "upload": "storage.objects.create (and storage.objects.delete to overwrite)",
+        "upload": "storage.objects.create",
         "create": "storage.objects.create",
         "read": "storage.objects.get",
         "inspect": "storage.objects.get",

@@ -19,11 +19,12 @@ from urllib.parse import parse_qs, quote, urlsplit
 
 import msgspec
 
+from bao_backup.adapters.storage.errors.patterns import parse_missing_permission
 from bao_backup.adapters.storage.gcs.client import GcsClient
 from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.http.request import HttpResponse
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.storage import StorageError, StorageUnavailableError
+from bao_backup.core.errors.storage import ObjectExistsError, StorageError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import LockMode
@@ -142,8 +143,11 @@ class GcsUploads:
 
         def attempt() -> CreatedObject:
             response = self._client.send(self._format_action(key), "POST", path, request_body, headers)
+            creating = generation == "0"
+            # Only overwriting needs the permission to delete, which backups lack beside a prune Secret.
+            if creating and parse_missing_permission(response.text) == "storage.objects.delete":
+                raise ObjectExistsError(self._format_action(key), "the object already exists")
             if response.status == 412:
-                creating = generation == "0"
                 raise self._translator.response_error(
                     response.status, response.text, "upload", key, response.headers, creating=creating
                 )

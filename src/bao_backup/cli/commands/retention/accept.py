@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from functools import partial
 
 import click
 
@@ -13,7 +12,6 @@ from bao_backup.cli.commands.catalog.list import key_argument
 from bao_backup.cli.commands.retention.pin import reason_option
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.lookup import open_lookup
-from bao_backup.cli.selection.prune_credentials import prune_store_opener
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary_targets import PRIMARY
@@ -53,7 +51,6 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
         reason=one_line(reason),
         now=datetime.now(UTC),
         signing_key=selected.signing_key,
-        prune_store_opener=partial(prune_store_opener, source),
     )
     for warning in result.warnings:
         print_message(f"warning: {warning}")

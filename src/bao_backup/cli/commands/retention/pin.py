@@ -10,7 +10,6 @@ import msgspec
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.cli.commands.catalog.list import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.prune_credentials import prune_store_opener
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER
@@ -100,7 +99,6 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
         reason=one_line(reason),
         now=datetime.now(UTC),
         signing_key=selected.signing_key,
-        open_prune_store=prune_store_opener(source, selected.target_name),
     )
     if warning:
         print_message(f"warning: {warning}")
