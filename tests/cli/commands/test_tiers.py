@@ -242,13 +242,11 @@ def test_a_rule_that_deletes_pinned_backups(world, bucket, command):
 
 
 def test_pin_claims_no_rule_that_it_has_not_seen(world, bucket, command):
-    """It says that the rules are unknown, and why."""
+    """Only `check` says that the credentials may not read the rules."""
     (key,) = old_backups(world, 1)
     assert command("pin", key).err == ""
     bucket.rules = None
-    said = command("pin", key).err
-    assert "rules are unknown: these credentials lack permission to read them" in said
-    assert "would delete" not in said
+    assert (command("pin", key).err, lifecycle_line(bucket, command)["state"]) == ("", "NotPermitted")
 
 
 def test_a_rule_with_the_tag_spares_pinned_backups(world, bucket, command):

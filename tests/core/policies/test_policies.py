@@ -345,7 +345,7 @@ def test_a_role_of_minio_is_for_one_account() -> None:
     role = asked(cluster(MINIO | {"roleArn": "arn:minio:iam:::role/abc"}))
     subject = {"jwt:sub": "system:serviceaccount:openbao:prod-backup-serviceaccount"}
     found = s3_policy.minio_policy(role)["Statement"]
-    assert [each["Condition"]["StringEquals"] for each in found] == [subject] * 3
+    assert [each["Condition"]["StringEquals"] for each in found] == [subject] * 4
     assert "jwt" not in json.dumps(s3_policy.minio_policy(asked(cluster(MINIO | KEYS))))
 
 
@@ -387,7 +387,7 @@ def test_what_is_done_on_azure(purpose: Purpose, backup: dict[str, Any], verbs: 
     target = {"provider": "azure", "bucket": "b", "azure": {"storageAccount": "acme"}}
     found = role_definition(asked(cluster(target, **backup), purpose))
     assert [each.rpartition("/")[2] for each in found["DataActions"]] == verbs
-    assert found["Actions"] == []
+    assert found["Actions"] == ["Microsoft.Storage/storageAccounts/blobServices/containers/read"]
 
 
 READ = ("read",)
@@ -539,7 +539,7 @@ def test_a_policy_holds_the_prefix_and_nothing_beside_it(path_prefix: str, purpo
                 assert not any(pattern.fullmatch(f"b/{other}") for other in others)
         else:
             assert each["Resource"] == "arn:aws:s3:::b"
-            assert set(each["Action"]) <= {"s3:ListBucket", "s3:ListBucketMultipartUploads"}
+            assert all(re.fullmatch(r"s3:(ListBucket|Get)\w*", action) for action in each["Action"])
         assert not any("*" in action for action in each["Action"])
 
 

@@ -145,8 +145,7 @@ def test_the_printed_policies_are_enough(world: World, tmp_path: Path) -> None:
     world.site.secret("login", **found)
     ended = world.site.run("check", "checked", "--output", "json")
     assert ended.code == 0, ended.out
-    expected = {"versioning", "lock", "lifecycle", "uploads", "encryption"}
-    assert not_passed(ended) == dict.fromkeys(expected, "NotPermitted")
+    assert not_passed(ended) == {}
     assert "more permissions than a backup needs" not in lines(ended)["snapshot"]["words"]
 
 

@@ -185,11 +185,41 @@ NEEDED: dict[str, Callable[[Ended, Least], None]] = {
 
 #: Needed only where the bucket locks. The tests of locks show that.
 READ_LOCKS = {"s3:GetObjectRetention", "s3:GetObjectLegalHold"}
+#: What only `check` and `pin` need, with the lines of `check` that need it.
+READ_SETTINGS = {
+    "s3:GetBucketVersioning": {"versioning"},
+    "s3:GetBucketObjectLockConfiguration": {"lock"},
+    "s3:GetLifecycleConfiguration": {"lifecycle", "uploads"},
+    "s3:GetEncryptionConfiguration": {"encryption"},
+}
+
+
+def check_lines(site: Site, *options: str) -> dict[str, dict[str, str]]:
+    """The lines of a check that passes, by name."""
+    ended = site.run("check", CLUSTER, *options, "--output", "json")
+    assert ended.code == 0, ended.out
+    return {line["name"]: line for line in ended.json["lines"]}
+
+
+def test_only_check_misses_the_settings_of_the_bucket(least):
+    """The policies of earlier releases could not read them."""
+    policy, expected = least.printed(), set()
+    least.as_owner(policy)
+    assert "NotPermitted" not in {line["state"] for line in check_lines(least.site).values()}
+    for action, names in READ_SETTINGS.items():
+        policy = without(policy, action)
+        least.allow(policy)
+        expected |= names
+        lines = check_lines(least.site)
+        assert {name for name, line in lines.items() if line["state"] == "NotPermitted"} == expected
+    for command in ("pin", "unpin"):
+        ended = least.site.run(command, CLUSTER, "latest")
+        assert (ended.code, "warning" in ended.err) == (0, False), ended.err
 
 
 def test_every_action_has_its_row(least: Least) -> None:
     """The table below is of the whole policy."""
-    assert actions_of(least.printed()) == NEEDED.keys() | READ_LOCKS
+    assert actions_of(least.printed()) == NEEDED.keys() | READ_LOCKS | READ_SETTINGS.keys()
 
 
 @pytest.mark.parametrize("action", NEEDED)
@@ -353,13 +383,6 @@ def pruner(least: Least) -> Iterator[Least]:
     user = minio.add_user("who-prunes", "the-secret-key-of-who-prunes", ["s3:GetObject"], ["no-such-bucket"])
     yield Least(least.site, least.place, least.openbao, user)
     minio.remove_user("who-prunes")
-
-
-def check_lines(site: Site, *options: str) -> dict[str, dict[str, str]]:
-    """The lines of a check that passes, by name."""
-    ended = site.run("check", CLUSTER, *options, "--output", "json")
-    assert ended.code == 0, ended.out
-    return {line["name"]: line for line in ended.json["lines"]}
 
 
 @pytest.mark.parametrize("name", ["primary", "far"])
@@ -581,8 +604,7 @@ def locking_by_default(openbao, site, locking, bucket, front=None) -> Least:
 
 def lock_line(least: Least) -> dict[str, str]:
     """What `check` says of locks."""
-    lines = least.site.run("check", CLUSTER, "--output", "json").json["lines"]
-    return next(line for line in lines if line["name"] == "lock")
+    return check_lines(least.site)["lock"]
 
 
 def test_a_bucket_that_locks_by_default_needs_no_option(openbao, site, locking):
@@ -602,7 +624,8 @@ def test_a_bucket_that_locks_by_default_needs_no_option(openbao, site, locking):
 def test_check_warns_if_nothing_tells_of_locks(openbao, site, locking):
     """A policy without the right to read locks keeps working: retention deletes."""
     least = locking_by_default(openbao, site, locking, "blind")
-    first = least.as_owner(without(least.printed(), "s3:GetObjectRetention")).result
+    blind = without(without(least.printed(), "s3:GetObjectRetention"), "s3:GetBucketObjectLockConfiguration")
+    first = least.as_owner(blind).result
     assert least.back_up().result["retention"]["dropped"] == [first["key"]]
     line = lock_line(least)
     assert (line["state"], "s3:GetObjectRetention" in line["remedy"]) == ("Warning", True)

@@ -85,7 +85,7 @@ def _unknown_fact_line(name: str, setting: str, why: UnknownFact) -> CheckLine:
         return not_permitted_line(
             name,
             f"the identity has no permission to read {setting}",
-            "only this check needs that permission; ask the store's owner about the setting",
+            "backups do not need that permission; bao-backup policy store includes it",
         )
     return skipped_line(name, f"the store does not report {setting}")
 

@@ -26,6 +26,8 @@ CONDITION_FILE = "store-condition.txt"
 #: The audience of a pod's token for Azure.
 AUDIENCE = "api://AzureADTokenExchange"
 _BLOB_ACTION_PREFIX = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
+#: For `check`, which reads the container's lock and encryption settings.
+_READ_CONTAINER_ACTION = "Microsoft.Storage/storageAccounts/blobServices/containers/read"
 _SUBSCRIPTION = "/subscriptions/<SUBSCRIPTION>"
 #: The read permission includes listing, and the write permission includes creating and replacing.
 _ACTIONS: Permissions = {
@@ -45,12 +47,12 @@ def azure_bundle(request: PolicyRequest) -> PolicyBundle:
 
 
 def role_definition(request: PolicyRequest) -> dict[str, Any]:
-    """Build the custom role's definition. It allows only operations on blobs."""
+    """Build the custom role's definition. It allows changes only to blobs."""
     return {
         "Name": request.label,
         "Description": f"bao-backup: {request.purpose} of {request.namespace}/{request.name}",
         "IsCustom": True,
-        "Actions": [],
+        "Actions": [_READ_CONTAINER_ACTION],
         "NotActions": [],
         "DataActions": required_permissions(_ACTIONS, request.operations.all),
         "NotDataActions": [],

@@ -46,8 +46,9 @@ class Grant(NamedTuple):
 def gcs_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the steps that create custom IAM roles and bind them on the bucket.
 
-    One role covers all objects below the cluster's prefix, and one allows listing the bucket. A purpose that
-    may write or delete only some objects, such as receipts, gets extra roles limited to their name patterns.
+    One role covers all objects below the cluster's prefix, and one allows listing the bucket and reading its
+    settings. A purpose that may write or delete only some objects, such as receipts, gets extra roles limited
+    to their name patterns.
     """
     about = f"gs://{request.target.bucket}/{request.prefix}/ of {request.title}"
     steps = (_roles_step(request), _bindings_step(request), *_workload_identity_steps(request))
@@ -118,7 +119,7 @@ def _roles_step(request: PolicyRequest) -> PolicyStep:
     for suffix, allowed, _ in build_grants(request):
         title = f"{base_title}, {suffix}" if suffix else base_title
         commands.append(create(_role_id(request, suffix), title, allowed))
-    commands.append(create(LIST_ROLE, "bao-backup, list", ["storage.objects.list"]))
+    commands.append(create(LIST_ROLE, "bao-backup, list", ["storage.objects.list", "storage.buckets.get"]))
     return PolicyStep(why="Create roles with only the required permissions.", commands=tuple(commands))
 
 

@@ -41,6 +41,13 @@ _ACTIONS: Permissions = {
     "s3:GetObjectRetention": {Operation.LOCK, Operation.READ_LOCK},
     "s3:GetObjectLegalHold": {Operation.READ_LOCK},
 }
+#: For `check` and `pin`, which read the bucket's settings with the credentials of backups.
+_SETTINGS_ACTIONS = (
+    "s3:GetBucketVersioning",
+    "s3:GetBucketObjectLockConfiguration",
+    "s3:GetLifecycleConfiguration",
+    "s3:GetEncryptionConfiguration",
+)
 
 Statement = dict[str, Any]
 
@@ -94,7 +101,7 @@ def minio_policy(request: PolicyRequest) -> dict[str, Any]:
 def _bucket_statements(
     request: PolicyRequest, arn_prefix: str, escape: Callable[[str], str], actions: Permissions
 ) -> list[Statement]:
-    """Build the IAM statements for the objects below the cluster's prefix, and for listing them.
+    """Build the IAM statements for the objects below the cluster's prefix, and for their bucket.
 
     `arn_prefix` precedes the bucket's name in ARNs. `escape` escapes the cluster's prefix for a policy.
     `actions` maps each S3 action to the operations that need it.
@@ -124,6 +131,7 @@ def _bucket_statements(
     if Operation.UPLOAD in operations.unrestricted:
         # This applies to the whole bucket: MinIO does not honour the permission on a folder.
         statements.append(_allow_statement("Leftovers", ["s3:ListBucketMultipartUploads"], bucket_arn))
+        statements.append(_allow_statement("Settings", _SETTINGS_ACTIONS, bucket_arn))
     return statements
 
 

@@ -40,10 +40,6 @@ _ESSENTIAL_KINDS = {
     PINNED,
     *MARK_KINDS,
 }
-_UNKNOWN_RULES_REASONS = {
-    UnknownFact.NOT_PERMITTED: "these credentials lack permission to read them",
-    UnknownFact.NOT_OFFERED: "the store does not report them",
-}
 
 
 def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes) -> None:
@@ -87,8 +83,10 @@ def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: dat
     except StorageError as error:
         lifecycle = ()
         unknown_reason = error.why
+    # Backups work without the permission to read the rules, so only `check` mentions that it is missing.
+    may_read_rules = lifecycle is not UnknownFact.NOT_PERMITTED
     if isinstance(lifecycle, UnknownFact):
-        unknown_reason = _UNKNOWN_RULES_REASONS[lifecycle]
+        unknown_reason = "the store does not report them"
         lifecycle = ()
     rules = [rule for rule in lifecycle if rule_deletes_before(rule, backup, until)]
     if not (rules or unknown_reason or EXPIRY_TAG in target.tags):
@@ -102,13 +100,13 @@ def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: dat
     for rule in rules:
         if failure or not can_exempt_pin(rule, until):
             return f"{rule.description}, despite the pin{failure}; {PIN_EXEMPTION_HINT}"
-    if unknown_reason and not is_exempt:
+    if unknown_reason and may_read_rules and not is_exempt:
         return (
             f"the store's lifecycle rules are unknown: {unknown_reason}. If one expires backups, the pin "
             f"does not stop it{failure}; in that case: {PIN_EXEMPTION_HINT}"
         )
-    if failure:
-        return f"no lifecycle rule deletes the backup now, but a rule added later could{failure}"
+    if failure and EXPIRY_TAG in target.tags:
+        return f"a lifecycle rule for the tag {EXPIRY_TAG} would delete the backup{failure}"
     return ""
 
 

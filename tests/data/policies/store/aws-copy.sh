@@ -54,6 +54,17 @@ cat > store-policy.json <<'END'
         "s3:ListBucketMultipartUploads"
       ],
       "Resource": "arn:aws:s3:::elsewhere"
+    },
+    {
+      "Sid": "Settings",
+      "Effect": "Allow",
+      "Action": [
+        "s3:GetBucketVersioning",
+        "s3:GetBucketObjectLockConfiguration",
+        "s3:GetLifecycleConfiguration",
+        "s3:GetEncryptionConfiguration"
+      ],
+      "Resource": "arn:aws:s3:::elsewhere"
     }
   ]
 }

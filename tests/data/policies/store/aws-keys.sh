@@ -46,6 +46,17 @@ cat > store-policy.json <<'END'
       "Resource": "arn:aws:s3:::backups"
     },
     {
+      "Sid": "Settings",
+      "Effect": "Allow",
+      "Action": [
+        "s3:GetBucketVersioning",
+        "s3:GetBucketObjectLockConfiguration",
+        "s3:GetLifecycleConfiguration",
+        "s3:GetEncryptionConfiguration"
+      ],
+      "Resource": "arn:aws:s3:::backups"
+    },
+    {
       "Sid": "Encryption",
       "Effect": "Allow",
       "Action": [

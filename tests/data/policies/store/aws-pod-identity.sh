@@ -75,6 +75,17 @@ cat > store-policy.json <<'END'
         "s3:ListBucketMultipartUploads"
       ],
       "Resource": "arn:aws-cn:s3:::backups"
+    },
+    {
+      "Sid": "Settings",
+      "Effect": "Allow",
+      "Action": [
+        "s3:GetBucketVersioning",
+        "s3:GetBucketObjectLockConfiguration",
+        "s3:GetLifecycleConfiguration",
+        "s3:GetEncryptionConfiguration"
+      ],
+      "Resource": "arn:aws-cn:s3:::backups"
     }
   ]
 }

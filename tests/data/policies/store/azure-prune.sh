@@ -15,7 +15,9 @@ cat > store-role.json <<'END'
   "Name": "bao-prune-openbao-prod",
   "Description": "bao-backup: prune of openbao/prod",
   "IsCustom": true,
-  "Actions": [],
+  "Actions": [
+    "Microsoft.Storage/storageAccounts/blobServices/containers/read"
+  ],
   "NotActions": [],
   "DataActions": [
     "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/read",

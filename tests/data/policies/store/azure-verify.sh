@@ -18,7 +18,9 @@ cat > store-role.json <<'END'
   "Name": "bao-verify-openbao-prod",
   "Description": "bao-backup: verify of openbao/prod",
   "IsCustom": true,
-  "Actions": [],
+  "Actions": [
+    "Microsoft.Storage/storageAccounts/blobServices/containers/read"
+  ],
   "NotActions": [],
   "DataActions": [
     "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/read",

@@ -14,7 +14,9 @@ cat > store-role.json <<'END'
   "Name": "bao-backup-openbao-prod",
   "Description": "bao-backup: backup of openbao/prod",
   "IsCustom": true,
-  "Actions": [],
+  "Actions": [
+    "Microsoft.Storage/storageAccounts/blobServices/containers/read"
+  ],
   "NotActions": [],
   "DataActions": [
     "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/read",

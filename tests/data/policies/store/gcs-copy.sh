@@ -12,7 +12,7 @@
 gcloud iam roles create bao_copy_openbao_prod --project '<PROJECT>' --title 'bao-backup, copy' \
   --permissions storage.objects.create,storage.objects.get,storage.objects.delete
 gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
-  --permissions storage.objects.list
+  --permissions storage.objects.list,storage.buckets.get
 
 # 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket.
 cat > store-condition.json <<'END'

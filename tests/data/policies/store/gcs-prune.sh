@@ -13,7 +13,7 @@ gcloud iam roles create bao_prune_openbao_prod --project '<PROJECT>' --title 'ba
 gcloud iam roles create bao_prune_write_openbao_prod --project '<PROJECT>' --title \
   'bao-backup, prune, write' --permissions storage.objects.create
 gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
-  --permissions storage.objects.list
+  --permissions storage.objects.list,storage.buckets.get
 
 # 2. Bind the roles: the first for objects under the prefix, the last for listing the bucket, and
 #    the others for specific object names.

@@ -15,7 +15,7 @@ gcloud iam roles create bao_verify_write_openbao_prod --project '<PROJECT>' --ti
 gcloud iam roles create bao_verify_delete_openbao_prod --project '<PROJECT>' --title \
   'bao-backup, verify, delete' --permissions storage.objects.delete
 gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
-  --permissions storage.objects.list
+  --permissions storage.objects.list,storage.buckets.get
 
 # 2. Bind the roles: the first for objects under the prefix, the last for listing the bucket, and
 #    the others for specific object names.

@@ -9,7 +9,7 @@
 gcloud iam roles create bao_backup_openbao_prod --project acme --title 'bao-backup, backup' \
   --permissions storage.objects.create,storage.objects.get,storage.objects.delete
 gcloud iam roles create baoBackupList --project acme --title 'bao-backup, list' --permissions \
-  storage.objects.list
+  storage.objects.list,storage.buckets.get
 
 # 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket.
 cat > store-condition.json <<'END'

@@ -24,7 +24,6 @@ from bao_backup.core.errors.storage import (
     ObjectExistsError,
     ObjectLockedError,
     ObjectNotFoundError,
-    StorageDeniedError,
     StorageError,
 )
 from bao_backup.core.storage.objects import Stored
@@ -85,9 +84,7 @@ class SmallObjects:
             result = self.call("create", key, lambda: self._write_conditionally(key, body, "create"))
         except StorageError as error:
             # For an existing object, some stores report its lock, or use an error code of their own.
-            # Google may ask for the permission to delete it.
-            may_exist = type(error) in (ObjectLockedError, StorageDeniedError, StorageError)
-            if may_exist and self._is_known_to_exist(key):
+            if type(error) in (ObjectLockedError, StorageError) and self._is_known_to_exist(key):
                 raise self._already_exists_error(key, error.retries) from error
             raise
         if result is not None:
