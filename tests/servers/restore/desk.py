@@ -58,6 +58,8 @@ class Desk:
         self.proposal: Proposal | None = None
         #: Done when the server has answered that it takes the snapshot.
         self.accepted: Callable[[], None] = lambda: None
+        #: Whether the tokens of the AppRole end right after that.
+        self.ends_tokens = False
 
     # --- logins --------------------------------------------------------------------------------
 
@@ -77,6 +79,22 @@ class Desk:
         usual = {"token_ttl": 0, "token_num_uses": 0, "token_type": "default"}
         self.cluster.ask("POST", "auth/approle/role/restore", usual | parameters)
         return self._role_files(role)
+
+    def short_approle(self) -> Auth:
+        """A login whose token ends once the server has the snapshot.
+
+        It is revoked then: on a busy machine, a short TTL would run out before the snapshot is sent.
+        """
+        self.ends_tokens = True
+        return self.approle()
+
+    def end_tokens(self) -> None:
+        """Revoke all tokens of the AppRole, as soon as there is a leader."""
+
+        def revoke() -> None:
+            self.cluster.ask("PUT", "sys/leases/revoke-prefix/auth/approle/login")
+
+        wait_until("the revocation", lambda: quietly(revoke), seconds=60, every=0.2)
 
     def _token_file(self, token: str) -> Auth:
         file = self.folder / "token"
@@ -216,6 +234,8 @@ class _Watched(HttpBao):
     def restore(self, *arguments: Any, **more: Any) -> None:
         super().restore(*arguments, **more)
         self._desk.accepted()
+        if self._desk.ends_tokens:
+            self._desk.end_tokens()
 
 
 def quietly(act: Callable[[], object]) -> bool:

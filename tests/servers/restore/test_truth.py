@@ -33,7 +33,7 @@ LOGINS: dict[str, Callable[[Desk], Auth]] = {
     "root": lambda desk: desk.root(),
     "periodic": lambda desk: desk.token(period="1h"),
     "approle": lambda desk: desk.approle(),
-    "short": lambda desk: desk.approle(token_ttl="5s"),
+    "short": lambda desk: desk.short_approle(),
     "few uses": lambda desk: desk.approle(token_num_uses=6),
     "batch": lambda desk: desk.approle(token_type="batch", token_num_uses=0),
     "no default policy": lambda desk: desk.approle(token_no_default_policy=True),
