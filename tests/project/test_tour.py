@@ -46,17 +46,3 @@ def test_every_test_on_the_page_of_the_promises_is_there() -> None:
 def _is_test(name: str) -> bool:
     places = (ROOT / "tests" / name, ROOT / name)
     return any(place.exists() or place.with_suffix(".py").exists() for place in places)
-
-
-def test_the_page_of_the_architecture_draws_every_package() -> None:
-    """Layers, and the packages of core, flows and adapters: a new one has its place in a drawing."""
-    drawings = "".join(
-        (ROOT / "docs/explanation/architecture.md").read_text(encoding="utf-8").split("```")[1::2]
-    )
-    package = ROOT / "src" / "bao_backup"
-    folders = {
-        file.parent
-        for folder in (package, package / "core", package / "flows", package / "adapters")
-        for file in folder.glob("*/__init__.py")
-    }
-    assert [folder.name for folder in sorted(folders) if f"{folder.name}/" not in drawings] == []

@@ -1,8 +1,7 @@
 """Evaluates `spec.backup.objectives`, for the managers, `health`, `report` and the status page.
 
 Work without an objective gets a deadline from its schedule. `evaluate_report` compares the objectives with
-the evidence in the store. No other module evaluates an objective: `tests/project/test_objectives.py` enforces
-that.
+the evidence in the store. No other module evaluates an objective.
 """
 
 from __future__ import annotations
