@@ -1,6 +1,9 @@
 # make demo    the main job on this machine, in less than a minute
-# make test    all checks and tests; installs the real servers when they are missing
-# make check   lint, types, layers, and the tests that took less than 50 ms the last time
+# make test    the quick tests, and the main paths on a real OpenBao and MinIO; needs no root and no package
+# make test-all  the linters and every test; installs the other servers, and names missing system packages
+# make test-rest  what test-all runs after test
+# make check   lint, types, layers, and the quick tests without servers
+# make slow-tests  measure the tests without servers, and write tests/slow_tests.txt anew
 # make test-store STORE=URL  the suite of all stores on a bucket of yours, in a new folder
 # make watch   run the fast tests of each file that changes, until Ctrl-C
 # make bench   benchmarks beside their peers, with ratios
@@ -26,7 +29,9 @@ USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 
 PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
   $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
 SIDE_BY_SIDE = $(MAKE) --no-print-directory -j4 --output-sync=target
-PYTEST := $(BIN)/pytest -q --durations=20
+PYTEST := $(BIN)/pytest -q --durations=20 $(PART)
+QUICK_TESTS := $(BIN)/pytest -q --part=quick -n auto --maxprocesses 4 --dist worksteal \
+  -o tmp_path_retention_policy=failed
 # The tests on a control plane whose pods are played by a stand-in.
 WITH_STAND_IN := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
   tests/cluster/install/test_rollout.py \
@@ -36,16 +41,32 @@ WITH_NODE := tests/cluster/node tests/cluster/test_harness.py
 # Where somebody sets it, Python compiles every module anew at each start, and tests start thousands of programs.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test collect test-fast test-servers test-store test-cluster test-operator test-node test-install check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
+# The installers' downloads go into the project's cache, beside the servers.
+CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/bao-backup
+export PIP_CACHE_DIR ?= $(CACHE)/pip
+export UV_CACHE_DIR ?= $(CACHE)/uv
+
+.PHONY: demo test test-all test-rest packages slow-tests collect test-fast test-servers test-store test-cluster test-operator test-node test-install check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
 
 demo: $(INSTALLED)
 	@$(BIN)/python -m demo
 
+test: $(INSTALLED)
+	@$(BIN)/python -m tests.harness.build --quick
+	@$(QUICK_TESTS)
+
+test-all: packages
+	@$(MAKE) --no-print-directory test
+	@$(MAKE) --no-print-directory test-rest
+
 # Four parts at once, so that no core idles while tests wait. The fast ones begin while servers are installed.
 # The short fifth part takes the place of the first that ends.
-test: $(INSTALLED)
+test-rest: packages $(INSTALLED)
 	@$(SIDE_BY_SIDE) lint collect
-	@$(SIDE_BY_SIDE) test-fast test-servers test-operator test-node test-install
+	@$(SIDE_BY_SIDE) PART=--part=rest test-fast test-servers test-operator test-node test-install
+
+packages:
+	@$(PYTHON) -m tests.harness.debian
 
 # Compiles the tests and the source once. Otherwise each of nine processes would.
 collect: $(INSTALLED)
@@ -74,7 +95,10 @@ test-install: servers
 	$(PYTEST) -m servers tests/cluster $(addprefix --ignore ,$(WITH_STAND_IN) $(WITH_NODE))
 
 check: lint
-	$(BIN)/pytest -q -m "not servers and not thorough" -n 2 --dist worksteal --faster-than 0.05
+	$(QUICK_TESTS) -m "not servers"
+
+slow-tests: packages $(INSTALLED)
+	$(BIN)/pytest -q -m "not servers and not thorough" -n 2 --dist worksteal --write-slow-tests
 
 watch: $(INSTALLED)
 	@$(BIN)/python -m tests.project.watch
@@ -159,14 +183,14 @@ image:
 	  --build-arg CREATED="$$(git log -1 --format=%cI)" --build-arg SOURCE="$(SOURCE)" .
 
 # Hashes pin every file; no registry is named, so each machine uses its own.
-COMPILE := uv pip compile pyproject.toml --universal --python-version 3.11 --generate-hashes \
+COMPILE := $(BIN)/uv pip compile pyproject.toml --universal --python-version 3.11 --generate-hashes \
   --no-emit-index-url --no-annotate --no-header --upgrade --quiet
-lock:
+lock: $(INSTALLED)
 	$(COMPILE) --extra operator --extra notify -o requirements/run.lock
 	$(COMPILE) -c requirements/run.lock -o requirements/executor.lock
 	$(COMPILE) --extra operator --extra notify --group dev -o requirements/dev.lock
 	for group in installer build release go site moto key-services openbao-2.6.2 openbao-2.7.2; do \
-	  uv pip compile --group $$group --universal --python-version 3.11 --generate-hashes \
+	  $(BIN)/uv pip compile --group $$group --universal --python-version 3.11 --generate-hashes \
 	    --no-emit-index-url --no-annotate --no-header --upgrade --quiet -o requirements/$$group.lock || exit 1; \
 	done
 	$(BIN)/python -m tests.harness.conda

@@ -14,8 +14,8 @@ from bao_backup.managers.folders import default_state_directory
 
 pytest_plugins = [
     "tests.random_order",
-    "tests.known_durations",
-    "tests.harness.installed",
+    "tests.durations",
+    "tests.parts",
     "tests.harness.fixtures",
     "tests.harness.openbao.busy",
     "tests.harness.openbao.lived_in",

@@ -85,6 +85,7 @@ def test_no_writer_of_the_state_forgets_it():
     assert [file.name for file in files if creates.search(file.read_text())] == []
 
 
+@pytest.mark.system
 @as_root
 def test_commands_leave_all_to_the_owner_of_the_target(command, world, server):  # noqa: F811
     """Folders, backups, receipts, statements and the history."""
@@ -96,6 +97,7 @@ def test_commands_leave_all_to_the_owner_of_the_target(command, world, server): 
         assert owners(world.target) == {(USER, GROUP)}, line
 
 
+@pytest.mark.system
 @as_root
 @pytest.mark.parametrize("name", WRITERS)
 def test_what_root_creates_is_the_users(theirs, name):
@@ -108,6 +110,7 @@ def test_what_root_creates_is_the_users(theirs, name):
     assert owners(theirs) == {(USER, GROUP)}
 
 
+@pytest.mark.system
 @as_root
 def test_the_side_files_of_the_database(theirs):
     """They exist while root reads the state."""
@@ -117,6 +120,7 @@ def test_the_side_files_of_the_database(theirs):
         assert owners(theirs) == {(USER, GROUP)}
 
 
+@pytest.mark.system
 @as_root
 def test_threads_that_need_the_same_new_folder(theirs):
     """None writes into it before it is the user's."""
@@ -126,6 +130,7 @@ def test_threads_that_need_the_same_new_folder(theirs):
     assert owners(theirs) == {(USER, GROUP)}
 
 
+@pytest.mark.system
 @as_root
 @pytest.mark.parametrize("link", [os.symlink, os.link], ids=["symbolic", "hard"])
 @pytest.mark.parametrize("name", WRITERS)
@@ -142,6 +147,7 @@ def test_a_link_leads_nowhere(theirs, tmp_path, name, link):
     assert (list(tmp_path.iterdir()), file.read_text(), owners(tmp_path)) == ([file], "root's", {(0, 0)})
 
 
+@pytest.mark.system
 @as_root
 def test_nothing_is_removed_through_a_link(theirs, tmp_path):
     """`trigger` removes the folders of gates that ended."""
@@ -151,6 +157,7 @@ def test_nothing_is_removed_through_a_link(theirs, tmp_path):
     assert (tmp_path / "kept").is_dir()
 
 
+@pytest.mark.system
 @as_root
 def test_a_share_that_refuses_is_one_warning(command, world, server, monkeypatch):  # noqa: F811
     """As NFS with root_squash. The backup is made."""
@@ -166,6 +173,7 @@ def test_a_share_that_refuses_is_one_warning(command, world, server, monkeypatch
     assert (answer.code, f"chown -R {USER} {world.target}" in warning) == (0, True)
 
 
+@pytest.mark.system
 @as_root
 @pytest.mark.parametrize("name", sorted(WRITERS.keys() - {"findings.partial"}))
 def test_an_error_names_the_foreign_file_and_its_repair(theirs, name):
@@ -178,6 +186,7 @@ def test_an_error_names_the_foreign_file_and_its_repair(theirs, name):
     assert f"{theirs / name} belongs to root; as root, run {repair}" in raised.value.why
 
 
+@pytest.mark.system
 @as_root
 def test_a_stranger_is_told_no_repair(theirs):
     """It would take the folder from its owner."""
@@ -187,6 +196,7 @@ def test_a_stranger_is_told_no_repair(theirs):
     assert "chown" not in raised.value.message
 
 
+@pytest.mark.system
 @as_root
 @pytest.mark.parametrize(("mode", "named"), [(0o770, True), (0o1777, False)])
 def test_a_folder_that_root_shares_with_the_users_group(theirs, mode, named):
@@ -212,6 +222,7 @@ def readable_by_service(file: Path) -> bool:
     return reading.returncode == 0
 
 
+@pytest.mark.system
 @as_root
 @pytest.mark.parametrize(
     ("owner", "mode", "shared"),
@@ -232,6 +243,7 @@ def test_the_service_can_read_what_init_writes(command, world, server, theirs, o
     assert "cannot read" not in command("check", config=document).err
 
 
+@pytest.mark.system
 @as_root
 @pytest.mark.parametrize(("owner", "mode"), [(USER, 0o700), (0, 0o750)])
 def test_roots_check_names_a_secret_that_the_service_cannot_read(command, world, server, theirs, owner, mode):  # noqa: F811

@@ -129,6 +129,7 @@ def test_credentials_may_be_given_as_a_mapping() -> None:
     assert catalogue.location == "s3://backups/team-a/default/vault"
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("form", ["{0},{1}", "{0}\n{1}"])
 def test_every_recipient_is_used(target, server, owner, tmp_path, form):
     """Also in one string, and behind the comment of an SSH key."""

@@ -80,6 +80,7 @@ def test_a_stream_that_is_closed_from_the_start(world: World, closed: int) -> No
     assert (done.stderr == "") == (closed == 2)
 
 
+@pytest.mark.system
 def test_an_answer_that_cannot_be_written_is_told(world: World) -> None:
     """On a full disk, a script must not use an incomplete answer."""
     world.add(0)

@@ -11,6 +11,7 @@ from bao_backup.core.decoding import decode_text
 TEXT = "first: Zürich\n\nthird: 🔑\n"
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("mark", ["", "\ufeff"])
 @pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16LE", "UTF-16BE"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r\r\n", "\r"])
@@ -21,6 +22,7 @@ def test_encodings_and_line_ends(mark, encoding, end):
     assert decode_text(raw) == TEXT
 
 
+@pytest.mark.system
 def test_a_recorded_terminal(tmp_path):
     """Colours, the window's title, and the lines of script itself."""
     command = r"printf '\033]0;title\007\033[1;32mfirst\033(B\033[m\nsecond\n'"

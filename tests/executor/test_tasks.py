@@ -34,6 +34,7 @@ def is_sigterm_held(pid):
     return (int(status["SigBlk"], 16) | int(status["SigCgt"], 16)) >> (signal.SIGTERM - 1) & 1
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("task", "moment"),
     [

@@ -1,9 +1,10 @@
-"""Keys and files from Debian's `age` and `ssh-keygen`."""
+"""Keys for encryption. Tests of compatibility get keys and files from Debian's `age` and `ssh-keygen`."""
 
 import subprocess
 from pathlib import Path
 from typing import NamedTuple
 
+from pyrage import x25519
 from tests.harness import debian
 
 
@@ -25,8 +26,13 @@ def age(*arguments, data=b""):
     return subprocess.run(command, input=data, capture_output=True, check=True).stdout
 
 
-def person(file, kind="age", passphrase=""):
-    """A new key of `age-keygen`, or an SSH key of this type."""
+def person(file, kind=None, passphrase=""):
+    """A new key. With `kind`, a real program makes it: `age-keygen` for "age", or else `ssh-keygen`."""
+    if kind is None:
+        identity = x25519.Identity.generate()
+        Path(file).touch(0o600, exist_ok=False)
+        Path(file).write_text(f"{identity}\n")
+        return Person(file, str(identity.to_public()))
     if kind == "age":
         program = debian.require("age", "age-keygen")
         subprocess.run([program, "-o", file], capture_output=True, check=True)

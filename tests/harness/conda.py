@@ -46,6 +46,12 @@ def pins(lock: Path) -> list[Pin]:
     return found
 
 
+def _other_platforms(lock: Path) -> set[str]:
+    import rattler  # noqa: PLC0415  # every test run loads this module, and few need the library
+
+    return {each.subdir for each in pins(lock)} - {"noarch", str(rattler.Subdir.current())}
+
+
 @dataclass(frozen=True)
 class CondaPrograms:
     """Programs in `bin` of a folder of this name, with all libraries that they need."""
@@ -59,6 +65,10 @@ class CondaPrograms:
     def version_of(self, package: str) -> str:
         """The pinned version of one package."""
         return next(each.version for each in pins(self.lock) if each.name == package)
+
+    def is_locked_here(self) -> bool:
+        """Whether the lock is for the platform of this machine."""
+        return not _other_platforms(self.lock)
 
     def stamp(self) -> str:
         """A digest of the pins."""
@@ -94,13 +104,13 @@ class NewestPython:
 
 def install(lock: Path, fresh: Path, place: Path, source: str = CHANNEL) -> None:
     """Install exactly the packages of `lock`; a file with another digest is refused. No script runs."""
-    import rattler  # noqa: PLC0415  # every test run loads this module, and few install
+    import rattler  # noqa: PLC0415
 
+    if others := ", ".join(_other_platforms(lock)):
+        raise HarnessError(f"{lock} is for {others}: pin it anew with python -m tests.harness.conda")
     channel = rattler.Channel(source).base_url
     records = []
     for each in pins(lock):
-        if each.subdir not in ("noarch", str(rattler.Subdir.current())):
-            raise HarnessError(f"{lock} is for {each.subdir}: pin it anew with python -m tests.harness.conda")
         build, digest = rattler.BuildString(each.build), bytes.fromhex(each.sha256)
         package = rattler.PackageRecord(each.name, each.version, build, 0, each.subdir, sha256=digest)
         url = f"{channel.rstrip('/')}/{each.subdir}/{each.file}"

@@ -1,19 +1,48 @@
-"""Installs the Debian packages that tests need, where they are missing."""
+"""The Debian packages that tests need. Tests never install one.
+
+python -m tests.harness.debian              fails with the command that installs the missing ones
+python -m tests.harness.debian --missing    prints their names
+"""
 
 from __future__ import annotations
 
-import fcntl
 import os
 import shutil
-import subprocess
-import tempfile
-from collections.abc import Mapping
-from pathlib import Path
+import sys
+from collections.abc import Iterable
 
-from tests.harness import trust
+from tests.harness import quick
+from tests.harness.errors import HarnessError
 
 #: Where root's programs are, which a PATH may leave out.
 PATH = os.pathsep.join((os.environ.get("PATH", ""), "/usr/sbin", "/sbin"))
+#: Each package, and a program that shows that it is installed.
+PACKAGES = {
+    "age": "age",
+    "bsdutils": "script",
+    "buildah": "buildah",
+    "bzip2": "bzip2",
+    "chromium": "chromium",
+    "containerd": "containerd",
+    "containernetworking-plugins": "/usr/lib/cni/bridge",
+    "curl": "curl",
+    "gnupg": "gpg",
+    "iproute2": "ip",
+    "jq": "jq",
+    "lz4": "lz4",
+    "nodejs": "node",
+    "npm": "npm",
+    "openssh-client": "ssh-keygen",
+    "openssl": "openssl",
+    "postgresql": "pg_ctlcluster",
+    "prometheus": "promtool",
+    "runc": "runc",
+    "systemd": "systemd-analyze",
+    "util-linux": "unshare",
+    "xz-utils": "xz",
+    "zip": "zip",
+    "zstd": "zstd",
+}
 
 
 def program(name: str) -> str | None:
@@ -21,51 +50,33 @@ def program(name: str) -> str | None:
     return shutil.which(name, path=PATH)
 
 
-def missing_packages(packages: Mapping[str, str]) -> list[str]:
-    """The missing ones among `packages`, which names a program of each."""
-    return [package for package, name in packages.items() if program(name) is None]
+def missing_packages(packages: Iterable[str] = PACKAGES) -> list[str]:
+    """Those of the packages that are not installed."""
+    return [package for package in packages if program(PACKAGES[package]) is None]
 
 
-def install(packages: Mapping[str, str]) -> str:
-    """Install the missing packages. Returns why some are still missing; empty if none is.
-
-    This needs root, as in continuous integration, where Debian's own packages do no harm.
-    """
-    if not missing_packages(packages):
-        return ""
-    installer = program("apt-get")
-    if os.geteuid() != 0 or installer is None:
-        return f"run: sudo apt-get install {' '.join(missing_packages(packages))}"
-    # Workers take turns: a second apt-get would fail on the first one's lock.
-    with Path(tempfile.gettempdir(), "bao-backup-apt.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        wanted = missing_packages(packages)
-        said = _apt_get(installer, wanted) if wanted else ""
-    still = missing_packages(packages)
-    return f"{', '.join(still)} could not be installed{said}" if still else ""
+def require_packages(packages: Iterable[str] = PACKAGES) -> None:
+    """Raise HarnessError if one of the packages is missing."""
+    if missing := " ".join(missing_packages(packages)):
+        command = f"sudo apt-get install --no-install-recommends {missing}"
+        raise HarnessError(f"the tests need system packages that are not installed. Run:\n    {command}")
 
 
 def require(package: str, name: str) -> str:
-    """The path of a package's program, installed if necessary. Raises RuntimeError if that fails."""
-    why = install({package: name})
+    """The path of a package's program. Raises HarnessError if it is missing."""
+    quick.refuse(name)
+    require_packages([package])
     found = program(name)
     if found is None:
-        raise RuntimeError(f"this test needs {name} of the Debian package {package}: {why}")
+        raise HarnessError(f"the package {package} is installed, but {name} is not on the PATH")
     return found
 
 
-def _apt_get(installer: str, packages: list[str]) -> str:
-    said = ""
-    # The lists of a fresh machine are empty, of an old one stale.
-    for arguments in (["update"], ["install", "--yes", "--no-install-recommends", *packages]):
-        done = subprocess.run(
-            [installer, "--quiet", *arguments],
-            env=trust.for_downloads() | {"DEBIAN_FRONTEND": "noninteractive"},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        if done.returncode != 0:
-            said = f"; apt-get {arguments[0]} ended with {done.returncode}: {done.stderr.strip()[-300:]}"
-    return said
+if __name__ == "__main__":
+    if sys.argv[1:] == ["--missing"]:
+        print(*missing_packages())
+    else:
+        try:
+            require_packages()
+        except HarnessError as error:
+            sys.exit(str(error))

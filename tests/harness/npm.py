@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.harness.errors import HarnessError
+from tests.harness import debian
 from tests.harness.space import require_space
 
 PACKAGES = Path(__file__).resolve().parent / "packages"
@@ -26,11 +26,6 @@ class Package:
     #: Where its pins are.
     pins: Path
 
-    @property
-    def lacks(self) -> str:
-        """Which programs it needs that are not here; empty: none."""
-        return " and ".join(name for name in ("node", "npm") if shutil.which(name) is None)
-
     def stamp(self) -> str:
         """A digest of its pins."""
         digest = hashlib.sha256(b"1|")
@@ -44,8 +39,7 @@ class Package:
         Install scripts are disabled: none of the used packages needs them.
         """
         del say
-        if self.lacks:
-            raise HarnessError(f"{self.name} needs {self.lacks}, and there is none on the PATH")
+        debian.require_packages(("nodejs", "npm"))
         require_space(folder, FREE, self.name)
         shutil.rmtree(fresh, ignore_errors=True)
         shutil.copytree(self.pins, fresh)

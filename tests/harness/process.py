@@ -174,6 +174,8 @@ class ServerProcess(Running):
             return True
         if isinstance(process, forks.Forked):
             return process.has_ended()
+        if not hasattr(os, "waitid"):  # macOS has it since Python 3.13
+            return process.poll() is not None
         # Looks without reaping: until then the pid, and so the session's group, is surely ours.
         return os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT | os.WNOHANG) is not None
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator, Mapping
 from enum import Enum
@@ -12,6 +11,7 @@ from typing import Any
 
 import pytest
 from msgspec import NODEFAULT, inspect
+from tests.harness import debian
 
 from bao_backup.adapters.documents import read_documents
 from bao_backup.core.documents.backup import BackupSpec
@@ -148,9 +148,10 @@ def test_unit_grace() -> None:
     assert "\nKillMode=process\n" in text
 
 
-@pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="there is no systemd-analyze")
+@pytest.mark.system
 def test_unit(tmp_path: Path) -> None:
     """Systemd accepts the unit without a warning, and rates its exposure as low."""
+    debian.require_packages(["systemd"])
     program = tmp_path / "bao-backup"
     program.write_text("#!/bin/sh\n")
     program.chmod(0o755)

@@ -70,17 +70,20 @@ def dead_links(pages: Mapping[Path, Read]) -> Iterator[tuple[str, str]]:
                 yield page.name, link
 
 
+@pytest.mark.system
 def test_every_link_leads_somewhere(site: Mapping[Path, Read]) -> None:
     """Including links to headings, and to files that are not pages."""
     assert len(site) > 30
     assert sorted(dead_links(site)) == []
 
 
+@pytest.mark.system
 def test_nothing_is_loaded_from_elsewhere(site: Mapping[Path, Read]) -> None:
     """It works without internet access, and reveals its readers to no other site."""
     assert {each for read in site.values() for each in read.loaded if ELSEWHERE.match(each)} == set()
 
 
+@pytest.mark.system
 def test_every_command_is_explained_and_found(site: Mapping[Path, Read]) -> None:
     """The page of commands has each, and the search finds it."""
     [(page, read)] = [(page, read) for page, read in site.items() if page.name == "commands.html"]

@@ -53,6 +53,7 @@ def test_a_file_that_cannot_be_executed(tmp_path):
         run_child([str(file)], os.environ, stdin=None, is_shell=False)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("trap", "sent", "code"),
     [
@@ -73,6 +74,7 @@ def test_a_signal_to_the_parent_ends_the_child(trap, sent, code):
     wait_until("the child's end", lambda: has_ended(child), seconds=30)
 
 
+@pytest.mark.system
 def test_ctrl_c_is_for_the_child():
     """A command such as a pager survives it, and then decides the exit code."""
     script = "import os, signal as s; s.signal(2, lambda *_: os.write(1, b'caught')); os.write(1, b'ready')"
@@ -85,6 +87,7 @@ def test_ctrl_c_is_for_the_child():
         assert person.process.wait(300) == 5
 
 
+@pytest.mark.system
 def test_a_killed_shell_gives_the_terminal_back():
     """With echo, and to the script that goes on."""
     script = '"$@"; echo "code $?"; read -r line; echo "read $line"; read -r line'

@@ -35,6 +35,7 @@ def read_until(master: int, text: str) -> str:
     return shown
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("typed", "answer"), [("hidden-key\n", "length 10"), ("hidden\x03", "interrupted")])
 def test_what_is_typed_is_not_shown(typed: str, answer: str) -> None:
     """And the next command's input is shown again."""

@@ -45,6 +45,7 @@ def test_each_target_is_listed_verified_and_opened(command, target):
     assert secret["data"]["data"] == SECRET_VERSIONS[-1]
 
 
+@pytest.mark.system
 def test_age_opens_the_encrypted_copy(targets):
     """It holds the primary target's bytes."""
     key = listed("primary")[0]["key"]

@@ -47,6 +47,7 @@ def listener(folder: Path, *start: str, interface: str = "") -> Iterator[socket.
         process.wait()
 
 
+@pytest.mark.system
 def test_a_network_of_its_own_passes(tmp_path: Path) -> None:
     """There is only a loopback interface."""
     with listener(tmp_path, *NAMESPACE) as stream:
@@ -59,6 +60,7 @@ def test_the_same_network_does_not(tmp_path: Path) -> None:
         verify_isolation(stream)
 
 
+@pytest.mark.system
 def test_another_interface_does_not(tmp_path: Path) -> None:
     """Another interface may lead out of the namespace."""
     with (

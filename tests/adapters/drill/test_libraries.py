@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from tests.adapters.drill.test_isolation import NAMESPACE
 
 from bao_backup.adapters.drill import confined
@@ -14,6 +15,7 @@ from bao_backup.adapters.drill.libraries import copy_libraries
 from bao_backup.adapters.drill.programs import Executable
 
 
+@pytest.mark.system
 def test_a_program_with_shared_libraries(tmp_path: Path) -> None:
     """`echo` stands in for the server: it prints its arguments. Without the copies it does not start."""
     echo = shutil.which("echo")

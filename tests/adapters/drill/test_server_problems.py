@@ -15,6 +15,7 @@ GAVE_UP = '2026-12-25T21:05:18.793Z [ERROR] core: post-unseal setup failed: erro
 FULL = "[ERROR] storage.raft: failed to commit logs: error=write /data/raft.db: no space left on device"
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("log", "end", "words", "of_machine"),
     [

@@ -11,6 +11,8 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.flows.transfer.age import can_decrypt, decrypt, encrypt
 from bao_backup.wiring import load_identities
 
+pytestmark = pytest.mark.system
+
 #: Only their beginnings are looked at. Debian's age is older than post-quantum keys.
 OTHERS = {
     "a post-quantum key": "AGE-SECRET-KEY-PQ-1QQQQQQQQ",
@@ -112,7 +114,7 @@ def test_all_keys_of_a_person_in_one_file(tmp_path):
 @pytest.mark.parametrize("what", OTHERS)
 def test_a_key_that_is_not_supported(tmp_path, what):
     """It is named where it might have been the right one, and does not get in the way otherwise."""
-    anna, ben = person(tmp_path / "anna"), person(tmp_path / "ben")
+    anna, ben = person(tmp_path / "anna", "age"), person(tmp_path / "ben", "age")
     (file := tmp_path / "other.txt").write_text(f"# a comment\n{OTHERS[what]}\n")
     identities = load_identities([file, anna.identity])
     assert can_decrypt(identities, [anna.recipient])
@@ -126,7 +128,7 @@ def test_a_key_that_is_not_supported(tmp_path, what):
 @pytest.mark.parametrize("armor", [(), ("--armor",)])
 def test_a_file_that_is_encrypted_itself(tmp_path, armor):
     """The hint has the pipe."""
-    anna = person(tmp_path / "anna")
+    anna = person(tmp_path / "anna", "age")
     (file := tmp_path / "anna.age").write_bytes(age("-r", anna.recipient, *armor, anna.identity))
     assert all(words in refusal(file) for words in ("not supported", "<(age --decrypt FILE)"))
 
@@ -134,7 +136,7 @@ def test_a_file_that_is_encrypted_itself(tmp_path, armor):
 def test_what_is_no_identity(tmp_path):
     """Each is told by its cause. In a Secret's folder, it is passed over."""
     owner, other = person(tmp_path / "key", "ed25519"), person(tmp_path / "ecdsa", "ecdsa")
-    (tmp_path / "cut").write_text(person(tmp_path / "age").identity.read_text()[:-5])
+    (tmp_path / "cut").write_text(person(tmp_path / "age", "age").identity.read_text()[:-5])
     (tmp_path / "half").write_text(owner.identity.read_text()[:200])
     (tmp_path / "empty").touch()
     causes = {"key.pub": "a public key", "cut": "truncated", "half": "incomplete", "empty": "no private key"}

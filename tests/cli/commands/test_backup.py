@@ -233,6 +233,7 @@ def test_no_folder_for_the_result(command: Command, world: World, server: Develo
     assert server.address not in answer.err
 
 
+@pytest.mark.system
 @pytest.mark.usefixtures("server")
 def test_a_result_that_cannot_be_written(command: Command, world: World) -> None:
     """The error contains the outcome of the run, and the backup stays."""

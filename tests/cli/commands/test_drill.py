@@ -31,6 +31,7 @@ def temporary(tmp_path, monkeypatch):
     tempfile.tempdir = before
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("version", "code", "error"),
     [
@@ -53,6 +54,7 @@ def test_a_server_that_cannot_take_part(
     assert not list(temporary.iterdir())
 
 
+@pytest.mark.system
 def test_the_path_is_searched_for_the_product_of_the_backup(
     command: Command, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -73,6 +73,7 @@ def sha256(data):
     return hashlib.sha256(data).hexdigest()
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("kind", ["age", "ed25519", "rsa"])
 def test_age_alone_gives_the_snapshot(command, world, ben, kind):
     """Each recipient opens it. The receipt has both digests, and no comment of a key."""
@@ -103,6 +104,7 @@ def test_age_alone_gives_the_snapshot(command, world, ben, kind):
     assert (world.folder / "got.snap").read_bytes() == snapshot
 
 
+@pytest.mark.system
 def test_a_file_of_age_itself_is_read(command, world, anna, ben):
     """By every command that opens a snapshot."""
     file, keys = world.folder / "theirs.age", world.folder / "keys"
@@ -232,6 +234,7 @@ def test_a_plain_backup_is_restored_without_an_identity(command, world, anna):
     ]
 
 
+@pytest.mark.system
 def test_private_keys_reach_no_message(command, world, anna):
     """Wherever somebody puts one by mistake."""
     private = anna.identity.read_text().split()[-1]
@@ -268,6 +271,7 @@ def test_no_document_stores_plaintext_by_accident(command, world, anna, ben):
     assert world.files() == set()
 
 
+@pytest.mark.system
 def test_a_fallback_encrypts(command, world, anna):
     """To its own recipients."""
     fallback = {"name": "off", "fallback": True, "target": place(world, "off", anna)}
@@ -290,6 +294,7 @@ def test_an_encrypted_backup_is_copied_byte_for_byte(command, world, anna):
     assert copies == {name: (world.target / name).read_bytes() for name in (good, f"{good}.json")}
 
 
+@pytest.mark.system
 def test_a_copy_encrypts_once_and_is_repaired(command, world, anna):
     """Also after a run that died before the receipt."""
     there = off_site(world, anna)
@@ -354,6 +359,7 @@ def test_two_encryptions_of_a_backup_are_no_change(command, world, anna, ben):
     assert (changed.code, "one of them was modified" in changed.out + changed.err) == (6, True)
 
 
+@pytest.mark.system
 def test_the_signature_travels_and_binds_what_is_decrypted(command, world, anna):
     """Anybody can encrypt to a public key, and adjust the receipt's outer digest."""
     secret = world.folder / "secrets" / "signing"
@@ -499,6 +505,7 @@ def test_the_restore_of_an_encrypted_file_leaves_no_plain_safety_backup(command,
     assert {file.name.partition(".")[2] for file in new.rglob("*.snap*")} == {"snap.age", "snap.age.json"}
 
 
+@pytest.mark.system
 def test_history_and_reseal(command, world, anna):
     """A break-glass copy of an encrypted backup is encrypted, too."""
     world.add(0, body=GENUINE.read_bytes())

@@ -30,6 +30,7 @@ def opened_by(owner, folder):
     return len(files)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("field", ["secondaryTargets", "copy"])
 def test_the_plain_history_is_encrypted_on_its_way(command, world, anna, field):
     """Into a target that is added when encryption is turned on."""
@@ -46,6 +47,7 @@ def test_the_plain_history_is_encrypted_on_its_way(command, world, anna, field):
     assert opened_by(anna, world.folder / "off") == 2
 
 
+@pytest.mark.system
 def test_a_fallback_inherits(command, world, anna):
     """For its own backups, and for those of --target-name."""
     encrypt_to(
@@ -57,6 +59,7 @@ def test_a_fallback_inherits(command, world, anna):
     assert opened_by(anna, world.folder / "off") == 2
 
 
+@pytest.mark.system
 def test_a_url_beside_a_document_inherits(command, world, anna):
     """Without --encrypt-to."""
     take(command)
@@ -66,6 +69,7 @@ def test_a_url_beside_a_document_inherits(command, world, anna):
     assert opened_by(anna, world.folder / "tape") == 1
 
 
+@pytest.mark.system
 def test_the_url_of_a_documents_target_has_its_recipients(command, world, anna):
     """Although the primary target is plain."""
     take(command)
@@ -142,6 +146,7 @@ def reseal(command, world):
     return run
 
 
+@pytest.mark.system
 def test_a_resealed_copy_is_encrypted_without_an_identity(command, world, anna, reseal):
     """To the recipients of the document's target in that place. The printed key opens what age decrypts."""
     there = off_site(world, anna)

@@ -127,6 +127,7 @@ def test_verify_says_whether_it_decrypted(command, world, people):
         assert ("decrypted" in table, "not decrypted" in table) == (decrypted is not None, decrypted is False)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     "words",
     [["inspect"], ["prove", "--unseal-keys", "keys"], ["restore", "--yes", "--from"], ["diff", str(GENUINE)]],

@@ -81,6 +81,7 @@ def test_no_file(command: Command, what: str, why: str) -> None:
     )
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("output", ["table", "json"])
 def test_the_memory_does_not_grow_with_the_keys(tmp_path: Path, output: str) -> None:
     """150,000 keys are printed in order, with little memory."""

@@ -75,6 +75,7 @@ def test_commands(folder: Path, name: str) -> None:
     assert leaks(folder, answer.out, answer.err) == []
 
 
+@pytest.mark.system
 def test_a_process_that_dies(folder: Path) -> None:
     """It holds the key, and dies as by a defect: no core file, although the shell allows one."""
     command = ("prove", "latest", "--config", "clusters.yaml", "--unseal-keys", "-")

@@ -17,6 +17,7 @@ from tests.cli.commands.test_prove import KEY
 from tests.cli.conftest import Command
 from tests.cli.world import Answer, World
 from tests.core.snapshot.archives import GENUINE
+from tests.harness import debian
 
 from bao_backup.adapters.devserver import DevelopmentServer
 from bao_backup.adapters.devserver.archive import take_snapshot
@@ -73,8 +74,7 @@ def advice(answer: Answer) -> tuple[str, str]:
 @pytest.fixture(scope="module")
 def keyring() -> Iterator[str]:
     """A GnuPG home with one key. Its path is short, since it holds the agent's socket."""
-    if shutil.which("gpg") is None:
-        pytest.skip("there is no gpg")
+    debian.require_packages(["gnupg"])
     with tempfile.TemporaryDirectory() as home:
         Path(home, "gpg.conf").write_text("batch\npinentry-mode loopback\npassphrase x\ns2k-count 65536\n")
         Path(home, "gpg-agent.conf").write_text("s2k-count 65536\n")
@@ -85,14 +85,13 @@ def keyring() -> Iterator[str]:
             shell(f"gpgconf --homedir {home} --kill gpg-agent")
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("script", SCRIPTS)
 def test_the_printed_command_unpacks_it(
     command: Command, script: str, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The real programs pack and unpack. The cluster's key then opens the result."""
-    for program in re.findall(r"\b(?:zstd|xz|bzip2|lz4|zip)\b", script):
-        if shutil.which(program) is None:
-            pytest.skip(f"there is no {program}")
+    debian.require_packages(["bzip2", "lz4", "xz-utils", "zip", "zstd"])
     if "gpg" in script:
         monkeypatch.setenv("GNUPGHOME", request.getfixturevalue("keyring"))
     shutil.copy(GENUINE, "a.snap")
@@ -116,6 +115,7 @@ def test_a_snapshot_larger_than_the_part_that_is_looked_at(command: Command) -> 
     assert Path(file).read_bytes() == body
 
 
+@pytest.mark.system
 def test_encryption_that_needs_the_users_key_or_options(command: Command) -> None:
     """The command has a place for them."""
     Path("a.age").write_bytes(b"age-encryption.org/v1\n-> X25519 ")  # the header of its specification

@@ -65,6 +65,7 @@ def test_a_copy_in_another_target(command: Command, world: World, tmp_path: Path
     assert "already been resealed" in again.complaint
 
 
+@pytest.mark.system
 def test_keys_encrypted_to_people(command: Command, tmp_path: Path, keys: Path, request) -> None:
     """To a PGP key: only its owner reads the new unseal key."""
     home = tmp_path / "gnupg"

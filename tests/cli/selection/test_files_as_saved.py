@@ -38,6 +38,7 @@ def policy(tmp_path, capfd):
     return run
 
 
+@pytest.mark.system
 def test_the_same_result_as_a_clean_file(policy):
     """In a list, and from PowerShell."""
     expected = policy(CLEAN)

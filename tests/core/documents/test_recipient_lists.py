@@ -26,6 +26,7 @@ def bare(keys, *names):
     return tuple(keys[name].removesuffix(" me@desk") for name in names)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("separator", [",", ", ", " ", "\t", ";", "\n", "\r\n", ",\n", "\n\n# spare\n"])
 @pytest.mark.parametrize("names", [("age", "age2"), ("ssh", "age"), ("age", "ssh", "rsa", "age2")])
 def test_every_key_of_a_list_is_used(keys, separator, names):
@@ -33,6 +34,7 @@ def test_every_key_of_a_list_is_used(keys, separator, names):
     assert parse_recipients([separator.join(keys[name] for name in names)], "x") == bare(keys, *names)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("text", "names"),
     [
@@ -48,6 +50,7 @@ def test_comments_hide_no_key(keys, text, names):
     assert parse_recipients([text.format(**keys)], "x") == bare(keys, *names)
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     "text",
     [
@@ -63,6 +66,7 @@ def test_anything_else_is_refused(keys, text):
     assert keys["private"][20:40] not in refused.value.message
 
 
+@pytest.mark.system
 def test_a_list_too_long_for_a_header_is_refused():
     """Readers would refuse the backup."""
     many = [str(pyrage.x25519.Identity.generate().to_public()) for _ in range(257)]
@@ -97,6 +101,7 @@ def put(document, path, value):
     document[last] = value
 
 
+@pytest.mark.system
 def test_a_key_in_a_comment_is_used_and_inherited(document, keys):
     """A target that lists only the first key stays valid."""
     put(document, "spec.backup.target", folder("first", "{ssh}, {age}".format(**keys)))
@@ -107,6 +112,7 @@ def test_a_key_in_a_comment_is_used_and_inherited(document, keys):
     assert cluster.warnings == ()
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("other", ["cut", "ecdsa", "private"])
 def test_an_unusable_key_in_a_comment_is_a_warning(document, keys, other):
     """Backups go on, to the other keys."""
@@ -134,6 +140,7 @@ NAMES = (
 )
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("level", LEVELS)
 def test_encryption_in_a_wrong_place_or_spelling_is_never_silent(document, keys, level):
     """A warning names the right field. Unknown fields below spec.backup are errors, except on Kubernetes."""
@@ -155,6 +162,7 @@ def with_field(document, path, value):
     return changed
 
 
+@pytest.mark.system
 def test_the_error_names_the_right_field(document, keys):
     """And not `retention`, which looks similar."""
     with pytest.raises(DocumentError, match=r'mean "target\.encryption\.recipients"\?'):
@@ -171,6 +179,7 @@ def test_empty_encryption_is_a_warning(document, target):
     assert (warning.path, "is empty" in warning.expected) == (path, True)
 
 
+@pytest.mark.system
 def test_recipients_are_found_below_any_name(document, keys):
     """But the fields of others may speak of encryption, and may repeat ours."""
     ours = {"encryption": {"recipients": [keys["age"]]}}

@@ -157,6 +157,7 @@ def test_large(name: str) -> None:
     assert len(inventory.areas) <= 1001
 
 
+@pytest.mark.system
 @pytest.mark.thorough
 def test_million() -> None:
     """A million tiny records leave nothing in memory (measured by the kernel: tracing would take minutes)."""

@@ -89,6 +89,7 @@ def test_no_statement_replaces_another(site: Attested) -> None:
     assert read_attestation(site.store, NAME, DrilledBackup, site.trusted).predicate.passed
 
 
+@pytest.mark.system
 def test_openssl_verifies_the_signature(site: Attested, tmp_path: Path) -> None:
     """By the public key and the texts of DSSE alone."""
     envelope = json.loads(site.body(site.name))

@@ -274,6 +274,7 @@ def test_a_server_that_seals_itself_without_the_data() -> None:
         Bench(server).drill.run_without_keys()
 
 
+@pytest.mark.system
 def test_a_full_disk_says_nothing_of_the_backup() -> None:
     """The error says which folder needs room."""
     source, server = stored_backup(), MemoryDrillServer()

@@ -59,6 +59,7 @@ def test_memory_does_not_grow() -> None:
     assert peak < 4 << 20
 
 
+@pytest.mark.system
 def test_the_files_are_encrypted_and_go_with_the_sorter() -> None:
     """A changed file is an error, never another answer."""
     before, sorter = unnamed_files(), Sorter(AES, 0)

@@ -19,7 +19,7 @@ BLOCK = 64 << 10
 @pytest.fixture(scope="module")
 def anna(tmp_path_factory):
     """One person's keys."""
-    return person(tmp_path_factory.mktemp("age") / "anna")
+    return person(tmp_path_factory.mktemp("age") / "anna", "age")
 
 
 def pieces(data, size):
@@ -27,6 +27,7 @@ def pieces(data, size):
     return [each for start in range(0, len(data), size) for each in (data[start : start + size], b"")]
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("size", [0, 1, BLOCK - 1, BLOCK, BLOCK + 1, 3 * BLOCK])
 @pytest.mark.parametrize("piece", [97, BLOCK + 16, 1 << 20])
 def test_both_directions(anna, size, piece):
@@ -39,6 +40,7 @@ def test_both_directions(anna, size, piece):
     assert b"".join(decrypt(pieces(theirs, piece), load_identities([anna.identity]), "x")) == data
 
 
+@pytest.mark.system
 @pytest.mark.parametrize("size", [BLOCK, 2 * BLOCK + 5])
 def test_no_changed_file_ends_normally(anna, size):
     """Cut at any block, lengthened, or with a wrong bit."""
@@ -51,6 +53,7 @@ def test_no_changed_file_ends_normally(anna, size):
             list(decrypt([wrong[:-1], wrong[-1:]], identities, "x"))
 
 
+@pytest.mark.system
 def test_a_header_has_a_limit(anna):
     """Whoever writes to the bucket must not fill the memory."""
     endless = (AGE_MAGIC + b"-> x\n", *repeat((b"A" * 64 + b"\n") * 8192, 4))
@@ -58,6 +61,7 @@ def test_a_header_has_a_limit(anna):
         list(decrypt(endless, load_identities([anna.identity]), "x"))
 
 
+@pytest.mark.system
 def test_an_error_of_the_source_passes_and_leaves_no_complete_file(anna):
     """The library would wrap it. No thread stays."""
     failure, sent = StorageError("read", "it broke"), []

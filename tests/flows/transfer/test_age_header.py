@@ -13,13 +13,15 @@ from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.flows.transfer.age import AGE_MAGIC, MAX_HEADER_BYTES, MAX_HEADER_LINES, decrypt, encrypt
 from bao_backup.wiring import load_identities
 
+pytestmark = pytest.mark.system
+
 END = b"--- " + b"A" * 43 + b"\n"
 
 
 @pytest.fixture
 def anna(tmp_path):
     """A recipient."""
-    return person(tmp_path / "anna")
+    return person(tmp_path / "anna", "age")
 
 
 def rsa_recipient(bits, number=0):

@@ -81,10 +81,11 @@ def real_node(
     control_plane: ControlPlane, servers_folder: Path, pytestconfig: pytest.Config
 ) -> Iterator[Node]:
     """A node of `control_plane`, ready for pods; skips with the reason if a node is impossible."""
-    lacks = node_machine.provide()
+    lacks = node_machine.missing()
     if lacks:
         pytestconfig.stash[_no_node] = lacks
         pytest.skip(lacks)
+    node_machine.require_packages()
     with Node(control_plane, servers_folder / "node") as node:
         pytestconfig.stash[_running]["real_node"] = node
         yield node

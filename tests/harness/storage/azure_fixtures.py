@@ -1,4 +1,4 @@
-"""The fixtures of Azurite, for every folder of tests. Without Node.js its tests are skipped."""
+"""The fixtures of Azurite, for every folder of tests."""
 
 from __future__ import annotations
 
@@ -8,14 +8,13 @@ from pathlib import Path
 import pytest
 from tests.harness import build
 from tests.harness.certificates import Authority
-from tests.harness.installed import installed
 from tests.harness.storage.azurite import Azurite
 
 
 @pytest.fixture(scope="session")
-def azurite_program(pytestconfig: pytest.Config) -> Path:
+def azurite_program() -> Path:
     """The program that node runs."""
-    return installed(pytestconfig, "azurite") / build.AZURITE.program
+    return build.binary("azurite") / build.AZURITE.program
 
 
 @pytest.fixture(scope="session")

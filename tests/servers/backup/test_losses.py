@@ -20,7 +20,9 @@ pytestmark = pytest.mark.servers
 SECRETS = 10
 
 
-@pytest.mark.parametrize(("name", "namespace"), [(OPENBAO, "losing/"), (VAULT, "")])
+@pytest.mark.parametrize(
+    ("name", "namespace"), [pytest.param(OPENBAO, "losing/", marks=pytest.mark.smoke), (VAULT, "")]
+)
 def test_destroyed_values_are_a_loss(cluster_of, name, namespace, tmp_path):
     """Their metadata stays, so the engine keeps more than half of its entries."""
     cluster = cluster_of(name, 1)

@@ -72,6 +72,7 @@ def proven(place: Place) -> list[str]:
     return sorted(key for key in keys if key.endswith(".snap") and f"{key}.json" in keys)
 
 
+@pytest.mark.smoke
 def test_scheduled_backups_bring_a_secret_back(
     full_cluster: RaftCluster, authority: Authority, site: Site, places: dict[str, Place], tmp_path: Path
 ) -> None:

@@ -153,6 +153,7 @@ def test_store_is_not_there(full_openbao: RaftCluster, site: Site, in_bucket: Bu
         assert_failed(ended, 5, "StorageUnreachable")
 
 
+@pytest.mark.smoke
 def test_wrong_credentials(full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str) -> None:
     """A wrong secret and an unknown key are exit 5, with their own reason, and without a retry."""
     place = BucketPlace(minio, bucket)
@@ -165,6 +166,7 @@ def test_wrong_credentials(full_openbao: RaftCluster, minio: Minio, site: Site, 
     assert_untouched(place)
 
 
+@pytest.mark.smoke
 def test_missing_bucket_is_not_created(
     full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, minio: Minio
 ) -> None:
@@ -176,6 +178,7 @@ def test_missing_bucket_is_not_created(
     assert_untouched(in_bucket)
 
 
+@pytest.mark.smoke
 def test_user_who_may_not_put(full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str) -> None:
     """Exit 5, denied; and nothing is there."""
     reader = minio.add_user("reader", "reader-secret", ["s3:GetObject", "s3:ListBucket"], [bucket])
@@ -186,6 +189,7 @@ def test_user_who_may_not_put(full_openbao: RaftCluster, minio: Minio, site: Sit
     assert_untouched(place)
 
 
+@pytest.mark.smoke
 def test_user_who_may_not_delete(full_openbao: RaftCluster, minio: Minio, site: Site, bucket: str) -> None:
     """No right to create buckets or to list uploads is needed; failed deletions are reported."""
     keeper = minio.add_user("keeper", "keeper-secret", TO_PUT, [bucket])

@@ -18,14 +18,16 @@ pytestmark = pytest.mark.servers
 
 SPOILED = [
     pytest.param(CallFaultKind.CLOSE, 0.01, 4, "SnapshotCutOff", id="closed-at-1%"),
-    pytest.param(CallFaultKind.RESET, 0.5, 4, "SnapshotCutOff", id="reset-at-50%"),
+    pytest.param(CallFaultKind.RESET, 0.5, 4, "SnapshotCutOff", id="reset-at-50%", marks=pytest.mark.smoke),
     pytest.param(CallFaultKind.CLOSE, 0.99, 4, "SnapshotCutOff", id="closed-at-99%"),
     pytest.param(CallFaultKind.CLOSE, 0.9999, 4, "SnapshotCutOff", id="closed-at-99.99%"),
     pytest.param(CallFaultKind.CLOSE, 1.0, 4, "SnapshotCutOff", id="closed-without-last-chunk"),
     # With the last chunk, as a server that fails in mid-stream: only the archive itself tells.
     pytest.param(CallFaultKind.END_EARLY, 0.01, 6, "ArchiveTruncated", id="ended-at-1%"),
-    pytest.param(CallFaultKind.END_EARLY, 0.9999, 6, "ArchiveTruncated", id="ended-at-99.99%"),
-    pytest.param(CallFaultKind.FLIP, 0.5, 6, "ArchiveCorrupt", id="flipped-at-50%"),
+    pytest.param(
+        CallFaultKind.END_EARLY, 0.9999, 6, "ArchiveTruncated", id="ended-at-99.99%", marks=pytest.mark.smoke
+    ),
+    pytest.param(CallFaultKind.FLIP, 0.5, 6, "ArchiveCorrupt", id="flipped-at-50%", marks=pytest.mark.smoke),
     pytest.param(CallFaultKind.FLIP, 1.0, 6, "ArchiveCorrupt", id="flipped-at-its-end"),
 ]
 #: Seconds, in place of the minute that a stream may be silent. The server itself needs one or two

@@ -14,6 +14,7 @@ from bao_backup.cli.main import main
 pytestmark = pytest.mark.servers
 
 
+@pytest.mark.smoke
 def test_the_secret_gets_its_own_name_in_every_engine(
     openbao: RaftCluster, tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:

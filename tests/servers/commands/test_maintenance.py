@@ -62,6 +62,7 @@ def kept(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> Kept:
     return kept
 
 
+@pytest.mark.smoke
 def test_list(kept: Kept) -> None:
     """All of them, newest first, proven; as a table with their number."""
     listed = kept.json("list")
@@ -90,12 +91,14 @@ def test_show(kept: Kept) -> None:
     assert "ObjectNotFound" in missing.err
 
 
+@pytest.mark.smoke
 def test_verify(kept: Kept) -> None:
     """Whole backups are proven again: exit 0."""
     verdicts = kept.json("verify", "--all")
     assert [(each["key"], each["verdict"]) for each in verdicts] == [(key, "Proven") for key in kept.keys]
 
 
+@pytest.mark.smoke
 def test_verify_finds_a_changed_byte(kept: Kept) -> None:
     """Exit 6 and the reason for the damaged one; the others are still proven."""
     body = bytearray(kept.place.read(kept.keys[1]))
@@ -146,6 +149,7 @@ def test_verify_does_not_adopt_what_is_spoiled(kept: Kept) -> None:
     assert f"{kept.keys[1]}.json" not in kept.place.visible()
 
 
+@pytest.mark.smoke
 def test_prune(kept: Kept) -> None:
     """A dry run prints the plan and deletes nothing; then the oldest backup and its receipt are deleted."""
     kept.replace("default/kept/somebody-elses.snap", b"kept")
@@ -177,6 +181,7 @@ def test_inspect(kept: Kept, tmp_path: Path) -> None:
     assert kept.run("inspect", str(file)).code == 6
 
 
+@pytest.mark.smoke
 def test_download(kept: Kept, tmp_path: Path) -> None:
     """Its bytes, readable only by the owner; an existing file is not replaced without --overwrite."""
     file = tmp_path / "fetched.snap"

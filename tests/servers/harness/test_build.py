@@ -10,7 +10,7 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from tests.harness import build
+from tests.harness import build, debian
 from tests.harness.errors import HarnessError
 from tests.harness.npm import Package
 from tests.harness.wheels import Wheel
@@ -86,8 +86,6 @@ def test_one_at_a_time(hello: build.Target) -> None:
 
 def test_npm_package(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A package is installed from its lock file, once; without npm the error says what is missing."""
-    if build.AZURITE.lacks:
-        pytest.skip(f"there is no {build.AZURITE.lacks} on the PATH")
     folder = tmp_path / "hello"
     folder.mkdir()
     about = {"name": "hello", "version": "1.0.0"}
@@ -103,10 +101,9 @@ def test_npm_package(tmp_path: Path, cache: Path, monkeypatch: pytest.MonkeyPatc
     (folder / "package-lock.json").write_text(json.dumps(lock, indent=1))
     assert build.ready(hello) is None
     build.build([hello], said.append)
-    monkeypatch.setenv("PATH", str(tmp_path))
-    assert hello.lacks == "node and npm"
+    monkeypatch.setattr(debian, "PATH", str(tmp_path))
     (folder / "package-lock.json").write_text(json.dumps(lock))
-    with pytest.raises(HarnessError, match="needs node and npm"):
+    with pytest.raises(HarnessError, match=r"apt-get install .* nodejs npm"):
         build.build([hello], said.append)
 
 

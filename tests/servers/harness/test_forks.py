@@ -35,6 +35,7 @@ def both(words, folder):
     return forks.run(command, typed="typed", **given), started
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("end", "code"),
     [("", 0), ("sys.exit(5)", 5), ("sys.exit()", 0), ("os.kill(os.getpid(), signal.SIGTERM)", -15)],

@@ -37,6 +37,7 @@ def is_there(pid: int) -> bool:
         return False
 
 
+@pytest.mark.system
 def test_life(tmp_path: Path) -> None:
     """A server is ready when it reports it, and gone after it was stopped; it may be started again."""
     process = python(FOREVER, tmp_path)
@@ -66,6 +67,7 @@ def test_never_ready(tmp_path: Path) -> None:
             process.wait_ready(lambda: False, seconds=0.2)
 
 
+@pytest.mark.system
 def test_stubborn(tmp_path: Path) -> None:
     """A server that ignores SIGTERM is killed after the grace."""
     process = python(STUBBORN, tmp_path)
@@ -76,6 +78,7 @@ def test_stubborn(tmp_path: Path) -> None:
     assert not is_there(pid)
 
 
+@pytest.mark.system
 def test_children_end(tmp_path: Path) -> None:
     """A server's child processes end with it."""
     code = "import subprocess, sys\n"
@@ -89,6 +92,7 @@ def test_children_end(tmp_path: Path) -> None:
     wait_until("the child to end", lambda: not is_there(child), seconds=5)
 
 
+@pytest.mark.system
 def test_ends_with_its_parent(tmp_path: Path) -> None:
     """A server dies with the test run that started it, even when that is killed."""
     code = f"""

@@ -110,6 +110,7 @@ def desk(own: RaftCluster, site: Site, in_folder: FolderPlace) -> Desk:
     return Desk(site, own, in_folder)
 
 
+@pytest.mark.smoke
 def test_the_old_data_is_back_and_by_the_way_back_the_new(
     own: RaftCluster, site: Site, in_bucket: BucketPlace
 ) -> None:
@@ -127,6 +128,7 @@ def test_the_old_data_is_back_and_by_the_way_back_the_new(
     assert desk.data == "new"
 
 
+@pytest.mark.smoke
 @pytest.mark.parametrize("how", ["corrupt", "truncated", "foreign"])
 def test_a_bad_object_is_refused_before_the_server_hears_of_it(
     openbao: RaftCluster, site: Site, in_folder: FolderPlace, how: str

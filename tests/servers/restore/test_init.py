@@ -104,7 +104,7 @@ def assert_serves(cluster, lost):
 
 @pytest.mark.parametrize(
     ("server_name", "retry_join"),
-    [(OPENBAO, True), (OPENBAO_BEFORE, False), (VAULT, True)],
+    [pytest.param(OPENBAO, True, marks=pytest.mark.smoke), (OPENBAO_BEFORE, False), (VAULT, True)],
     indirect=["server_name"],
 )
 def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):

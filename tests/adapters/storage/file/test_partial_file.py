@@ -84,6 +84,7 @@ def test_the_first_error_is_reported(store: Store, tmp_path: Path) -> None:
     assert (keys(store), store.sweep("")) == ([], 1)
 
 
+@pytest.mark.system
 def test_no_file_stays_open(store: Store, tmp_path: Path) -> None:
     """A manager that runs for months does not run out of file descriptors."""
     store.create("a", b"x")

@@ -335,6 +335,7 @@ print([stored.size for stored in store.list("")])
 """
 
 
+@pytest.mark.system
 def test_disk_full(folder: Path) -> None:
     """A full disk has its own error, the incomplete file is removed, and smaller files can be written."""
     script = 'mount -t tmpfs -o size=8m tmpfs "$1" && exec "$2" -c "$3" "$1"'
@@ -431,6 +432,7 @@ def test_nothing_is_done_without_the_disk(folder: Path, act: str) -> None:
     assert list(folder.iterdir()) == []
 
 
+@pytest.mark.system
 @pytest.mark.skipif(not os.path.ismount("/dev/shm"), reason="no file system is mounted at /dev/shm")
 def test_a_mounted_disk_is_a_store() -> None:
     """The mount point itself, and no folder below it."""

@@ -1,0 +1,17 @@
+"""Keeps `make test` from needing a program that only `make test-all` provides.
+
+Without this, a test that lacks its mark would pass on every machine that happens to have the program.
+"""
+
+import os
+
+from tests.harness.errors import HarnessError
+
+#: Set while the quick part runs.
+VARIABLE = "TESTS_QUICK_PART"
+
+
+def refuse(program: str) -> None:
+    """Raise HarnessError if the quick part is running."""
+    if VARIABLE in os.environ:
+        raise HarnessError(f'"make test" must run without {program}: mark this test "system"')

@@ -1,0 +1,70 @@
+"""Splits the tests in two: `--part quick` is what `make test` runs, and `--part rest` is all the others.
+
+Only marks and `slow_tests.txt` decide, so a commit runs the same tests on every machine.
+"""
+
+from __future__ import annotations
+
+import os
+from typing import Any
+
+import pytest
+from tests import durations
+from tests.harness import build, quick
+
+_NOT_QUICK = ("servers", "system", "thorough")
+_MINIO_FIXTURES = frozenset(("minio", "minio_tls", "minio_roles"))
+_left_out = pytest.StashKey[int]()
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """The option `--part`."""
+    parser.addoption("--part", choices=("quick", "rest"), help="the tests of `make test`, or all the others")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """In CI, a platform without MinIO is an error: nobody reads the last line of a green run."""
+    if config.option.part == "quick":
+        os.environ[quick.VARIABLE] = "1"
+        if os.environ.get("CI") and not build.MINIO.is_locked_here():
+            raise pytest.UsageError("no MinIO is locked for this platform: see requirements/minio.lock")
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Deselect the other part."""
+    if config.option.part is None:
+        return
+    slow, has_minio = durations.slow_functions(), build.MINIO.is_locked_here()
+    parts: dict[bool, list[pytest.Item]] = {True: [], False: []}
+    for item in items:
+        parts[_is_quick(item, slow, has_minio=has_minio)].append(item)
+    wants_quick = config.option.part == "quick"
+    items[:], others = parts[wants_quick], parts[not wants_quick]
+    config.hook.pytest_deselected(items=others)
+    config.stash[_left_out] = len(others)
+    getattr(config, "workeroutput", {})["left_out"] = len(others)
+
+
+def _is_quick(item: pytest.Item, slow: frozenset[str], *, has_minio: bool) -> bool:
+    if item.get_closest_marker("smoke"):
+        return has_minio or _MINIO_FIXTURES.isdisjoint(item.fixturenames)
+    is_marked = any(item.get_closest_marker(name) for name in _NOT_QUICK)
+    return not is_marked and durations.function_of(item.nodeid) not in slow
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node: Any) -> None:
+    """Take the count from a worker of pytest-xdist, whose controller collects nothing."""
+    if "left_out" in getattr(node, "workeroutput", {}):
+        node.config.stash[_left_out] = node.workeroutput["left_out"]
+
+
+def pytest_unconfigure(config: pytest.Config) -> None:
+    """End the quick part with what it left out, below pytest's own summary."""
+    if config.option.part != "quick" or _left_out not in config.stash or hasattr(config, "workerinput"):
+        return
+    line = f'Left out {config.stash[_left_out]:,} tests, which "make test-all" runs.'
+    if not build.MINIO.is_locked_here():
+        line += " No MinIO is locked for this platform, so the tests on MinIO are among them."
+    config.get_terminal_writer().line(line)
