@@ -12,6 +12,7 @@ from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.storage.s3 import listing
 
 from bao_backup.core.catalog.names import backup_key, receipt_key
+from bao_backup.flows.storage.real_times import MAX_RECEIPTS
 
 
 @pytest.fixture
@@ -260,12 +261,12 @@ PAGE = 1000
 
 
 def bucket_of(keys: list[str], allowed: str = "") -> HttpServer:
-    """A bucket with these keys. Only those below `allowed` may be listed, and it only supports LIST."""
+    """A bucket with these keys. Only those below `allowed` may be listed, and none can be read."""
 
     def answer(request: HttpRequest) -> HttpResponse:
         query = request.query
         if "list-type" not in query:
-            return HttpResponse(500)
+            return HttpResponse(404)
         prefix, start = query.get("prefix", ""), int(query.get("continuation-token", "0"))
         if not prefix.startswith(allowed):
             return HttpResponse(403)
@@ -282,7 +283,7 @@ def bucket_of(keys: list[str], allowed: str = "") -> HttpServer:
 def test_ten_thousand_backups_are_one_listing(
     command: Command, monkeypatch: pytest.MonkeyPatch, options: list[str]
 ) -> None:
-    """20,000 objects need 20 requests, and no receipt is read."""
+    """20,000 objects need 20 requests. They were moved here, and yet only the newest receipts are read."""
     clusters = 4 if "--all-clusters" in options else 1
     keys = [
         backup_key(f"p/n/c{number % clusters}", FIRST + timedelta(hours=number), f"{number:08x}")
@@ -297,7 +298,9 @@ def test_ten_thousand_backups_are_one_listing(
     assert answer.json["count"] == 10_000
     assert answer.json["size"] == 10_000 * 1024
     assert all(backup["proven"] for backup in answer.json["backups"])
-    assert len(server.requests) <= 21
+    listings = [request for request in server.requests if "list-type" in request.target]
+    assert len(listings) <= 21
+    assert len(server.requests) - len(listings) <= clusters * MAX_RECEIPTS
 
 
 @pytest.mark.parametrize(

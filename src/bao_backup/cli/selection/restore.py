@@ -17,10 +17,11 @@ from bao_backup.cli.selection.server_options import (
     select_connection,
     select_server,
 )
+from bao_backup.cli.selection.stored_file import key_of_file
 from bao_backup.cli.selection.target import OpenTarget, open_target, readable_signing_file, select_backups
 from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.core.catalog.name_matching import parse_backup_path, qualify_key
-from bao_backup.core.catalog.names import cluster_prefix, parse_key
+from bao_backup.core.catalog.names import cluster_prefix, folder_of, parse_key
 from bao_backup.core.catalog.selection import parse_moment
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.backup import BackupSpec
@@ -242,6 +243,15 @@ def _backup_choice(
     return normalize_latest_key(backup_choice, prefix)
 
 
+def _with_stored_file(settings: RestoreSettings, *locations: BackupLocation | None) -> RestoreSettings:
+    """If the file to restore is a backup in one of these locations' targets, select that copy by its key."""
+    for location in filter(None, locations):
+        if key := key_of_file(settings.choice.file, location.target):
+            choice = replace(settings.choice, file="", key=key)
+            return replace(settings, choice=choice, source=location, other_sources=())
+    return settings
+
+
 # --- with a document ---------------------------------------------------------------------------
 
 
@@ -258,6 +268,9 @@ def _settings_with_document(source: ClusterSelection, config: Path, choice: Rest
             else run
         )
     own_location = BackupLocation(target=run.target, credentials=run.credentials, prefix=run.prefix)
+    primary_location = BackupLocation(
+        target=primary.target, credentials=primary.credentials, prefix=primary.prefix
+    )
     location = own_location
     if source.target is not None:
         if choice.file is not None:
@@ -271,7 +284,8 @@ def _settings_with_document(source: ClusterSelection, config: Path, choice: Rest
         hint = "give --target URL; with --config, use credentialsSecretRef in the document instead"
         raise ConfigurationError(DOING, "--credentials needs --target", hint=hint)
     uses_secondaries = location is own_location and not source.target_name
-    return RestoreSettings(
+    others = _other_sources(original, primary, secrets)
+    settings = RestoreSettings(
         namespace=run.namespace,
         name=run.name,
         uid=run.uid,
@@ -286,16 +300,15 @@ def _settings_with_document(source: ClusterSelection, config: Path, choice: Rest
         safety=own_location if choice.safety else None,
         signing_key=readable_signing_file(run) if choice.safety else "",
         own=OwnBackups(
-            location=BackupLocation(
-                target=primary.target, credentials=primary.credentials, prefix=primary.prefix
-            ),
+            location=primary_location,
             drop_percent=primary.inventory_drop_percent,
             signing_key=readable_signing_file(primary),
-            fallbacks=fallback_locations(_other_sources(original, primary, secrets)),
+            fallbacks=fallback_locations(others),
         ),
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
         deadline_seconds=parse_restore_deadline(choice).total_seconds(),
     )
+    return _with_stored_file(settings, primary_location, *(other.location for other in others))
 
 
 def load_server_access(source: ClusterSelection, config: Path, choice: RestoreChoice) -> ServerAccess:
@@ -370,7 +383,7 @@ def _settings_without_document(source: ClusterSelection, choice: RestoreChoice) 
     if location is None and choice.safety:
         hint = "give --target URL to store it, or --no-safety-backup to skip it"
         raise ConfigurationError(DOING, "there is no target for the safety backup", hint=hint)
-    return RestoreSettings(
+    settings = RestoreSettings(
         namespace=namespace,
         name=name,
         bao=_access_from_options(choice),
@@ -383,6 +396,7 @@ def _settings_without_document(source: ClusterSelection, choice: RestoreChoice) 
         trusted_keys=read_trusted_keys(source.trusted_keys),
         deadline_seconds=parse_restore_deadline(choice).total_seconds(),
     )
+    return _with_stored_file(settings, location)
 
 
 def _access_from_options(choice: RestoreChoice) -> ServerAccess:
@@ -425,13 +439,28 @@ def _locate_cluster(
             dataclasses.replace(source, cluster=f"{namespace}/{name}"), writes=True
         )
         target = open_target(resolved.without_config())
-        return _cluster_location(target, namespace, name), namespace, name
+        location = _cluster_location(target, namespace, name)
+        return _with_prefix_of_key(location, choice.key, f"{namespace}/{name}"), namespace, name
     selected = select_backups(source.without_config(), key=choice.key)
     return (
         _cluster_location(selected.target, selected.namespace, selected.name),
         selected.namespace,
         selected.name,
     )
+
+
+def _with_prefix_of_key(location: BackupLocation, key: str, cluster: str) -> BackupLocation:
+    """Return the key's own folder, if the key names a longer path prefix than the target does.
+
+    The cluster's backups are in that folder, so its safety backup belongs there, too.
+    """
+    folder = folder_of(key)
+    path_prefix = folder.removesuffix(f"/{cluster}")
+    is_below_target = f"{path_prefix}/".startswith(location.prefix.removesuffix(cluster))
+    is_url_or_path = "://" in key or key.startswith("/")
+    if path_prefix == folder or is_url_or_path or not is_below_target:
+        return location
+    return replace(location, target=replace(location.target, path_prefix=path_prefix), prefix=folder)
 
 
 def _cluster_from_key(key: str) -> str:

@@ -15,6 +15,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, missing_configuration_error, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
+from bao_backup.cli.selection.stored_file import resolve_stored_file
 from bao_backup.cli.selection.target import SelectedBackups, find_copies, select_backups, select_in_target
 from bao_backup.core.attestations.statement import AttestationKind, Predicate
 from bao_backup.core.catalog.name_matching import is_id
@@ -78,16 +79,17 @@ class SnapshotResolver:
         Call it inside `with_failover`. `partial_read` is passed to the `open` method of the backup's copies.
         """
         context = context._replace(identities=self._identities)
-        if file := _find_file(name, self._source, self._identities):
+        selection, key = resolve_stored_file(self._source, name)
+        if file := _find_file(key, selection, self._identities):
             return file, file.open_source(context)
         if name not in self._resolved:
-            selected, copies = find_copies(self._source, name, context)
+            selected, copies = find_copies(selection, key, context)
             self._resolved[name] = selected, copies
             self._copies.append(copies)
         selected, copies = self._resolved[name]
         source = copies.open(lambda copy: copy.open(context), partial_read=partial_read)
         if copies.current.target.name != selected.target_name:
-            selected = select_in_target(self._source, selected, copies.current.target)
+            selected = select_in_target(selection, selected, copies.current.target)
         return SelectedSnapshot(source.store, source.stored, selected, self._identities), source
 
     def has_other_targets(self, name: str) -> bool:
@@ -183,6 +185,7 @@ def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
 def find_snapshot(name: str, source: ClusterSelection) -> SelectedSnapshot:
     """Find the local file `name`, or else the backup with this key (or "latest"), without failover."""
     identities = load_identities(source.identity_files)
+    source, name = resolve_stored_file(source, name)
     if file := _find_file(name, source, identities):
         return file
     selected = select_backups(source, key=name, failover=False)

@@ -54,7 +54,7 @@ class KeysProof(Value, frozen=True, kw_only=True):
 
 
 class StoredBackup(Value, frozen=True, kw_only=True):
-    """A backup and its state, as far as the store's listing shows them. No object has been read."""
+    """A backup and its state, as far as the store's listing shows them."""
 
     key: str
     #: The slot, in UTC, from the key.
@@ -89,6 +89,13 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     attestations: tuple[str, ...] = ()
     #: The keys of companion objects of a kind unknown to this version. Retention keeps such a backup.
     unknown: tuple[str, ...] = ()
+    #: When the snapshot was taken, if that was well after the slot. Set only where the receipt was read.
+    taken_late: datetime | None = None
+
+    @property
+    def real_time(self) -> datetime:
+        """When the snapshot was taken, as far as known. For tables and time filters, never for retention."""
+        return self.taken_late or self.taken
 
     @property
     def misdated(self) -> bool:

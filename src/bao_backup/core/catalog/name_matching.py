@@ -84,6 +84,7 @@ def _matchers(text: str) -> Iterator[Callable[[StoredBackup], bool]]:
     yield lambda backup: _is_loose_match(text, backup)
     if moment := parse_instant(text):
         yield lambda backup: backup.taken == moment.replace(microsecond=0)
+        yield lambda backup: backup.real_time.replace(microsecond=0) == moment.replace(microsecond=0)
 
 
 def _is_loose_match(text: str, backup: StoredBackup) -> bool:

@@ -149,9 +149,11 @@ class Selection(Value, frozen=True, kw_only=True):
 
     def matches(self, backup: StoredBackup) -> bool:
         """Whether the backup's time, class and state match."""
+        # Printed commands name one backup by giving its slot as both limits.
+        moment = backup.taken if self.since == self.until == backup.taken else backup.real_time
         return (
-            (self.since is None or backup.taken >= self.since)
-            and (self.until is None or backup.taken <= self.until)
+            (self.since is None or moment >= self.since)
+            and (self.until is None or moment <= self.until)
             and (self.kind is None or backup.kind == self.kind)
             and (self.proven is None or backup.proven == self.proven)
         )

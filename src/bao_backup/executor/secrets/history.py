@@ -12,6 +12,7 @@ from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.history import History, HistoryFlow
+from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.terminal.reporter import ScopedReporter
 
@@ -39,7 +40,7 @@ def find_history(  # noqa: PLR0913 - most are named
         listed = tuple(entry.current.backup for entry in copies.values())
     else:
         copies = {}
-        listed = selected.backups()
+        listed = with_real_times(selected.store, selected.backups(), selection)
     newest_first = sorted(listed, key=age_sort_key, reverse=True)
     backups = selection.apply(newest_first)
     if not backups:

@@ -51,6 +51,7 @@ from bao_backup.flows.backup.write_probe import backups_missing_error
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.targets.copy import is_same_store
 from bao_backup.flows.transfer.fail_fast import open_fail_fast_store
 from bao_backup.flows.verify.verify import VerifiedBackup
@@ -249,7 +250,7 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
             break
         policy = rules.policy if rules else None
         route = _plan_route(
-            source,
+            _with_times_to_filter(source, request),
             destination,
             copies,
             request.selection,
@@ -261,7 +262,7 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
             execute_route(route, request.inventory_drop_percent, context, routine=request.routine)
         )
         uncopied = missing_copies(route.backups, copies)
-        too_old += (backup for backup in uncopied if since is not None and backup.taken < since)
+        too_old += (backup for backup in uncopied if since is not None and backup.real_time < since)
         if not outcomes[-1].error and (route.missing or any(copy.marked for copy in copies)):
             copies = list_backups(destination, prefix)
     error = next((outcome.error for outcome in outcomes if outcome.error), planned.error)
@@ -420,6 +421,13 @@ def _plan_handover(
     policy = rules.primary_policy or source.selected.retention
     route = _plan_route(fallback, source.selected.target, source.backups, Selection(), policy, now)
     return route if route.missing else None
+
+
+def _with_times_to_filter(source: CopySource, request: CopyRequest) -> CopySource:
+    """Add the backups' real times for --since and --until. A routine copy's `maxAge` goes by the slot."""
+    if request.routine or request.selection.is_all:
+        return source
+    return source._replace(backups=with_real_times(source.selected.store, source.backups, request.selection))
 
 
 def _plan_route(

@@ -28,10 +28,12 @@ from bao_backup.core.catalog.name_matching import (
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES, is_encrypted, plain_key, stored_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import (
+    Selection,
     describe_moved,
     describe_skipped_newer,
     good_backups,
     latest_candidates,
+    parse_instant,
 )
 from bao_backup.core.catalog.unmanaged import foreign_key_candidates, is_backup_key
 from bao_backup.core.errors.base import BaoBackupError
@@ -48,6 +50,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.catalog.latest_checks import describe_missing_data, find_fork
 from bao_backup.flows.storage.read import Readable, read_receipt
+from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.ports import Reporter
 
 LATEST = "latest"
@@ -86,6 +89,8 @@ def find_backup(
         ConfigurationError: several backups match.
     """
     is_keyword = key in {LATEST, OLDEST, RANDOM}
+    if moment := parse_instant(key):  # it may come from a table
+        backups = with_real_times(store, backups, Selection(until=moment))
     matches = (
         _select_by_keyword(store, backups, key, trusted, reporter)
         if is_keyword

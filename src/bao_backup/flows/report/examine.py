@@ -76,7 +76,8 @@ class Examiner:
 
     def is_relevant(self, backup: StoredBackup) -> bool:
         """Whether the backup was taken or checked in the report period, or is damaged."""
-        return backup.taken >= self._since or backup.damaged or any(self._attestations_in_period(backup))
+        is_in_period = backup.real_time >= self._since
+        return is_in_period or backup.damaged or any(self._attestations_in_period(backup))
 
     def _attestations_in_period(self, backup: StoredBackup) -> Iterator[AttestationName]:
         """Yield the names of the attestations of the backup's checks in the report period."""

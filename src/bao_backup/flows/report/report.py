@@ -20,7 +20,7 @@ from bao_backup.core.catalog.names import (
     parse_attestation_keys,
     parse_history_key,
 )
-from bao_backup.core.catalog.selection import good_backups
+from bao_backup.core.catalog.selection import Selection, good_backups
 from bao_backup.core.errors.verification import UntrustedBackupError
 from bao_backup.core.report.report import (
     RejectedAttestation,
@@ -37,6 +37,7 @@ from bao_backup.flows.attestations.statements import read_attestation
 from bao_backup.flows.report.examine import REJECTION_ERRORS, Examiner
 from bao_backup.flows.retention.holds import read_holds, read_release
 from bao_backup.flows.storage.read import Readable, map_concurrently
+from bao_backup.flows.storage.real_times import with_real_times
 
 _NO_RECORD = "it was deleted without a record"
 
@@ -68,6 +69,7 @@ class ReportFlow:
 
     def build(self, prefix: str, backups: Sequence[StoredBackup]) -> Report:
         """Build the report on the backups below `prefix`, which are newest first. Raises StorageError."""
+        backups = with_real_times(self._store, backups, Selection(since=self._since))
         keys = [stored.key for stored in self._store.list(prefix)]
         history = self._read_history(prefix, keys)
         checked_keys = {backup.key for backup in history.backups if backup.findings}
@@ -128,7 +130,7 @@ class ReportFlow:
     def _last_good_before_period(self, backups: Sequence[StoredBackup]) -> tuple[ReportedBackup, ...]:
         """Return the last good backup before the report period, if any: the first gap may start there."""
         for backup in good_backups(backups):
-            if backup.taken < self._since:
+            if backup.real_time < self._since:
                 reported, _ = self._examiner.examine(backup)
                 if reported.good:
                     return (reported,)

@@ -31,7 +31,7 @@ from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordCompari
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.find import complete_key
 from bao_backup.flows.restore.compare import StoredSnapshot, compare_with_server, diff_stored_snapshots
-from bao_backup.flows.restore.neighbours import BetterMatch, Neighbours, read_backup_time
+from bao_backup.flows.restore.neighbours import BetterMatch, Neighbours
 from bao_backup.flows.restore.session import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.restore.standbys import (
@@ -42,6 +42,7 @@ from bao_backup.flows.restore.standbys import (
 )
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable
+from bao_backup.flows.storage.real_times import read_backup_time
 from bao_backup.flows.verify.source import find_receipt
 from bao_backup.ports import Bao, Store
 

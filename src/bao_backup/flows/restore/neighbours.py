@@ -20,7 +20,8 @@ from bao_backup.core.restore.data_origin import (
 )
 from bao_backup.core.snapshot.record_comparison import RecordComparison
 from bao_backup.flows.restore.compare import StoredSnapshot
-from bao_backup.flows.storage.read import Readable, read_receipt
+from bao_backup.flows.storage.read import Readable
+from bao_backup.flows.storage.real_times import read_backup_time
 
 
 class BetterMatch(NamedTuple):
@@ -109,11 +110,3 @@ class Neighbours:
                 self.warnings.append(f"not compared with {backup.key} or more distant backups")
                 return
             yield backup
-
-
-def read_backup_time(store: Readable, key: str, default: datetime) -> datetime:
-    """Return when a backup was taken according to its receipt, or `default` if that is unavailable."""
-    try:
-        return read_receipt(store, key).taken or default
-    except (StorageError, VerificationError):
-        return default

@@ -47,6 +47,7 @@ from bao_backup.flows.catalog.latest_checks import (
 )
 from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.storage.read import read_fingerprint, read_receipt
+from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.targets.failover import BackupCopy, CopyFault, FailoverCopies
 from bao_backup.flows.targets.listings import ListedTarget, TargetListings
 from bao_backup.flows.verify.damage import find_content_damage
@@ -181,6 +182,11 @@ class Lookup:
         available = self.targets.wait_for(self.targets.names)
         if not available:
             raise self.targets.errors[self.targets.names[0]]
+        if not selection.is_all:
+            available = [
+                target._replace(backups=with_real_times(target.store, target.backups, selection))
+                for target in available
+            ]
         all_backups = _unique_backups(available)
         return [
             self._with_failover(copy) if selection.matches(copy.backup) else FailoverCopies(copy)

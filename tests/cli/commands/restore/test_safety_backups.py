@@ -40,3 +40,15 @@ def test_that_of_a_trial_restore_is_not_taken_for_the_clusters_data(site):
     assert site.command("restore", "latest", "--dry-run", "--json").json["key"] == site.key
     result = site.command("backup", "--json").json
     assert (result["warnings"], result["shrunk"], result["forked"]) == ([], "", "")
+
+
+def test_it_goes_below_the_prefix_that_the_key_has(site):
+    """The target is the whole bucket, and only the key names the path prefix."""
+    folder = site.world.target
+    (folder / "team").mkdir()
+    (folder / "default").rename(folder / "team/default")
+    server = ("--to", site.server.address, "--token-file", str(site.token()))
+    restore = ("restore", "--target", str(folder), f"team/{site.key}")
+    assert site.command(*restore, *server, "--yes", config=None).code == 0
+    (safety,) = site.safety_keys()
+    assert safety.startswith("team/default/prod/")

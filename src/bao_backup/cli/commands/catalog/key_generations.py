@@ -15,6 +15,7 @@ from bao_backup.core.snapshot.contents import Inventory
 from bao_backup.core.verify.levels import Level
 from bao_backup.flows.attestations.key_proof import evaluate_keys, find_last_prove_result
 from bao_backup.flows.storage.read import read_receipt
+from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.terminal.output import print_json, print_message, print_table
 
 #: How many digits of a generation are printed: enough to distinguish generations.
@@ -25,7 +26,7 @@ def print_key_generations(selected: SelectedBackups, selection: Selection, outpu
     """Print the backups with their key generations, and whether the keys of the last `prove` open them."""
     last_opened = find_last_prove_result(selected.store, selected.backups(), selected.trusted)
     rows = []
-    for backup in selection.apply(selected.backups()):
+    for backup in selection.apply(with_real_times(selected.store, selected.backups(), selection)):
         inventory = Inventory(entries=0, size=0)
         try:
             if backup.proven:
@@ -51,7 +52,7 @@ def print_key_generations(selected: SelectedBackups, selection: Selection, outpu
     table = [
         (
             display_id(backup.key),
-            format_time(backup.taken),
+            format_time(backup.real_time),
             inventory.key_generation[:_GENERATION_DIGITS] or "-",
             format_key_status(last_opened, inventory.key_generation, now),
             backup.key,

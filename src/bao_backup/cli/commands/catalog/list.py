@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from itertools import islice
 from typing import Any, NamedTuple
@@ -51,6 +51,7 @@ from bao_backup.flows.catalog.find import LATEST, describe_nearby_folders, read_
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.retention.holds import describe_loss
 from bao_backup.flows.storage.long_wait import report_long_wait
+from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.targets.listings import ListedTarget
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.ports import Store
@@ -173,7 +174,7 @@ def _list_cluster(source: ClusterSelection, selection: Selection, output: str) -
         _list_across_targets(lookup, selected, selection, output)
         return
     with report_long_wait(LogReporter(), lambda: f"{selected.target.location} to list the backups"):
-        all_backups = selected.backups()
+        all_backups = with_real_times(selected.store, selected.backups(), selection)
     backups = _apply_selection(all_backups, selection, selected.store)
     if sharing := describe_shared_folder(selected.store, find_slot_duplicates(all_backups)):
         print_message(f"warning: {sharing}")
@@ -201,7 +202,7 @@ def _list_cluster(source: ClusterSelection, selection: Selection, output: str) -
 def _apply_selection(
     backups: Sequence[StoredBackup], selection: Selection, store: Store
 ) -> Sequence[StoredBackup]:
-    """Return the selected backups. Only --latest reads receipts, to detect moved backups."""
+    """Return the selected backups. --latest reads receipts, to detect moved backups."""
     if not selection.latest:
         return selection.apply(backups)
     good = good_backups(filter(selection.matches, backups), any_class=selection.kind is not None)
@@ -235,12 +236,11 @@ def _list_across_targets(
     if selection.latest:
         authoritative = {target.name for target in available if target.authoritative}
         copies = {key: by_target for key, by_target in copies.items() if authoritative & by_target.keys()}
-    first_copies = (next(iter(by_target.values())) for by_target in copies.values())
-    all_backups = sorted(first_copies, key=age_sort_key, reverse=True)
+    all_backups = sorted(_first_copies(copies, available, selection), key=age_sort_key, reverse=True)
     if not is_latest:
         backups = selection.apply(all_backups)
     elif newest:
-        backups = (newest.current.backup,)
+        backups = with_real_times(newest.current.target.store, [newest.current.backup], selection)
     else:
         backups = ()
     if output == "json":
@@ -270,6 +270,16 @@ def _group_copies(targets: Iterable[ListedTarget]) -> dict[str, dict[str, Stored
             if backup.good or target.name not in by_target:
                 by_target[target.name] = backup
     return copies
+
+
+def _first_copies(
+    copies: dict[str, dict[str, StoredBackup]], targets: Iterable[ListedTarget], selection: Selection
+) -> Iterator[StoredBackup]:
+    """Yield each backup's copy in the first target that has it, with its real time."""
+    firsts = [next(iter(by_target.items())) for by_target in copies.values()]
+    for target in targets:
+        backups = [backup for name, backup in firsts if name == target.name]
+        yield from with_real_times(target.store, backups, selection)
 
 
 def _format_copies(by_target: dict[str, StoredBackup], now: datetime) -> str:
@@ -306,7 +316,7 @@ def _list_all_clusters(source: ClusterSelection, selection: Selection, output: s
         ListedBackup(cluster.namespace, cluster.cluster, backup)
         for cluster in clusters
         if cluster.path_prefix == target.path_prefix
-        for backup in selection.apply(cluster.backups)
+        for backup in selection.apply(with_real_times(target.store, cluster.backups, selection))
     ]
     backups = [entry.backup for entry in listed]
     if output == "json":
@@ -355,8 +365,8 @@ def _table_rows(backups: Iterable[StoredBackup], *, signed_only: bool) -> list[t
     return [
         (
             display_id(backup.key),
-            format_time(backup.taken),
-            format_age(backup.taken, now),
+            format_time(backup.real_time),
+            format_age(backup.real_time, now),
             format_size(backup.size),
             format_backup_state(backup, now, signed_only=signed_only),
             backup.kind or "-",

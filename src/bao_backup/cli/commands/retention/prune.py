@@ -206,5 +206,5 @@ def _print_plan(plan: Plan) -> None:
         )
         for decision in plan.decisions
     ]
-    columns = ("PLAN", "TAKEN", "SIZE", "ID", "WHY")
-    print_table(columns, rows, right=("SIZE",), text="WHY", optional=("TAKEN", "SIZE"))
+    columns = ("PLAN", "SLOT", "SIZE", "ID", "WHY")
+    print_table(columns, rows, right=("SIZE",), text="WHY", optional=("SLOT", "SIZE"))

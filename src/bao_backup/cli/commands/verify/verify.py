@@ -18,6 +18,7 @@ from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.snapshot import has_store, require_store
+from bao_backup.cli.selection.stored_file import resolve_stored_file
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
 from bao_backup.core.catalog.name_matching import is_id, parse_backup_path
@@ -31,6 +32,7 @@ from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import VERIFY
 from bao_backup.executor.tasks.verify import VERIFY_FILE, VerifyFileRequest, VerifyRequest
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, describe_nearby_folders
+from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
 from bao_backup.terminal.output import (
     complete_hint_commands,
@@ -91,6 +93,8 @@ def verify_command(
     BACKUP is an ID from `list`, a key, or "latest". FILE is a local snapshot. No unseal keys are needed.
     """
     _check_options(key, everything + unproven, selection)
+    if key is not None:
+        source, key = resolve_stored_file(source, key)
 
     def load() -> VerifyRequest:
         if key not in {None, LATEST, OLDEST, RANDOM}:
@@ -100,7 +104,8 @@ def verify_command(
         if key is not None:
             backups = [replace(selected, listed=stored).find_backup_or_foreign(key)]
         else:
-            backups = [backup for backup in selection.apply(stored) if everything or not backup.proven]
+            matching = selection.apply(with_real_times(selected.store, stored, selection))
+            backups = [backup for backup in matching if everything or not backup.proven]
             if everything and not stored:
                 doing = f"verify {selected.store.location}/{selected.prefix}"
                 hint = describe_nearby_folders(selected.store, selected.prefix)
@@ -112,8 +117,9 @@ def verify_command(
                 print_message(f"no backup matches the selection; the cluster has {len(stored)}")
         # These select different backups from run to run, so the skipped damaged ones must be reported, too.
         is_dynamic = key in {None, LATEST, OLDEST, RANDOM}
+        keys = {backup.key for backup in backups}
         damaged = selected.damaged or [
-            backup.key for backup in stored if backup.damaged and backup not in backups
+            backup.key for backup in stored if backup.damaged and backup.key not in keys
         ]
         skipped = damaged if is_dynamic else ()
         return VerifyRequest(selected, backups, load_identities(source.identity_files), skipped, len(stored))
