@@ -333,8 +333,11 @@ def test_unreachable() -> None:
             bucket="bucket", endpoint=endpoint, max_retries=1, retry_timeout_seconds=1, allow_insecure=True
         )
         for act in _attempts(settings):
-            with pytest.raises(StorageUnreachableError):
+            with pytest.raises(StorageUnreachableError) as raised:
                 act()
+            is_named = endpoint.endswith(".invalid")
+            assert ("bucket.nowhere.invalid" in raised.value.why) is is_named
+            assert ("usePathStyle" in raised.value.hint) is is_named
     assert time.monotonic() - begun < 20
 
 

@@ -179,3 +179,26 @@ def test_an_unknown_ca(site: Site, lockable: str, path_style: bool) -> None:
             continue
         with pytest.raises(StorageUntrustedError):
             act()
+
+
+def test_a_certificate_without_the_buckets_name_leads_to_path_style(site: Site, lockable: str) -> None:
+    """Both kinds of request name the host that they asked. The wildcard covers only one label."""
+    endpoint = f"https://minio.{site.host}"
+    settings = Target(bucket=lockable, endpoint=endpoint, region=REGION, proxy=site.proxy.url, max_retries=0)
+    store = open_store(settings, {**s3_credentials(site.server), "caCert": site.ca})
+    for act in (lambda: store.head(KEY), lambda: store.sweep(FOLDER, 0.5)):
+        with pytest.raises(StorageUntrustedError) as raised:
+            act()
+        assert f"{lockable}.minio.{DOMAIN}" in raised.value.why
+        assert "usePathStyle" in raised.value.hint
+
+
+def test_a_store_that_ignores_the_buckets_name_leads_to_path_style(minio: Minio, bucket: str) -> None:
+    """With wildcard DNS, MinIO takes the first folder of the key for the bucket."""
+    with ForwardProxy(minio.url) as proxy:
+        endpoint = f"http://minio.invalid:{minio.port}"
+        settings = Target(bucket=bucket, endpoint=endpoint, proxy=proxy.url, allow_insecure=True)
+        store = open_store(settings, s3_credentials(minio))
+        with pytest.raises(StorageError) as raised:
+            store.create("default/vault/key", b"body")
+    assert "usePathStyle" in raised.value.hint

@@ -190,6 +190,12 @@ OTHER = ErrorMeaning(StorageError, "the store rejected the request, or sent an i
 _UNTRUSTED = ErrorMeaning(
     storage_errors.StorageUntrustedError, "the store's certificate failed verification", _TRUST_HINT
 )
+_WRONG_NAME = ErrorMeaning(
+    storage_errors.StorageUntrustedError, "the store's certificate does not match the host name", _TRUST_HINT
+)
+_UNRESOLVED = ErrorMeaning(storage_errors.StorageUnreachableError, "the host name does not resolve")
+#: How a store fails that does not expect the bucket in the host name: in DNS, in TLS, or in its routing.
+BUCKET_HOST_FAILURES = (_UNRESOLVED, _WRONG_NAME, NO_BUCKET, WRONG_ADDRESS)
 
 #: Phrases in the debug output, in the order of the search: errors of Rust, hyper, reqwest and rustls.
 BY_PHRASE: tuple[tuple[str, ErrorMeaning], ...] = (
@@ -201,14 +207,7 @@ BY_PHRASE: tuple[tuple[str, ErrorMeaning], ...] = (
             _TRUST_HINT,
         ),
     ),
-    (
-        "NotValidForName",
-        ErrorMeaning(
-            storage_errors.StorageUntrustedError,
-            "the store's certificate does not match the host name",
-            _TRUST_HINT,
-        ),
-    ),
+    ("NotValidForName", _WRONG_NAME),
     (
         "certificate expired",
         ErrorMeaning(
@@ -231,7 +230,7 @@ BY_PHRASE: tuple[tuple[str, ErrorMeaning], ...] = (
         "InvalidContentType",
         ErrorMeaning(storage_errors.StorageUnreachableError, "the store does not use TLS on this port"),
     ),
-    ("dns error", ErrorMeaning(storage_errors.StorageUnreachableError, "the host name does not resolve")),
+    ("dns error", _UNRESOLVED),
     ("ConnectionRefused", ErrorMeaning(storage_errors.StorageUnreachableError, "the connection was refused")),
     ("NetworkUnreachable", ErrorMeaning(storage_errors.StorageUnreachableError, "no route to host")),
     ("HostUnreachable", ErrorMeaning(storage_errors.StorageUnreachableError, "no route to host")),

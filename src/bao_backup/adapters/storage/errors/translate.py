@@ -17,6 +17,7 @@ from obstore import exceptions
 
 from bao_backup.adapters.storage.errors.codes import NO_STORE_ERRORS, StoreErrors, find_row
 from bao_backup.adapters.storage.errors.patterns import (
+    BUCKET_HOST_FAILURES,
     BY_CLASS,
     BY_PHRASE,
     BY_STATUS,
@@ -53,6 +54,10 @@ from bao_backup.core.errors.storage import (
 )
 
 MAX_DETAILS_LENGTH = 4000
+_PATH_STYLE_HINT = (
+    "if the store has no host name for each bucket, as is usual for MinIO and Ceph, set usePathStyle: true "
+    "in the target (pathStyle=true in a URL)"
+)
 _STATUS_PATTERN = re.compile(r"status code: (\d{3})")
 _CODE_PATTERN = re.compile(r"<Code>([A-Za-z0-9][A-Za-z0-9.:_-]{0,63})</Code>")
 #: Headers of conditional writes, in the message of a store that does not support them.
@@ -110,6 +115,8 @@ class ErrorTranslator:
         self.login_error: BaoBackupError | None = None
         #: The proxy that the library's requests go through, by host and port; empty: none.
         self.proxy = ""
+        #: The host BUCKET.ENDPOINT, if requests go there and path style could replace it; else None.
+        self.bucket_host: str | None = None
         #: How to disable the user's own login, if the credentials come from it.
         self.user_login_hint = ""
 
@@ -118,6 +125,14 @@ class ErrorTranslator:
         if type(error) in _LOGIN_DEPENDENT_ERRORS and self.user_login_hint not in error.hint:
             error.hint = f"{error.hint}; {self.user_login_hint}"
         return error
+
+    def suggest_path_style(self, error: StorageError) -> StorageError:
+        """Return the error with the host that was asked and a hint about path style, if that could help."""
+        if self.bucket_host is None:
+            return error
+        why = f"{error.why}, for the host {self.bucket_host}"
+        hint = f"{_PATH_STYLE_HINT}; otherwise {error.hint}"
+        return type(error)(error.doing, why, hint=hint, details=error.details)
 
     def add_secrets(self, *secrets: str | None) -> None:
         """Register secrets to redact from all later errors. Values under four characters are ignored."""
@@ -262,7 +277,8 @@ class ErrorTranslator:
             hint = PROXY_HINT
         codes = " ".join(part for part in (response.status, response.code) if part)
         why = f"{why} ({codes})" if codes else why
-        return self.add_user_login_hint(error_type(doing, why, hint=hint, details=details))
+        error = self.add_user_login_hint(error_type(doing, why, hint=hint, details=details))
+        return self.suggest_path_style(error) if meaning in BUCKET_HOST_FAILURES else error
 
     def _permission_hint(self, response_text: str, verb: str) -> str | None:
         """Return the hint for a denied request, or None if the missing permission is unknown."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import ssl
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
@@ -20,6 +21,8 @@ XML_NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 _ENDPOINT_HINT = "set the target's endpoint to the address of the store's S3 API"
 #: How long an idle connection is reused. After that, a firewall may have silently dropped it.
 _KEEP_ALIVE_SECONDS = 2.0
+#: OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH.
+_HOSTNAME_MISMATCH = 62
 
 
 class Bucket(NamedTuple):
@@ -114,9 +117,18 @@ class S3Requests:
         signed_headers = sign(
             self._keys(), SignableRequest(method, url, body, headers or {}), self._bucket.region
         )
-        return send_request(
-            self._client, self.format_action(verb, key), method, url, signed_headers, body or None, timeout
-        )
+        doing = self.format_action(verb, key)
+        try:
+            return send_request(self._client, doing, method, url, signed_headers, body or None, timeout)
+        except StorageError as error:
+            if _is_host_name_failure(error.__cause__):
+                raise self._translator.suggest_path_style(error) from error.__cause__
+            raise
+
+
+def _is_host_name_failure(cause: BaseException | None) -> bool:
+    """Whether DNS or the server's certificate does not have the host name."""
+    return isinstance(cause, socket.gaierror) or getattr(cause, "verify_code", None) == _HOSTNAME_MISMATCH
 
 
 def _escape(text: str, safe: str = "") -> str:

@@ -146,6 +146,8 @@ def _open_in_region(
     current_identity = ReloadedCredentials(choose(credentials), choose, reload, credentials)
     ca_certificates = load_ca_certificates(credentials, environment)
     translator = ErrorTranslator(location, STORE_ERRORS)
+    if virtual_hosted and target.endpoint:
+        translator.bucket_host = split_endpoint(url).hostname
     keys = S3CredentialProvider(
         _credential_fetcher(current_identity, target, ca_certificates, translator), translator
     )
