@@ -2,7 +2,7 @@
 
 CI systems provide secrets as variables, so users sometimes pass a secret where its file is expected. A secret
 may have any form, so a name is shown only if it is evidently a path: it exists, it begins with an existing
-folder, or it is spelled as only paths are.
+folder, or it is spelled as only paths are. A message also shows short lower-case words, such as `token`.
 """
 
 from __future__ import annotations
@@ -30,6 +30,8 @@ _PATH_PATTERN = re.compile(
     rf"/[a-z_-]+|(?:/{_FOLDER_PATTERN}|~/|\.\.?/)[a-z0-9_./-]+|(?:/(?:{_FOLDER_PATTERN})*|{_FOLDER_PATTERN})?{_FILE_PATTERN}",
     re.ASCII,
 )
+#: token, unseal-keys, secrets/token. Generated secrets are longer, or have digits or capitals.
+_WORDS_PATTERN = re.compile(r"[a-z_-]{1,15}(?:/[a-z_-]{1,15})*")
 #: Text that nobody types as a name. It is redacted even after a folder, as in "$FOLDER/$KEY".
 _GENERATED_TEXT_PATTERN = re.compile(r"[A-Za-z0-9+=]{20}|[\x00-\x1f]")
 #: The longest name of a file on common file systems, in bytes.
@@ -37,7 +39,7 @@ _MAX_NAME_LENGTH = 255
 
 
 def may_be_secret(file: Path | str) -> bool:
-    """Whether this name may be a secret, and must be redacted. Always False for an existing file."""
+    """Whether this name may be a secret rather than a path. Always False for an existing file."""
     folder, missing = _split_at_missing(file)
     if not missing or str(file) == "-":
         return False
@@ -50,9 +52,10 @@ def may_be_secret(file: Path | str) -> bool:
 def redact_path(file: Path | str) -> str:
     """Return the path in a form that is safe to show in a message.
 
-    If it may be a secret, its missing part is redacted, and a similar existing name is suggested.
+    If it may be a secret and is not made of short lower-case words, its missing part is redacted, and a
+    similar existing name is suggested.
     """
-    if not may_be_secret(file):
+    if _WORDS_PATTERN.fullmatch(str(file)) or not may_be_secret(file):
         return str(file)
     folder, missing = _split_at_missing(file)
     similar = _similar_name(folder, missing[0]) if missing else ""

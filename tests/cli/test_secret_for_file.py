@@ -468,8 +468,10 @@ def test_an_argument_of_the_api(world, server, argument):
     [
         *((path, path) for path in ("keys", "keys/tokne", "keys/old/token", "identity.txt", "kyes/Anna.pem")),
         *((path, path) for path in ("/tmp/No Such File", "/no-such-mount/token", "~/token", "../token")),
-        ("tokne", "<not shown: it may be a secret; did you mean token?>"),
-        ("kyes/token", "<not shown: it may be a secret; did you mean keys?>"),
+        *((word, word) for word in ("tokne", "unseal-keys", "role_id", "kyes/token")),
+        ("correcthorsebattery", REDACTED_NAME),
+        ("Tokne", "<not shown: it may be a secret; did you mean token?>"),
+        ("kyes/token2", "<not shown: it may be a secret; did you mean keys?>"),
         ("no/such/ca.crt", f"{REDACTED_NAME}/ca.crt"),
         ("keys/hvs.CAESIJ0aXRoZXJlaXNub3Rva2VuaGVyZQ", f"keys/{REDACTED_NAME}"),
         ("hunter2", REDACTED_NAME),
