@@ -295,7 +295,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         settings.namespace,
         settings.name,
         location,
-        settings.bao if source.target_name in {None, PRIMARY} else None,
+        settings.bao,
         run=with_trusted_keys(settings, source),
         leader_wait=leader_wait,
     )

@@ -60,7 +60,7 @@ class CheckRequest(Value, frozen=True, kw_only=True):
     recipients: tuple[str, ...] = ()
     #: Those of the cluster's other targets, by the target's name.
     other_recipients: Mapping[str, tuple[str, ...]] = {}
-    #: Drills read the primary target, so only its encryption calls for an identity.
+    #: The server is checked with the primary target. Drills read it, so only it calls for an identity.
     is_primary: bool = True
 
 
@@ -122,7 +122,8 @@ class CheckFlow:
 
     def run(self) -> CheckReport:
         """Run all checks. Raises InterruptedRunError after cleaning up; `report` has the lines so far."""
-        self._server.run()
+        if self._request.is_primary:
+            self._server.run()
         self._store.run()
         self._check_unmanaged()
         self._check_encryption()

@@ -73,7 +73,8 @@ class ServerCheck:
     def run(self) -> None:
         """Run the server checks, and add their lines. Raises InterruptedRunError."""
         if self._connect is None:
-            self._lines.skip(LINE_NAMES, "no server is configured: set one in a document or with BAO_ADDR")
+            self._lines.skip(("leader",), "no server is configured: set one in a document or with BAO_ADDR")
+            self._lines.skip(LINE_NAMES[1:], "requires a leader")
             return
         connections: list[tuple[Bao, Leader]] = []
         connect = self._connect
