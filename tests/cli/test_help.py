@@ -65,7 +65,6 @@ def test_a_dev_server_without_its_certificate_says_so(command: Command, options:
         ("verify latest --all", "one of a backup, --all and --unproven is required"),
         ("serve --config x --max-runs 0", "expected a whole number from 1 to 1000, got 0"),
         ("check --wait 1h", "expected a duration from 0s to 10m, got 3600s"),
-        ("trigger", "missing argument '[NAMESPACE/]NAME'"),
         ("dev-server --port x", "expected a whole number from 0 to 65535, got 'x'"),
         ("completion tcsh", "'tcsh' is not one of"),
     ],

@@ -83,7 +83,7 @@ def test_metrics(site: Site, server: DevelopmentServer) -> None:
         assert len(site.backups()) == 1
 
         server.cluster.revoke(site.token)
-        assert ask(site, "trigger", "bao", "--wait").returncode in {2, 4}
+        assert ask(site, "trigger", "--wait").returncode in {2, 4}  # the only cluster needs no name
         failed = manager.metrics()
         assert failed["openbao_backup_failure_total"] == 1
         assert failed["openbao_backup_consecutive_failures"] == 1
@@ -140,6 +140,16 @@ def test_trigger(site: Site, server: DevelopmentServer) -> None:
         assert late.returncode == 7
         _, told, error = late.stderr.splitlines()
         assert (" is waiting: " in told, "sealed" in told, "sealed" in error) == (True, True, True)
+
+
+def test_trigger_needs_a_name_among_several_clusters(site: Site) -> None:
+    """It does not guess, and lists the choices."""
+    site.configure(site.document(), site.document("other"))
+    with serving(site):
+        site.until("both clusters are known", lambda: site.row() and site.row("other"))
+        answer = ask(site, "trigger")
+    assert (answer.returncode, answer.stdout) == (1, "")
+    assert "default/bao, default/other" in answer.stderr
 
 
 def test_trigger_without_a_manager(site: Site) -> None:

@@ -200,6 +200,29 @@ def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> No
         site.plane.delete("openbaoclusters.openbao.org", name)
 
 
+def test_the_only_cluster_needs_no_name(site: Site) -> None:
+    """Whoever may not list all namespaces means the context's. Among several clusters, none is guessed."""
+    site.add()
+    user = site.plane.create_service_account("tenant", site.namespace)
+    rbac = "rbac.authorization.k8s.io"
+    binding = {
+        "metadata": {"name": "tenant"},
+        "roleRef": {"apiGroup": rbac, "kind": "ClusterRole", "name": "cluster-admin"},
+        "subjects": [{"kind": "ServiceAccount", "name": "tenant", "namespace": site.namespace}],
+    }
+    site.plane.create(f"/apis/{rbac}/v1/namespaces/{site.namespace}/rolebindings", binding)
+    site.plane.until_allowed(user, ("openbao.org", "openbaoclusters", "list"), site.namespace)
+    tenant = site.plane.service_account_kubeconfig("tenant", site.namespace)
+    answer = command("trigger", "--kubernetes", kubeconfig=tenant)
+    asked = site.cluster("bao")["metadata"]["annotations"][TRIGGER_ANNOTATION]
+    assert (answer.code, answer.out.split()[0]) == (0, asked)
+    site.create(site.document("other"))
+    for kubeconfig in (tenant, site.plane.kubeconfig):
+        answer = command("trigger", "--kubernetes", kubeconfig=kubeconfig)
+        assert (answer.code, answer.out) == (1, "")
+        assert f"{site.namespace}/bao, {site.namespace}/other" in answer.complaint
+
+
 def test_who_may_not(site: Site) -> None:
     """The error quotes the API server, without a traceback."""
     site.add()

@@ -79,6 +79,15 @@ def fetch_clusters(manager: ManagerSelection, namespaces: Sequence[str]) -> list
     return with_api(manager, query)
 
 
+def fetch_cluster_names(manager: ManagerSelection) -> list[str]:
+    """List NAMESPACE/NAME of all clusters, or of those in the context's namespace if that is denied."""
+    try:
+        clusters = fetch_clusters(manager, ())
+    except KubernetesDeniedError:
+        clusters = fetch_clusters(manager, (namespace_of_context(manager) or "default",))
+    return [f"{cluster.namespace}/{cluster.name}" for cluster in clusters]
+
+
 def namespace_of_context(manager: ManagerSelection) -> str:
     """Return the namespace that kubectl would use, or "" if none is set."""
 

@@ -34,9 +34,10 @@ from bao_backup.core.run.request import check_requested_class
 from bao_backup.terminal.output import output_option
 
 POLL_INTERVAL = 0.2
+_ON_KUBERNETES = "bao_backup.cli.commands.manager.on_kubernetes"
 EPILOG = """\b
 Examples:
-  bao-backup trigger vault
+  bao-backup trigger
   bao-backup trigger production/vault --wait
   bao-backup trigger production/vault --class pre-upgrade --wait
   bao-backup trigger production/vault --kubernetes --context cluster-1
@@ -47,7 +48,7 @@ Examples:
 @state_option()
 @manager_options
 @verbose_option
-@click.argument("cluster", metavar="[NAMESPACE/]NAME")
+@click.argument("cluster", metavar="[[NAMESPACE/]NAME]", required=False)
 @class_option
 @click.option("--wait", is_flag=True, help="Wait for the backup to finish, and exit with its exit code.")
 @click.option(
@@ -62,7 +63,7 @@ def trigger_command(
     *,
     state: Path,
     manager: ManagerSelection | None,
-    cluster: str,
+    cluster: str | None,
     trigger: Trigger,
     wait: bool,
     timeout: float,
@@ -70,12 +71,15 @@ def trigger_command(
 ) -> int:
     """Ask serve or the operator to back up a cluster now, even if its schedule is suspended.
 
-    With --wait, the exit code is 0 only if a backup that started after this request was stored. With --class
-    pre-upgrade and --wait, the request is cancelled when this command exits.
+    The name is optional if there is only one cluster. With --wait, the exit code is 0 only if a backup that
+    started after this request was stored. With --class pre-upgrade and --wait, the request is cancelled when
+    this command exits.
     """
+    if cluster is None:
+        cluster = _find_only_cluster(state, manager)
     printer = RequestPrinter(output, waits=wait, trigger=trigger)
     if manager is not None:
-        on_kubernetes = import_with_operator_extra("bao_backup.cli.commands.manager.on_kubernetes")
+        on_kubernetes = import_with_operator_extra(_ON_KUBERNETES)
         exit_code: int = on_kubernetes.trigger(manager, cluster, printer, timeout=timeout if wait else None)
         return exit_code
     with closing(open_state(state, Access.WRITE)) as database, ExitStack() as gate:
@@ -102,15 +106,37 @@ def trigger_command(
     return printer.print_failure(request, result.reason, result.message, result.exit_code)
 
 
+def _find_only_cluster(state: Path, manager: ManagerSelection | None) -> str:
+    """Return NAMESPACE/NAME of the only cluster. Raises ConfigurationError if there are more, or none."""
+    if manager is not None:
+        names: list[str] = import_with_operator_extra(_ON_KUBERNETES).fetch_cluster_names(manager)
+    else:
+        with closing(open_state(state)) as database:
+            names = list(_configured_clusters(database))
+    if len(names) != 1:
+        why = f"no cluster was named, and the manager has {len(names)}"
+        raise ConfigurationError("trigger a backup", why, hint=_choice_hint(names))
+    return names[0]
+
+
 def _find_cluster(database: Database, cluster: str) -> ClusterRow:
     namespace, _, name = cluster.rpartition("/")
-    rows = [row for row in ClusterTable(database).list_present() if row.state is ClusterState.CONFIGURED]
-    for row in rows:
-        if (row.namespace, row.name) == (namespace or "default", name):
-            return row
-    names = ", ".join(f"{row.namespace}/{row.name}" for row in rows)
-    hint = f"choose one of {names}" if names else "add its document to the manager's configuration"
-    raise ConfigurationError(f"trigger {cluster}", "the manager has no such cluster", hint=hint)
+    rows = _configured_clusters(database)
+    row = rows.get(f"{namespace or 'default'}/{name}")
+    if row is None:
+        hint = _choice_hint(list(rows))
+        raise ConfigurationError(f"trigger {cluster}", "the manager has no such cluster", hint=hint)
+    return row
+
+
+def _configured_clusters(database: Database) -> dict[str, ClusterRow]:
+    """Return the clusters that have a document, by NAMESPACE/NAME."""
+    rows = ClusterTable(database).list_present()
+    return {f"{row.namespace}/{row.name}": row for row in rows if row.state is ClusterState.CONFIGURED}
+
+
+def _choice_hint(names: list[str]) -> str:
+    return f"choose one of {', '.join(names)}" if names else "give the manager the cluster's document"
 
 
 def _wait_for_result(
