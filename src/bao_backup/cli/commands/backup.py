@@ -63,7 +63,7 @@ if TYPE_CHECKING:
 EPILOG = """\b
 Examples:
   bao-backup backup --config clusters.yaml
-  bao-backup backup --target s3://backups/team-a
+  bao-backup backup --target s3://backups/team-a --cluster default/vault
   bao-backup backup --config clusters.yaml --cluster default/vault
   bao-backup backup --config clusters.yaml --class pre-upgrade
 With --target, the server is BAO_ADDR (or VAULT_ADDR), and the token is

@@ -80,7 +80,8 @@ EPILOG = """\b
 Examples:
   bao-backup check --config clusters.yaml
   bao-backup check --config clusters.yaml --cluster vault --output json
-  bao-backup check --target "s3://backups/team-a?region=eu-central-1"
+  bao-backup check --target "s3://backups/team-a?region=eu-central-1" \\
+    --cluster default/vault
   bao-backup check --kubernetes
 With --target, the server is BAO_ADDR (or VAULT_ADDR), if set. In a Kubernetes
 Job, the settings come from the environment.

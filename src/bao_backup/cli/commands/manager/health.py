@@ -50,7 +50,7 @@ Examples:
   bao-backup health
   bao-backup health --kubernetes --namespace team-a --output json
   bao-backup health --config clusters.yaml
-  bao-backup health --target s3://backups/team-a --max-age 26h
+  bao-backup health --target s3://backups --cluster default/vault --max-age 26h
 
 \b
 Exit codes:

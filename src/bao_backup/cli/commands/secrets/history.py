@@ -32,8 +32,9 @@ EPILOG = """\b
 Examples:
   bao-backup secrets history --config clusters.yaml secret/app/db \\
     --unseal-keys -
-  bao-backup secrets history --target s3://backups sys/policies/acl/web \\
-    --unseal-keys keys.txt --unseal-keys old-keys.txt --since 30d
+  bao-backup secrets history --target s3://backups --cluster default/vault \\
+    sys/policies/acl/web --since 30d \\
+    --unseal-keys keys.txt --unseal-keys old-keys.txt
 """
 COLUMNS = ("AFTER", "BY", "CHANGE", "PATH", "VERSION", "RESTORE FROM", "NOTE")
 _RESTORE_FROM_LEGEND = (

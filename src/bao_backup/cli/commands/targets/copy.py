@@ -41,11 +41,12 @@ from bao_backup.wiring import load_identities
 EPILOG = """\b
 Examples:
   bao-backup copy --config clusters.yaml --into s3://backups-elsewhere
-  bao-backup copy --target s3://backups/team-a --into file:///mnt/tape \\
-    --since 7d
+  bao-backup copy --target s3://backups/team-a --cluster default/vault \\
+    --into file:///mnt/tape --since 7d
 
 If the primary target is lost, every command works with the secondary one:
-  bao-backup restore --target s3://backups-elsewhere --latest
+  bao-backup restore --target s3://backups-elsewhere \\
+    --cluster default/vault --latest
 
 Backups come from the primary target, and from each fallback that took them;
 --into primary fetches the latter. A copy keeps its key, receipt and signature.
