@@ -68,6 +68,10 @@ class NewServers(Protocol):
         """Fetch the status at each IP address of every address, in their order. Sends no secret."""
         ...
 
+    def reaches_only(self, address: str, cluster_id: str) -> bool:
+        """Whether only the leader of this cluster responds at `address`, from here. Sends no secret."""
+        ...
+
     def node(self, status: NodeStatus) -> NewNode:
         """Return a client for the node that `status`, from `fetch_statuses`, describes."""
         ...

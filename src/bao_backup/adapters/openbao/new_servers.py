@@ -27,6 +27,7 @@ from bao_backup.adapters.openbao.responses import is_unknown_token
 from bao_backup.adapters.openbao.restore import upload_snapshot
 from bao_backup.adapters.openbao.route import ROUTE_SAMPLES, sample_health
 from bao_backup.core.documents.auth import ServerAccess
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import KeysRefusedError
 from bao_backup.core.errors.restore import RestoreRefusedError
 from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
@@ -91,6 +92,16 @@ class HttpNewServers:
         results.sort(key=lambda result: (self._endpoints.index(result.address.endpoint), result.address.ip))
         with ThreadPoolExecutor() as pool:
             return tuple(pool.map(self._detailed_status, results))
+
+    def reaches_only(self, address: str, cluster_id: str) -> bool:
+        """Query each IP address of `address` many times, since it may be a load balancer."""
+        try:
+            connection = replace(self._settings.connection, addresses=(address,))
+            servers = HttpNewServers(replace(self._settings, connection=connection), self._resolve)
+        except ConfigurationError:
+            return False
+        statuses = (status for _ in range(ROUTE_SAMPLES) for status in servers.fetch_statuses())
+        return bool(cluster_id) and all(status.cluster_id == cluster_id for status in statuses)
 
     def node(self, status: NodeStatus) -> HttpNewNode:
         address = ServerAddress(parse_address(status.address), status.ip)

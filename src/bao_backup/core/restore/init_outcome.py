@@ -154,7 +154,10 @@ def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> N
     state = (
         f"{first.name} serves the backup: {_NO_RETRY_HINT}; the logs of the others say why they do not join"
     )
-    causes = "check that the servers reach each other's cluster_addr, and that each has its own node_id"
+    causes = (
+        f"check that they reach {first.address} and each other's cluster_addr, and that each has its own"
+        " node_id"
+    )
     # A node that joins under the leader's id replaces the leader's address in the Raft configuration.
     shared_id = f"only if one had the node_id of {first.name}: correct it, {_start_over_hint(proposal)}"
     hint = "; ".join(

@@ -124,10 +124,10 @@ def check_none_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: 
         hint = _running_cluster_hint(leaders[0], nodes, seal)
     elif all(node.state is NodeState.SEALED for node in nodes if node.initialized):
         hint = (
-            f"{UNCHANGED_HINT}; if a sealed server has the data "
-            "that you want, as after an earlier restore, unseal"
-            " it, and let new nodes join it; if it has joined a running cluster by its retry_join, only"
-            " unseal it; if you do not need its data, stop the new servers and empty their data folders"
+            f"{UNCHANGED_HINT}; if a sealed server has the data that you want, as after an earlier restore,"
+            " unseal it, and let new nodes join it; if its retry_join has found a running cluster, unseal it"
+            " only if it is to be a member there, never in a rehearsal; otherwise stop the new servers,"
+            " remove that retry_join and any initialize block, and empty their data folders"
         )
     raise AlreadyInitializedError(_INIT_ACTION, "; ".join(problems), hint=hint)
 
@@ -144,6 +144,7 @@ def _running_cluster_hint(leader: NodeStatus, nodes: Sequence[NodeStatus], seal:
     steps = [
         UNCHANGED_HINT,
         f"{leader.name} already leads the backup's cluster, which has survived or was restored earlier",
+        "for a rehearsal, leave that cluster alone: name only the copy's servers, also in the document",
     ]
     if seal.automatic:
         steps.append(

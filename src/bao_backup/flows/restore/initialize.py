@@ -229,6 +229,7 @@ class InitFlow:
         self._first_node = first = FirstNode(node, proposal, self._source, self._context, self._retry)
         member = first.initialize()
         self._proposal = proposal = self._drop_aliases(proposal)
+        leader_addresses = self._find_join_addresses(node.status(), member.address, proposal)
         status = first.restore()
         if status.state is NodeState.SEALED and self._keys.shares:
             status = first.unseal(self._keys.shares)
@@ -237,7 +238,7 @@ class InitFlow:
         if not sealed:
             others = join_nodes(
                 [self._servers.node(other) for other in others],
-                leader_addresses=(member.address, status.address),
+                leader_addresses=leader_addresses,
                 keys=self._keys.shares,
                 context=self._context,
                 retry=self._retry,
@@ -272,6 +273,16 @@ class InitFlow:
             restart_required=proposal.seal.automatic,
             joined=tuple(other.name for other in others if other.is_unsealed),
         )
+
+    def _find_join_addresses(self, first: NodeStatus, advertised: str, proposal: InitProposal) -> list[str]:
+        """Return the first node's given address, and the advertised one if that reaches only this node.
+
+        A reused configuration may advertise production's load balancer. Call this before the restore:
+        afterwards the node has production's cluster id.
+        """
+        if proposal.new_nodes[1:] and self._servers.reaches_only(advertised, first.cluster_id):
+            return [first.address, advertised]
+        return [first.address]
 
     def _drop_aliases(self, proposal: InitProposal) -> InitProposal:
         """Drop the addresses that turn out to be aliases of the first node, with a warning for each."""
@@ -334,7 +345,7 @@ class _Joiner:
         retry: RestoreRetryPolicy,
     ) -> None:
         self._node = node
-        self._leader_addresses = cycle(dict.fromkeys(filter(None, leader_addresses)))
+        self._leader_addresses = cycle(leader_addresses)
         self._keys = keys
         self._context = context
         self._retry_delay = retry.pause
