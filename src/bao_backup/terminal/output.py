@@ -121,7 +121,9 @@ def print_message(text: str) -> None:
 
 def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool = True) -> int:
     """Print an error, and return its exit code. `verbose` adds its details and the cause's traceback."""
-    print_message(format_error(error, terminal=stderr_is_terminal(), with_hint=with_hint))
+    print_message(format_error(error, terminal=stderr_is_terminal(), with_hint=with_hint and not error.steps))
+    for step in error.steps:
+        print_message(f"next: {step}")
     if verbose and error.details:
         print_message(error.details)
     if verbose and error.__cause__ is not None:

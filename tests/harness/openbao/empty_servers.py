@@ -9,13 +9,15 @@ from tests.harness.process import wait_until
 
 
 @contextmanager
-def empty_servers(folder, name, authority, *, count=1, seal="", retry_join=True):
-    """Running servers that are not initialised, with TLS."""
-    cluster = RaftCluster(folder, program(name), count=count, authority=authority, seal=seal)
+def empty_servers(folder, name, authority, *, count=1, seal="", retry_join=True, api_addr="", **options):
+    """Running servers that are not initialised, with TLS. `api_addr` replaces what they advertise."""
+    cluster = RaftCluster(folder, program(name), count=count, authority=authority, seal=seal, **options)
     try:
         for node in cluster.nodes:
             if not retry_join:
                 node.configure([], ("127.0.0.1",))
+            if api_addr:
+                node.process.variables |= cluster.program.variables({"API_ADDR": api_addr})
             node.process.start()
         for node in cluster.nodes:
             wait_until("a new server", lambda node=node: node.health() == NOT_INITIALISED, seconds=60)

@@ -108,7 +108,11 @@ def check_supported(barrier: SealedBarrier, doing: str) -> None:
         raise SealUnsupportedError(doing, "the keyring has an unknown format", hint=_UNKNOWN_HINT)
     if not barrier.blobs:
         why = "the backup has no stored root key, which is typical of clusters initialised before Vault 1.3"
-        hint = "rekey the cluster, and take a new backup; a backup of the development server cannot be opened"
+        hint = (
+            "a server can still restore it: run restore --init without --unseal-keys, and restart the server"
+            " once before you unseal it; after a rekey of the running cluster, its new backups can be opened;"
+            " a backup of the development server cannot be opened"
+        )
         raise SealUnsupportedError(doing, why, hint=hint)
 
 

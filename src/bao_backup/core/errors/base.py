@@ -23,6 +23,8 @@ class BaoBackupError(Exception):
     default_hint: ClassVar[str] = "run the command again with --verbose, and report the output as a bug"
     #: Whether a retry may soon succeed.
     transient: ClassVar[bool] = False
+    #: The parts of a hint with several commands, to be printed one per line. Empty for other hints.
+    steps: tuple[str, ...] = ()
 
     def __init__(self, doing: str, why: str, *, hint: str | None = None, details: str = "") -> None:
         self.doing = one_line(doing)

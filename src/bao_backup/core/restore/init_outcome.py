@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Sequence
 from enum import Enum, auto
 
-from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, one_line
 from bao_backup.core.errors.restore import (
     InitIncompleteError,
     NodesNotJoinedError,
@@ -56,10 +56,10 @@ def explain_init_failure(
         state = f"{first.name} {verb} initialised with throwaway keys that nobody has, and lacks the backup"
         hint = _compose_hint(state, error, _start_over_hint(proposal))
         if isinstance(error, RestoreError | LeaderLostError):
-            return _convert_error(error, InitIncompleteError, hint)
+            error = _convert_error(error, InitIncompleteError)
         return _with_hint(error, hint)
     if stage is InitStage.SENT:
-        return _convert_error(error, RestoreUnknownError, _unknown_outcome_hint(proposal))
+        return _with_steps(_convert_error(error, RestoreUnknownError), _unknown_outcome_steps(proposal))
     return _explain_failure_after_restore(error, proposal, is_serving=stage is InitStage.SERVING)
 
 
@@ -72,10 +72,9 @@ def _explain_failure_after_restore(
     first = proposal.new_nodes[0]
     steps = remaining_init_steps(proposal, sealed=not is_serving, waiting=proposal.new_nodes[1:])
     state = f"{first.name} {'serves' if is_serving else 'has'} the backup: {_NO_RETRY_HINT}"
-    hint = "; ".join((state, *steps))
-    if isinstance(error, InterruptedRunError):
-        return _with_hint(error, hint)
-    return _convert_error(error, NodesNotJoinedError if is_serving else RestoreSealedError, hint)
+    if not isinstance(error, InterruptedRunError):
+        error = _convert_error(error, NodesNotJoinedError if is_serving else RestoreSealedError)
+    return _with_steps(error, (state, *steps))
 
 
 def _compose_hint(state: str, error: BaoBackupError, step: str) -> str:
@@ -101,8 +100,13 @@ def _with_hint(error: BaoBackupError, hint: str) -> BaoBackupError:
     return error
 
 
-def _convert_error(error: BaoBackupError, error_class: type[BaoBackupError], hint: str) -> BaoBackupError:
-    replacement = error_class(error.doing, error.why, hint=hint, details=error.details)
+def _with_steps(error: BaoBackupError, steps: tuple[str, ...]) -> BaoBackupError:
+    error.steps = tuple(map(one_line, steps))
+    return _with_hint(error, "; ".join(error.steps))
+
+
+def _convert_error(error: BaoBackupError, error_class: type[BaoBackupError]) -> BaoBackupError:
+    replacement = error_class(error.doing, error.why, details=error.details)
     replacement.__cause__ = error
     return replacement
 
@@ -113,24 +117,27 @@ def _start_over_hint(proposal: InitProposal) -> str:
     return "stop all the new servers, empty their data folders, start them, and restore again"
 
 
-def _unknown_outcome_hint(proposal: InitProposal) -> str:
-    """Return a hint on how to check whether the first node has the backup, and what to do in either case.
+def _unknown_outcome_steps(proposal: InitProposal) -> tuple[str, ...]:
+    """Return how to check whether the first node has the backup, and what to do in either case.
 
-    New servers hold no other data, so starting over is always safe.
+    New servers hold no other data, so starting over is always safe. A cluster from before Vault 1.3 takes its
+    keys only after a restart.
     """
     first = proposal.new_nodes[0]
     if not proposal.seal.automatic:
         keys = describe_needed_keys(proposal.seal)
-        criterion = f"it seals itself and then opens with {keys} ({_unseal_hint(proposal, first)})"
+        criterion = (
+            f"it seals itself, and after one restart opens with {keys}: {_unseal_hint(proposal, first)}"
+        )
     elif expected := _expected_cluster_id(proposal):
         criterion = f"{_format_command(proposal, 'status', first)} shows the cluster id {expected}"
     else:
         criterion = "a login from the time of the backup works"
     steps = remaining_init_steps(proposal, sealed=False, waiting=proposal.new_nodes[1:])
-    if_restored = f"; if it has the backup, {'; '.join(steps)}" if steps else ""
     return (
-        f"{first.name} is initialised with throwaway keys, and may have the backup: it does if {criterion};"
-        f" otherwise {_start_over_hint(proposal)}{if_restored}"
+        f"{first.name} is initialised with throwaway keys, and may have the backup: it does if {criterion}",
+        f"otherwise {_start_over_hint(proposal)}",
+        *(f"if it has the backup, {step}" for step in steps),
     )
 
 
@@ -147,7 +154,7 @@ def wrong_seal_key_error(proposal: InitProposal) -> RestoreSealedError:
     return RestoreSealedError(f"restore into {first.name}", why, hint=hint)
 
 
-def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> NodesNotJoinedError:
+def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> BaoBackupError:
     """Build the error for the `waiting` nodes, which have not joined the cluster."""
     first = proposal.new_nodes[0]
     why = "; ".join(f"{node.name}: {node.description}" for node in waiting)
@@ -160,10 +167,8 @@ def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> N
     )
     # A node that joins under the leader's id replaces the leader's address in the Raft configuration.
     shared_id = f"only if one had the node_id of {first.name}: correct it, {_start_over_hint(proposal)}"
-    hint = "; ".join(
-        (state, causes, *remaining_init_steps(proposal, sealed=False, waiting=waiting), shared_id)
-    )
-    return NodesNotJoinedError(f"join the other nodes to {first.name}", why, hint=hint)
+    steps = (state, causes, *remaining_init_steps(proposal, sealed=False, waiting=waiting), shared_id)
+    return _with_steps(NodesNotJoinedError(f"join the other nodes to {first.name}", why), steps)
 
 
 def remaining_init_steps(
@@ -192,10 +197,10 @@ def remaining_init_steps(
         step = f"let {node.name} join, by its retry_join or with {_join_command(proposal, node)}"
         if node in proposal.absent:
             step = f"start the server with an empty data folder, and {step}"
+        steps.append(step)
         if not seal.automatic:
             keys = "the same keys" if sealed else describe_needed_keys(seal)
-            step += f", and unseal it with {keys}: {_unseal_hint(proposal, node)}"
-        steps.append(step)
+            steps.append(f"then unseal it with {keys}: {_unseal_hint(proposal, node)}")
     if namespaces := proposal.contents.inventory.sealed_namespaces_in_words:
         steps.append(f"the backup has {namespaces}")
     return tuple(steps)
@@ -219,16 +224,15 @@ def _unseal_hint(proposal: InitProposal, node: NodeStatus) -> str:
 
 
 def _join_command(proposal: InitProposal, node: NodeStatus) -> str:
-    ca_flags = [f"-leader-ca-cert=@{proposal.ca_file}"] if proposal.ca_file else []
-    return _format_command(proposal, "operator raft join", node, *ca_flags, proposal.new_nodes[0].address)
+    leader = proposal.new_nodes[0].address
+    return _format_command(proposal, "operator raft join", node, *proposal.tls.leader_flags, leader)
 
 
 def _format_command(proposal: InitProposal, command: str, node: NodeStatus, *arguments: str) -> str:
     """Format a `bao` or `vault` command line for `node`, in backticks."""
     program = "vault" if proposal.leader.product == VAULT else "bao"
-    options = {"address": node.address, "ca-cert": proposal.ca_file, "tls-server-name": proposal.server_name}
-    flags = [f"-{name}={value}" for name, value in options.items() if value]
-    return f"`{program} {command} {shlex.join([*flags, *arguments])}`"
+    words = [f"-address={node.address}", *proposal.tls.flags, *arguments]
+    return f"`{program} {command} {shlex.join(words)}`"
 
 
 def describe_unchecked(proposal: InitProposal, first: NodeStatus) -> tuple[str, ...]:

@@ -16,6 +16,7 @@ from bao_backup.core.errors.server import (
 )
 from bao_backup.core.formatting import format_count, format_size, format_time
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
+from bao_backup.core.server.client_tls import ClientTls
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState, Standby
@@ -37,7 +38,9 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
     absent: tuple[NodeStatus, ...] = ()
     #: Whether unseal keys were given. They open the backup.
     has_keys: bool = False
-    #: The TLS settings for printed commands. Empty if there are none.
+    #: The TLS settings for printed commands.
+    tls: ClientTls = ClientTls()
+    #: Two of these settings, as the Python API offers them. Empty if there are none.
     ca_file: str = ""
     server_name: str = ""
 

@@ -48,8 +48,8 @@ from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.file_names import is_descriptor_path
 from bao_backup.flows.restore.first_node import MAX_POLL_INTERVAL, FirstNode
+from bao_backup.flows.restore.printed_tls import tls_for_commands
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.restore.source import BackupSource, VerifiedSource
 from bao_backup.flows.run_context import RunContext
@@ -154,6 +154,7 @@ class InitFlow:
         _, former_absent = split_new_and_absent(former)
         warnings += describe_risks(contents, seal, (*absent, *former_absent))
         self.warnings = tuple(dict.fromkeys(warnings))
+        tls = tls_for_commands(self._settings)
         return InitProposal(
             namespace=self._settings.namespace,
             name=self._settings.name,
@@ -170,14 +171,10 @@ class InitFlow:
             new_nodes=nodes,
             absent=absent,
             has_keys=bool(self._keys.shares),
-            ca_file=self._ca_file_for_hints(),
-            server_name="" if self._settings.restore else self._settings.bao.connection.server_name,
+            tls=tls,
+            ca_file=tls.ca_file,
+            server_name=tls.server_name,
         )
-
-    def _ca_file_for_hints(self) -> str:
-        """Return the CA file for suggested commands, or "" if its path is a pipe or inside a Job."""
-        file = self._settings.bao.connection.ca_file
-        return "" if self._settings.restore or is_descriptor_path(file) else file
 
     def _wait_for_new_server(self, seal: Seal, receipt: Receipt | None) -> _ServerStatuses:
         """Poll the servers until an uninitialised one responds. Raises LeaderError on timeout."""

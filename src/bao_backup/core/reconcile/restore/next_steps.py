@@ -75,7 +75,8 @@ def init_failure_hint(observed: ObservedRestore, result: Result) -> str:
     if result.reason == AlreadyInitializedError.reason:
         return (
             "if an earlier restore, or an earlier start of this Job's pod, has initialised it, try the unseal"
-            " keys or a login from the time of the backup"
+            " keys or a login from the time of the backup; a server with an initialize block initialises"
+            " every empty volume itself, so remove that block first"
         )
     connection = observed.cluster_document.spec.connection if observed.cluster_document else None
     if result.reason == LeaderError.reason and connection and connection.service:

@@ -1,0 +1,43 @@
+"""The steps that remain after a restore into new servers has failed."""
+
+from datetime import UTC, datetime
+
+import pytest
+from tests.core.restore.test_compatibility import CONTENTS, LEADER
+
+from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.restore.init_outcome import InitStage, explain_init_failure
+from bao_backup.core.restore.initialization import InitProposal
+from bao_backup.core.server.node_status import NodeStatus
+from bao_backup.core.server.nodes import NodeState
+from bao_backup.core.snapshot.contents import Seal
+from bao_backup.core.storage.objects import Stored
+from bao_backup.terminal.output import print_error
+
+PROPOSAL = InitProposal(
+    namespace="default",
+    name="vault",
+    leader=LEADER,
+    nodes=(),
+    seal=Seal(type="shamir", shares=3, threshold=2),
+    stored=Stored(key="a.snap", size=1, modified=datetime(2026, 11, 22, tzinfo=UTC)),
+    location="a.snap",
+    contents=CONTENTS,
+    new_nodes=tuple(
+        NodeStatus(address=f"https://{host}:8200", state=NodeState.NOT_INITIALISED) for host in "abc"
+    ),
+)
+
+
+@pytest.mark.parametrize(
+    ("stage", "exit_code", "commands"),
+    [(InitStage.SENT, 9, 5), (InitStage.RESTORED, 7, 5), (InitStage.SERVING, 7, 4)],
+)
+def test_each_command_has_a_line_of_its_own(capsys, stage, exit_code, commands):
+    """The message, which the result and the API have, keeps them all."""
+    error = explain_init_failure(InterruptedRunError("restore", "interrupted"), stage, PROPOSAL)
+    assert print_error(error) == exit_code
+    counts = [line.count("`bao operator") for line in capsys.readouterr().err.splitlines()]
+    assert (max(counts), sum(counts), error.message.count("`bao operator")) == (1, commands, commands)
+    # A cluster from before Vault 1.3 ends at this stage, and takes its keys only after a restart.
+    assert ("restart" in error.hint) == (stage is InitStage.SENT)
