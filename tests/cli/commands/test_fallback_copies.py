@@ -82,6 +82,32 @@ def test_only_a_signed_backup_justifies_a_deletion_elsewhere(command, world, tar
     assert targets.names("primary") == targets.names("offsite") == later
 
 
+def test_unsigned_backups_fail_no_copy_once_a_signed_one_follows(command, world, targets):
+    """They stay behind, and `health` and `check` accept that. A wrong signature still fails."""
+    (world.folder / "secrets/signing").mkdir()
+    public = command("key", "generate", "secrets/signing/signing", config=None).out.strip()
+    signing = {"signing": {"secretRef": {"name": "signing"}}, "trustedKeys": [{"publicKey": public}]}
+    targets.configure({})
+    targets.back_up()
+    targets.configure(signing, offsite={})
+    assert command("copy").code == 6
+    signed = {targets.back_up(), targets.back_up()}
+    assert (targets.names("offsite"), targets.answer.json["warnings"]) == (signed, [])
+    copied = command("copy")
+    assert (copied.code, "1 unsigned backup" in copied.err, targets.findings()) == (0, True, set())
+    assert "unmanaged" not in {line["name"] for line in command("check", "-o", "json").json["lines"]}
+
+    targets.configure(signing)
+    forged = targets.back_up()
+    (signature,) = (world.folder / "primary").rglob(f"{forged}.taken-*")
+    signature.write_text("{}")
+    targets.back_up()
+    targets.configure(signing, offsite={})
+    copied = command("copy", "-o", "json")
+    failed = [each["reason"] for each in copied.json if each["key"].endswith(forged)]
+    assert (copied.code, failed, forged in targets.names("offsite")) == (6, ["BackupNotTrusted"], False)
+
+
 def test_a_fallback_ends_no_hold_and_no_pin_elsewhere(command, targets):
     """Not even by the repair that names it as the source."""
     targets.configure({}, spare={"fallback": True})

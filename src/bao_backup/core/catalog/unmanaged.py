@@ -75,8 +75,8 @@ def describe_mismatches(
             return UnmanagedBackups(
                 f"no key in trustedKeys signed {amount}: latest and restore refuse them, and only maxAge "
                 "deletes them",
-                "add the former public key to trustedKeys; for unsigned ones, restore and prune with "
-                "--target and without --trusted-key",
+                "add the former public key to trustedKeys; restore an unsigned one with --target and without "
+                "--trusted-key",
             )
         case MismatchKind.DENIED:
             return UnmanagedBackups(

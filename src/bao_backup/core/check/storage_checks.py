@@ -85,7 +85,7 @@ def _unknown_fact_line(name: str, setting: str, why: UnknownFact) -> CheckLine:
         return not_permitted_line(
             name,
             f"the identity has no permission to read {setting}",
-            "backups do not need that permission; bao-backup policy store includes it",
+            "backups do not need that permission; for a policy that has it, run bao-backup policy store",
         )
     return skipped_line(name, f"the store does not report {setting}")
 

@@ -20,6 +20,7 @@ from bao_backup.core.catalog.selection import (
     describe_skipped_newer,
     find_encryption_stop,
 )
+from bao_backup.core.catalog.unsigned import unsigned_keys
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import BackupStatus
@@ -301,7 +302,10 @@ def _backups_to_copy(
             if source_name == PRIMARY
             else offered_by_fallback(source_target.backups, target.backups, signed=target.signed)
         )
+        unsigned = unsigned_keys(source_target.backups) if target.signed else frozenset()
         for backup in offered:
+            if backup.key in unsigned:
+                continue
             if backup.good or plain_key(backup.key) not in originals:
                 originals[plain_key(backup.key)] = backup
     return sorted(originals.values(), key=age_sort_key, reverse=True)

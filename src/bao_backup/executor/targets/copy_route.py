@@ -50,6 +50,8 @@ class Route:
     copies: Sequence[StoredBackup]
     #: Whether the user is copying from a secondary target into the primary one.
     repairs_primary: bool = False
+    #: The keys of the backups that are not wanted because they have no signature.
+    unsigned: frozenset[str] = frozenset()
 
     @property
     def decrypt_keys(self) -> frozenset[str]:
@@ -78,6 +80,8 @@ class RouteOutcome:
     archived: int
     #: How many of `skipped` are damaged or lost.
     broken: int
+    #: How many backups have no copy because they have no signature.
+    unsigned: int
 
 
 def execute_route(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
@@ -103,6 +107,9 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
         warnings.append(f"skipped: {format_count(broken, 'damaged or lost backup')} (see bao-backup list)")
     if len(skipped) > broken:
         context.reporter.report(describe_skipped(len(skipped)))
+    unsigned = sum(backup.key in route.unsigned for backup in missing_copies(route.backups, route.copies))
+    if unsigned and not routine:
+        context.reporter.report(f"skipped: {format_count(unsigned, 'unsigned backup')}")
     acceptance_source = None if route.role is SourceRole.FALLBACK else source.store
     flow = CopyFlow(
         source.store,
@@ -153,7 +160,7 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
             f"skipped: {count}, such as {max(archived)}; bao-backup verify KEY prints how to thaw one"
         )
     verdicts = [verified for verified in verdicts if verified.key not in archived]
-    return RouteOutcome(verdicts, error, tuple(warnings), len(skipped), len(archived), broken)
+    return RouteOutcome(verdicts, error, tuple(warnings), len(skipped), len(archived), broken, unsigned)
 
 
 def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:

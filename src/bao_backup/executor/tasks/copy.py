@@ -14,6 +14,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key, count_damaged
 from bao_backup.core.catalog.names import display_id, plain_key
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, Selection, find_encryption_stop, newest_good
+from bao_backup.core.catalog.unsigned import unsigned_keys
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
@@ -341,6 +342,8 @@ def _describe_success(outcome: CopyOutcome) -> str:
         gaps.append(describe_skipped(left_out))
     if archived := sum(route.archived for route in outcome.routes):
         gaps.append(f"skipped: {format_count(archived, 'archived backup')}")
+    if unsigned := sum(route.unsigned for route in outcome.routes):
+        gaps.append(f"skipped: {format_count(unsigned, 'unsigned backup')}")
     if outcome.too_old:
         gaps.append(f"skipped: {format_count(outcome.too_old, 'backup')} older than maxAge or --since")
     copied = f"{format_count(len(outcome.verdicts), 'backup')} copied ({size})"
@@ -450,8 +453,12 @@ def _plan_route(
     else:
         backups = as_copies(source.backups, signed=signed)
     backups = backups if destination.target.recipients else as_copies_in_plain_target(backups)
-    wanted = wanted_copies(backups, copies, selection, policy, now)
-    return Route(source.selected, source.role, destination, backups, wanted, copies, repairs_primary)
+    unsigned = unsigned_keys(source.backups) if signed else frozenset()
+    copyable = [backup for backup in backups if backup.key not in unsigned]
+    wanted = wanted_copies(copyable, copies, selection, policy, now)
+    return Route(
+        source.selected, source.role, destination, backups, wanted, copies, repairs_primary, unsigned
+    )
 
 
 def _select_in_target(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:

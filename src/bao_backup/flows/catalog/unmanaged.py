@@ -21,6 +21,7 @@ from bao_backup.core.catalog.unmanaged import (
     describe_left_behind,
     describe_mismatches,
 )
+from bao_backup.core.catalog.unsigned import unsigned_keys
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
@@ -99,6 +100,8 @@ def _find_mismatches(
 ) -> Iterator[UnmanagedBackups]:
     """Describe the good backups that belong to another cluster, are untrusted, or may not be read."""
     good_keys = [backup.key for backup in backups if backup.good]
+    # Whoever turns signing on has such backups, and there is nothing to do about them.
+    known_unsigned = unsigned_keys(backups)
     other_cluster_ids: set[str] = set()
 
     def classify(key: str) -> MismatchKind | None:
@@ -109,7 +112,7 @@ def _find_mismatches(
             if cluster_id and not is_safety_backup and receipt.cluster.id not in {"", cluster_id}:
                 other_cluster_ids.add(receipt.cluster.id)
                 return MismatchKind.OTHER_CLUSTER
-            if trusted:
+            if trusted and key not in known_unsigned:
                 verify_receipt_signature(store, receipt, trusted)
         except UntrustedBackupError:
             return MismatchKind.UNTRUSTED

@@ -1,0 +1,29 @@
+"""Tells from a listing which backups have no signature, and where that is to be expected."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+
+from bao_backup.core.attestations.statement import AttestationKind
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, parse_attestation_keys
+
+
+def is_signed(backup: StoredBackup) -> bool:
+    """Whether the backup has a signature. Only reading it shows whether that is valid."""
+    return bool(parse_attestation_keys(backup.attestations, {AttestationKind.TAKEN}))
+
+
+def unsigned_keys(backups: Sequence[StoredBackup]) -> frozenset[str]:
+    """Return the keys of the good backups whose missing signature is no failure. They still do not count.
+
+    These are the backups that a signed one has superseded, safety backups and break-glass copies. Any other
+    unsigned backup means that signing has stopped.
+    """
+    signed_times = [backup.taken for backup in backups if backup.good and is_signed(backup)]
+    last_signed = max(signed_times, default=datetime.min.replace(tzinfo=UTC))
+    unsigned = (backup for backup in backups if backup.good and not is_signed(backup))
+    return frozenset(
+        backup.key for backup in unsigned if backup.taken <= last_signed or backup.kind in EXPLICIT_ONLY_KINDS
+    )
