@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from bao_backup.core.attestations.statement import AttestationKind, Predicate
 from bao_backup.core.catalog.unmanaged import is_backup_key
+from bao_backup.core.catalog.unsigned import is_signed
 from bao_backup.core.errors.storage import ObjectExistsError, StorageError
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.attestations.statements import attest
 
 UNSIGNED_WARNING = (
     "the result is not signed, so it is ignored while trustedKeys is set: "
-    "run the command where the signing key is"
+    "run the command with --config, where the signing key is"
 )
 
 
@@ -28,6 +29,8 @@ def record_attestation(
         return []  # an attestation from the same second exists
     except StorageError as error:
         warnings.append(f"the result was not recorded next to the backup: {error.message}")
-    if selected.trusted and signing_key is None:
+    # With --target, only the listing shows that this cluster's backups are signed.
+    expects_signature = selected.trusted or any(map(is_signed, selected.listed or ()))
+    if expects_signature and signing_key is None:
         warnings.append(UNSIGNED_WARNING)
     return warnings

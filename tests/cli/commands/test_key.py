@@ -9,6 +9,9 @@ from typing import Any
 import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World
+from tests.core.barrier.altered import write_keys
+from tests.core.barrier.test_genuine import KEY
+from tests.core.snapshot.archives import GENUINE
 
 from bao_backup.adapters.keys.ed25519 import generate_key
 
@@ -82,3 +85,20 @@ def test_without_a_signature_nothing_is_latest(command: Command, world: World, p
     answer = command("show", "latest", "--trusted-key", str(pem))
     assert (answer.code, answer.out) == (5, "")
     assert command("show", "latest").code == 0
+
+
+@pytest.mark.usefixtures("server", "public")
+def test_a_check_that_cannot_sign_warns_where_backups_are_signed(command, world, tmp_path):
+    """With --target, no trusted key tells it that its result will not count."""
+    keys = ("--unseal-keys", write_keys(tmp_path / "keys", KEY))
+
+    def warns(day, *options, **config):
+        answer = command("prove", world.add(day, body=GENUINE.read_bytes()), *keys, *options, **config)
+        assert answer.code == 0, answer.err
+        return "not signed" in answer.err
+
+    alone = ("--target", world.target.as_uri())
+    assert not warns(0, *alone, config=None)
+    world.configure(world.document(signing={"secretRef": {"name": "signing"}}))
+    assert command("backup").code == 0
+    assert (warns(1), warns(2, *alone, config=None)) == (False, True)

@@ -58,6 +58,8 @@ def test_the_pages(cluster: RaftCluster, site: Site, in_folder: FolderPlace, tmp
     printed = ""
     (tmp_path / "bao").symlink_to(cluster.binary)
     with Terminal(tmp_path / "work", _environment(tmp_path)) as terminal:
+        (tmp_path / "work/clusters.yaml").symlink_to(site.documents / "vault.yaml")
+        (tmp_path / "work/secrets").symlink_to(site.secrets)
         for block in (block for page in PAGES for block in blocks_of(page.read_text(encoding="utf-8"))):
             if block.text.startswith("$ "):  # an overview, whose commands the page then shows in full
                 continue
