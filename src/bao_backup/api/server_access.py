@@ -9,6 +9,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
+from bao_backup.core.server.nodes import StandbyHint
 from bao_backup.file_names import absolute_unless_secret
 
 
@@ -50,4 +51,5 @@ def build_server_access(server: Server) -> ServerAccess:
         auth=auth,
         token_variable="BAO_TOKEN" if server.token_file is None else "",
         login_source="BAO_TOKEN" if server.token_file is None else "Server.token_file",
+        standby_hint=StandbyHint(before="add the leader's address, ", after=", to Server.addresses"),
     )

@@ -12,6 +12,7 @@ import click
 
 from bao_backup.cli.invocation import Invocation
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.server.nodes import StandbyHint
 from bao_backup.file_names import FILE_PLACEHOLDER, is_descriptor_path, may_be_secret
 
 PROGRAM = "bao-backup"
@@ -19,6 +20,8 @@ PROGRAM = "bao-backup"
 _SECRET_PARAMETERS = frozenset({"notify", "ping"})
 #: Parameters that name a file or a folder which the command creates.
 _OUTPUT_PARAMETERS = frozenset({"file", "result", "state"})
+#: Parameters that name the servers.
+_ADDRESS_PARAMETERS = ("addresses", "to")
 
 
 class CommandPart(NamedTuple):
@@ -82,6 +85,17 @@ class CommandLine:
 def format_command(words: Sequence[str]) -> str:
     """Format a shell command that runs this program with these arguments."""
     return f"{PROGRAM} {quote_arguments(words)}".rstrip()
+
+
+def standby_hint(address_option: str) -> StandbyHint:
+    """Return the hint that repeats the running command with the leader's address in `address_option`."""
+    words = CommandLine.current().without(*_ADDRESS_PARAMETERS).words
+    end = _end_of_options(words)
+    command = format_command([*words[:end], address_option])
+    return StandbyHint(
+        before=f"to use the leader's address, run: {command} ",
+        after=f" {shlex.join(words[end:])}".rstrip(),
+    )
 
 
 def quote_arguments(words: Sequence[str]) -> str:

@@ -22,10 +22,10 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError, ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint, parse_address, plain_http_hint
 from bao_backup.core.server.nodes import (
-    LOST_QUORUM_HINT,
     Leader,
     Node,
     NodeState,
+    StandbyHint,
     are_uninitialized,
     no_leader_hint,
     user_action_hint,
@@ -74,7 +74,7 @@ def find_leader(
             return result.leader
         results.append(result)
     results.sort(key=lambda result: endpoints.index(result.address.endpoint))
-    raise _no_leader_error(results, endpoints)
+    raise _no_leader_error(results, endpoints, settings.standby_hint)
 
 
 class _LeaderSearch:
@@ -130,18 +130,16 @@ class _LeaderSearch:
         return 1
 
 
-def _no_leader_error(results: Sequence[ProbeResult], endpoints: Sequence[Endpoint]) -> LeaderError:
+def _no_leader_error(
+    results: Sequence[ProbeResult], endpoints: Sequence[Endpoint], standby_hint: StandbyHint
+) -> LeaderError:
     """Build the most specific error for probe results that include no active node."""
     why = ", ".join(f"{result.address}: {result.description}" for result in results)
     if any(result.untrusted for result in results) and not any(result.responded for result in results):
         return ServerUntrustedError(_DOING, why)
     if results and all(_reports_unlisted_leader(result, endpoints) for result in results):
         leader = results[0].leader_address
-        hint = (
-            f"add the leader's address, {leader}, to spec.connection.addresses; if that server is down,"
-            f" {LOST_QUORUM_HINT}"
-        )
-        return ServerAddressError(_DOING, f"{why}: the leader is {leader}", hint=hint)
+        return ServerAddressError(_DOING, f"{why}: the leader is {leader}", hint=standby_hint.format(leader))
     if results and all(result.description == NO_TLS_MESSAGE for result in results):
         addresses = ", ".join(endpoint.address for endpoint in endpoints)
         return ServerAddressError(_DOING, f"{addresses}: {NO_TLS_MESSAGE}", hint=plain_http_hint(endpoints))

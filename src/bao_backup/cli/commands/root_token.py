@@ -7,6 +7,7 @@ import os
 import click
 
 from bao_backup.adapters.keys.unseal_keys import read_shares
+from bao_backup.cli.printed_commands import standby_hint
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.server_options import ServerOptions, require_connection, server_options
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -49,7 +50,8 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str,
     from bao_backup.executor.keys.shares import prompt_for_share
 
     auth = Auth(method=AuthMethod.TOKEN)  # no login is configured
-    settings = ServerAccess(connection=require_connection(server, os.environ), auth=auth)
+    connection = require_connection(server, os.environ)
+    settings = ServerAccess(connection=connection, auth=auth, standby_hint=standby_hint("--to"))
     interactive = is_terminal()
     piped_shares = [] if interactive else list(read_shares(read_key_files(None), allow_recovery=True))
     with cancel_on_signals() as cancellation, create_reporter(quiet=quiet) as reporter:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from bao_backup.cli.printed_commands import standby_hint
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, resolve_secrets_folder
 from bao_backup.cli.selection.encryption import reject_encrypt_to, with_environment_recipients
 from bao_backup.cli.selection.server_options import (
@@ -360,12 +361,12 @@ def _restore_access(document: OpenBaoCluster, run: RunSettings, choice: RestoreC
     --token-file takes precedence. Otherwise, a JWT login uses `spec.restore.jwtAuthRole` if it is set.
     """
     role = document.spec.restore.jwt_auth_role
-    auth = run.bao.auth
+    access = replace(run.bao, standby_hint=standby_hint("--to")) if choice.to else run.bao
     if choice.token_file is not None:
-        return replace(run.bao, login_source=_TOKEN_FILE_OPTION)
-    if role and auth.method is AuthMethod.JWT:
-        return replace(run.bao, auth=replace(auth, role=role))
-    return run.bao
+        return replace(access, login_source=_TOKEN_FILE_OPTION)
+    if role and access.auth.method is AuthMethod.JWT:
+        return replace(access, auth=replace(access.auth, role=role))
+    return access
 
 
 # --- without a document ------------------------------------------------------------------------
@@ -415,6 +416,7 @@ def _access_from_options(choice: RestoreChoice) -> ServerAccess:
         token_variable=choice.token_variable,
         token_helper=choice.token_helper,
         login_source=choice.token_variable or choice.token_helper or _TOKEN_FILE_OPTION,
+        standby_hint=standby_hint("--to"),
         from_shell=True,
     )
 

@@ -12,13 +12,14 @@ import functools
 import json
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any
 
 import click
 from msgspec.structs import replace
 
+from bao_backup.cli.printed_commands import standby_hint
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -54,6 +55,8 @@ class ServerOptions:
     server_name: str = ""
     token_file: Path | None = None
     allow_insecure: bool = False
+    #: The name of the command's option for `addresses`.
+    address_option: str = field(default="--to", compare=False)
 
 
 @dataclass(frozen=True)
@@ -104,6 +107,7 @@ def server_options(
     def decorate(command: _Command) -> _Command:
         @functools.wraps(command)
         def with_server(**kwargs: Any) -> Any:
+            kwargs["address_option"] = address_option
             values = {field.name: kwargs.pop(field.name, field.default) for field in fields(ServerOptions)}
             return command(server=ServerOptions(**values), **kwargs)
 
@@ -165,7 +169,13 @@ def select_login(
 
     def access(source: str, file: Path | str = "") -> ServerAccess:
         auth = Auth(method=AuthMethod.TOKEN, file=_absolute_or_empty(file))
-        return ServerAccess(connection=connection, auth=auth, login_source=source, from_shell=True)
+        return ServerAccess(
+            connection=connection,
+            auth=auth,
+            login_source=source,
+            standby_hint=standby_hint(options.address_option),
+            from_shell=True,
+        )
 
     if options.token_file is not None:
         return access("--token-file", options.token_file)

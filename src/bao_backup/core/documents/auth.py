@@ -19,6 +19,7 @@ from bao_backup.core.server.auth_methods import (
     methods_with_field,
 )
 from bao_backup.core.server.connection import CERTIFICATE_KEY, PRIVATE_KEY
+from bao_backup.core.server.nodes import DOCUMENT_STANDBY_HINT, StandbyHint
 from bao_backup.core.values import Value
 
 
@@ -144,6 +145,7 @@ class ServerAccess(Value, frozen=True, kw_only=True, forbid_unknown_fields=True)
     token_helper: str = ""
     #: Where the login is configured. Errors about its files name it.
     login_source: str = "spec.backup.auth"
+    standby_hint: StandbyHint = DOCUMENT_STANDBY_HINT
     #: Whether to accept any certificate. Documents cannot set this.
     skip_verify: bool = False
     #: Whether the address comes from the shell or from options. Only then do HTTPS_PROXY and HTTP_PROXY

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple
@@ -25,6 +26,26 @@ UNSEAL_NODES_HINT = f"unseal the sealed nodes with bao operator unseal; {_AUTO_U
 INITIALIZE_HINT = "check the address; new servers need bao operator init, or a restore with --init"
 #: The hints for states that only the user can resolve.
 USER_ACTION_HINTS = frozenset({UNSEAL_HINT, UNSEAL_NODES_HINT, INITIALIZE_HINT})
+
+
+class StandbyHint(Value, frozen=True, kw_only=True):
+    """What to do if every given address is a standby's: the text around the leader's address.
+
+    It depends on where the addresses were given.
+    """
+
+    before: str
+    after: str
+
+    def format(self, leader_address: str) -> str:
+        """Return the hint. The address is quoted, since it comes from a server and may be in a command."""
+        return f"{self.before}{shlex.quote(leader_address)}{self.after}"
+
+
+DOCUMENT_STANDBY_HINT = StandbyHint(
+    before="add the leader's address, ",
+    after=f", to spec.connection.addresses; if that server is down, {LOST_QUORUM_HINT}",
+)
 
 
 class Leader(Value, frozen=True, kw_only=True):

@@ -17,6 +17,7 @@ from bao_backup.adapters.documents import SCHEMA_COMMENT
 from bao_backup.adapters.notify.receivers import open_notifier, send_test
 from bao_backup.adapters.storage import open_store
 from bao_backup.cli.help.options import reword_range_error
+from bao_backup.cli.printed_commands import standby_hint
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -195,7 +196,9 @@ def target_fields(url: str, region: str) -> dict[str, Any]:
 
 def probe_server(connection: ConnectionSpec) -> str:
     """Find the leader, and return a status message. Raises ConfigurationError or LeaderError."""
-    leader = connect(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN))).find_leader()
+    auth = Auth(method=AuthMethod.TOKEN)
+    access = ServerAccess(connection=connection, auth=auth, standby_hint=standby_hint("--address"))
+    leader = connect(access).find_leader()
     return f"the leader is {leader.address}, version {leader.version or 'unknown'}"
 
 
