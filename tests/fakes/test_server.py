@@ -252,7 +252,7 @@ def test_rights_by_path() -> None:
     assert bao.capabilities(leader, paths) == {paths[0]: frozenset({"update"}), paths[1]: frozenset({"deny"})}
     with pytest.raises(RestoreDeniedError) as caught:
         send(bao, leader, force=True)
-    assert 'path "sys/storage/raft/snapshot-force"' in caught.value.hint
+    assert "--force" in caught.value.hint
     bao.cluster.capabilities = None
     assert bao.capabilities(leader, paths) is None
 

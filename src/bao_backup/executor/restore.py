@@ -79,6 +79,9 @@ class RestoreOutcome(NamedTuple):
     restored: CompletedRestore | None = None
     #: What a successful dry run would do.
     plan: Proposal | None = None
+    #: Whether the login that sent the snapshot has stopped working, and whether all other known ones have.
+    login_lost: bool = False
+    no_login_works: bool = False
 
     @property
     def may_be_applied(self) -> bool:
@@ -300,8 +303,12 @@ def _locate_and_restore(
             warnings=flow.warnings,
             safety_key=flow.safety_key,
         )
-        return RestoreOutcome(located.add_target_names(result), failure)
-    return RestoreOutcome(located.add_target_names(build_restore_result(completed)), restored=completed)
+        outcome = RestoreOutcome(located.add_target_names(result), failure)
+    else:
+        outcome = RestoreOutcome(
+            located.add_target_names(build_restore_result(completed)), restored=completed
+        )
+    return outcome._replace(login_lost=flow.login.lost, no_login_works=flow.login.exhausted)
 
 
 def _build_init_flow(

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Protocol
 
+from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.schedule.credential_expiry import Lifetimes
 from bao_backup.core.server.auth_methods import TokenInfo
 from bao_backup.core.server.freshness import LeaderCheck
@@ -74,6 +75,10 @@ class Bao(Protocol):
         Raises LeaderError, which lists each address with its response. Raises ServerUntrustedError if no
         address responded and at least one certificate failed verification.
         """
+        ...
+
+    def use_login(self, access: ServerAccess) -> None:
+        """Use the login of `access` from now on. The addresses stay the same. Revoke the token first."""
         ...
 
     def login(self, leader: Leader) -> None:

@@ -186,9 +186,10 @@ def test_a_server_that_reads_no_longer(script: Script, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("path", [PLAIN, FORCE])
 def test_the_policy_that_is_missing(path: str, tmp_path: Path) -> None:
-    """A denial names the line for the very path that was used."""
-    line = f'path "{path.removeprefix("/v1/")}" {{ capabilities = ["update"] }}'
-    assert line in failure(reply(403, ERRORS), tmp_path / ".", path=path).hint
+    """A denial names the very path that was used, and leads to a separate login for it."""
+    error = failure(reply(403, ERRORS), tmp_path / ".", path=path)
+    assert error.why.endswith(path.removeprefix("/v1/"))
+    assert ("--for restore" in error.hint, "--force" in error.hint) == (True, path.endswith("force"))
 
 
 def test_no_answer_in_time(tmp_path: Path) -> None:

@@ -155,13 +155,13 @@ class RestoreContract:
 
     @pytest.mark.parametrize("force", [False, True])
     def test_denied(self, cluster: Cluster, *, force: bool) -> None:
-        """A login that may only take backups may not restore; the error shows the missing policy line."""
+        """A login that may only take backups may not restore; the hint names another login."""
         cluster.write("there")
         bao, leader = open_and_log_in(cluster, Rights.GOOD)
         archive = b"".join(bao.snapshot(leader))
         with pytest.raises(RestoreDeniedError, match="403") as caught:
             restore(bao, leader, archive, force=force)
-        assert f'path "{PATHS[force]}" {{ capabilities = ["update"] }}' in caught.value.message
+        assert ("--token-file" in caught.value.hint, "--force" in caught.value.hint) == (True, force)
         unchanged(bao, leader, cluster, "there")
 
     def test_capabilities(self, cluster: Cluster) -> None:

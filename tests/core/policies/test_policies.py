@@ -25,6 +25,7 @@ from tests.core.policies.cases import (
 )
 
 from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.core.policies import gcs, lifecycle, openbao, s3, s3_policy
@@ -92,11 +93,19 @@ def test_the_role_for_restores_is_the_one_that_their_jobs_use(login) -> None:
 def test_the_credentials_of_a_restore_stay_out_of_the_secret_of_backups(login) -> None:
     """They can overwrite the cluster."""
     bundle = openbao.server_bundle(asked(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
-    advice = bundle.steps[-1].why
+    advice = " ".join(step.why for step in bundle.steps)
     assert re.search("a separate Secret", advice)
     assert "the run's Secret" not in advice
     assert "secrets/login" not in advice
     assert any("spec.restore.jwtAuthRole" in note for note in bundle.notes)
+
+
+def test_the_iam_role_of_backups_may_not_restore() -> None:
+    """The role for restores is left to be bound to another one."""
+    request = replace(CASES["aws-role"], auth=Auth(method=AuthMethod.AWS))
+    for purpose, bound in ((Purpose.BACKUP, True), (Purpose.RESTORE, False)):
+        (command,) = openbao.server_bundle(replace(request, purpose=purpose)).steps[-1].commands
+        assert (request.target.role_arn in command) == bound
 
 
 def test_copies_may_write_in_the_second_target_and_delete_nothing() -> None:

@@ -318,7 +318,7 @@ def test_a_safety_backup_of_other_servers(trigger, members, warned):
 )
 @pytest.mark.parametrize(("force", "path"), [(False, SNAPSHOT_PATH), (True, FORCE_PATH)])
 def test_the_very_path_must_be_allowed(words: set[str], allowed: bool, force: bool, path: str) -> None:
-    """The other path is not enough; the missing line is printed."""
+    """The other path is not enough; the hint leads to a separate login that has it."""
     other = SNAPSHOT_PATH if force else FORCE_PATH
     capabilities = {path: frozenset(words), other: frozenset({"update"})}
     if allowed:
@@ -326,7 +326,8 @@ def test_the_very_path_must_be_allowed(words: set[str], allowed: bool, force: bo
         return
     with pytest.raises(RestoreDeniedError) as caught:
         check_may_restore(capabilities, LEADER, force=force)
-    assert caught.value.hint == f'the policy needs: path "{path}" {{ capabilities = ["update"] }}'
+    assert path in caught.value.why
+    assert ("--for restore" in caught.value.hint, "--force" in caught.value.hint) == (True, force)
 
 
 def test_who_may_not_ask_may_try() -> None:

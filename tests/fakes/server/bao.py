@@ -10,11 +10,13 @@ from tests.fakes.server.fault import BaoFault, Method, happen
 from tests.fakes.server.restore import MemoryRestore
 from tests.fakes.server.snapshot import MemorySnapshot
 
+from bao_backup.adapters.openbao.login import read_token
+from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import InternalError
-from bao_backup.core.errors.restore import RestoreDeniedError
+from bao_backup.core.errors.restore import RestoreDeniedError, restore_denied_hint
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginError, SnapshotDeniedError
 from bao_backup.core.schedule.credential_expiry import Lifetimes
-from bao_backup.core.server.auth_methods import TokenInfo
+from bao_backup.core.server.auth_methods import AuthMethod, TokenInfo
 from bao_backup.core.server.nodes import (
     Leader,
     Node,
@@ -84,6 +86,10 @@ class MemoryBao:
         )
         error.uninitialized = are_uninitialized(states.values())
         raise error
+
+    def use_login(self, access: ServerAccess) -> None:
+        """Use its token, or with any other method the cluster's one login."""
+        self._configured = read_token(access).value if access.auth.method is AuthMethod.TOKEN else ""
 
     def login(self, leader: Leader) -> None:
         """Obtain a token if the cluster accepts the login."""
@@ -232,7 +238,7 @@ class MemoryBao:
             self._require_leader(doing, leader)
             path = FORCE_PATH if force else RESTORE_PATH
             if self._token not in self.cluster.tokens or not self.cluster.may(path):
-                hint = f'the policy needs: path "{path}" {{ capabilities = ["update"] }}'
+                hint = restore_denied_hint(force=force)
                 raise RestoreDeniedError(doing, "the server returned 403, permission denied", hint=hint)
             self.cluster.submissions += 1
             sending = MemoryRestore(self.cluster, leader.address, fault, self._stall_seconds, force=force)

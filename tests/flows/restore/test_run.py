@@ -286,14 +286,15 @@ def test_a_backup_that_is_not_the_expected_one_is_refused(wanted: BackupChoice, 
     [(False, SNAPSHOT, "update"), (True, FORCE, "update"), (False, SNAPSHOT, "root")],
 )
 def test_the_path_that_will_be_used_is_asked_for(force: bool, path: str, right: str) -> None:
-    """And the line that the policy lacks is printed."""
+    """And the hint leads to a separate login that has it."""
     site = RestoreSite()
     given = site.cluster.capabilities
     assert given is not None
     site.cluster.capabilities = {each: frozenset({"read"}) for each in given}
     with pytest.raises(RestoreDeniedError) as caught:
         site.run(force=force)
-    assert caught.value.hint == f'the policy needs: path "{path}" {{ capabilities = ["update"] }}'
+    assert path in caught.value.why
+    assert ("--for restore" in caught.value.hint, "--force" in caught.value.hint) == (True, force)
     site.check(data="new", submissions=0, safety=False)
     site.cluster.capabilities |= {path: frozenset({right, "read"})}
     site.run(force=force)

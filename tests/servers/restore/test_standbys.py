@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
@@ -17,6 +18,8 @@ from tests.harness.process import wait_until
 from tests.servers.restore.disaster_pages import KEY_ASKED, SURVIVOR, blocks_below
 from tests.servers.restore.disaster_site import audited
 from tests.servers.restore.services import Console
+
+from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 
 pytestmark = pytest.mark.servers
 
@@ -153,6 +156,65 @@ def find_each_difference(cluster: RaftCluster, console: Console, command: str) -
         assert (standby["state"], other["state"]) == ("stale", "not checked"), standby
         assert f"for {path}" in standby["why"]
         cure()
+
+
+def test_an_administrator_rolls_back(cluster: RaftCluster, console: Console, tmp_path) -> None:
+    """The backups have the printed login. The restore erases the administrator's, and still compares."""
+    method = "approle" if cluster.program.is_openbao else "token"
+    config = write_document(tmp_path, cluster, method)
+    secret = tmp_path / "secrets/login"
+    run(console, f"(mkdir -p {secret} && cd {secret} && bao-backup policy server {config} | sh -e)")
+    cluster.write_secret("rolled", {"p": "good"})
+    run(console, f"bao-backup backup {config}")
+    cluster.write_secret("rolled", {"p": "bad"})
+    (tmp_path / ".vault-token").write_text(create_token(cluster, ["root"]))
+    run(console, "unset BAO_TOKEN VAULT_TOKEN")
+
+    refused = console.terminal.paste(f"bao-backup restore {config} latest --yes")
+    assert (refused.failed, "--token-file" in refused.printed) == ("4:bao-backup", True), refused.printed
+    printed = run(console, f"bao-backup restore {config} latest", ("to continue", "yes"))
+    assert cluster.read_secret("rolled") == {"p": "good"}
+    assert "~/.vault-token" in printed.partition("This restore overwrites")[0]
+    assert "warning" not in printed.partition("to continue")[2], printed
+    if cluster.program.is_openbao:
+        console.follow(printed)
+        assert "holds the data" in run(
+            console, re.search(r"^To check .*?, run: (.*)$", printed, re.MULTILINE)[1]
+        )
+
+
+def write_document(folder: Path, cluster: RaftCluster, method: str) -> str:
+    """Write a document whose login is in the Secret `login`, and return the option that selects it."""
+    (folder / "backups").mkdir()
+    spec = {
+        "connection": {"addresses": cluster.addresses, "caFile": str(cluster.ca_file)},
+        "backup": {
+            "schedule": "0 2 * * *",
+            "auth": {"method": method, "secretRef": {"name": "login"}},
+            "target": {"provider": "file", "path": str(folder / "backups")},
+        },
+    }
+    document = {"apiVersion": API_VERSION, "kind": CLUSTER_KIND, "metadata": {"name": "c"}, "spec": spec}
+    (folder / "clusters.json").write_text(json.dumps(document))
+    return f"--config {folder}/clusters.json"
+
+
+def test_a_standby_leads_to_the_same_command(cluster: RaftCluster, console: Console, tmp_path) -> None:
+    """Whether BAO_ADDR or an option names it, the printed command has the leader's address, and works."""
+    leader, standby = cluster.leader(), cluster.standbys()[0]
+    target = f"--target file://{tmp_path}/backups"
+    run(console, f"mkdir {tmp_path}/backups")
+    console.go_to(standby)
+    for command in (
+        f"backup {target} --wait 0s",
+        f"restore {target} latest --dry-run --wait 0s --to {standby.url}",
+        f"init {target} --non-interactive",
+    ):
+        refused = console.terminal.paste(f"bao-backup {command}")
+        assert refused.failed == "3:bao-backup", refused.printed
+        again = re.search(r"run: (.*)$", refused.printed, re.MULTILINE)[1]
+        assert (leader.url in again, standby.url in again) == (True, False), again
+        run(console, again)
 
 
 def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp_path) -> None:

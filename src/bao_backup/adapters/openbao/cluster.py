@@ -121,6 +121,10 @@ class HttpBao:
         """
         return find_leader(self._endpoints, self._settings, self._tls_context(), self._resolve)
 
+    def use_login(self, access: ServerAccess) -> None:
+        """Use the login of `access` from now on. The addresses stay the same. Revoke the token first."""
+        self._settings = access
+
     def login(self, leader: Leader) -> None:
         """Obtain a token as configured. It replaces an earlier one, so revoke that first.
 

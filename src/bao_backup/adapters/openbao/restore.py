@@ -26,6 +26,7 @@ from bao_backup.core.errors.restore import (
     RestoreDeniedError,
     RestoreRefusedError,
     RestoreUnknownError,
+    restore_denied_hint,
 )
 from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 
@@ -194,8 +195,8 @@ class _SnapshotUpload:
         """Build the error for a response that means that nothing was applied."""
         error = classify_error_response(self._doing, response, (self._token,))
         if response.status == 403 and error is None:
-            policy = f'the policy needs: path "{self._path}" {{ capabilities = ["update"] }}'
-            hint = f"{policy}, and the token must belong to the root namespace"
+            hint = restore_denied_hint(force=self._path == FORCE_PATH)
+            why = f"{why}; it takes a token of the root namespace that may update {self._path}"
             return RestoreDeniedError(self._doing, why, hint=hint)
         if limit_hint := listener_hint(response):
             return RestoreRefusedError(self._doing, why, hint=f"nothing was applied; {limit_hint}")

@@ -38,7 +38,7 @@ COMMON_OPTIONS = {
     "backup": "--config --cluster --target --encrypt-to --class --silent --output",
     "list": "--config --cluster --target --all-clusters --since --latest --output",
     "show": "--config --cluster --target --output",
-    "restore": "--config --cluster --target --before --dry-run --to --init --yes",
+    "restore": "--config --cluster --target --before --dry-run --to --token-file --init --yes",
     "secrets list": "--config --cluster --unseal-keys --namespace --raw --output",
     "secrets get": "--config --cluster --unseal-keys --namespace --version --field --output",
     "secrets diff": "--config --cluster --unseal-keys --values --output",

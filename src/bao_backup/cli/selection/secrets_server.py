@@ -8,7 +8,6 @@ never be sent to another server, and the document's login never to a server outs
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -20,13 +19,12 @@ from bao_backup.cli.selection.restore import RestoreChoice, is_without_document,
 from bao_backup.cli.selection.server_options import (
     ServerOptions,
     require_connection,
-    select_connection,
     select_login,
 )
+from bao_backup.cli.selection.shell_login import share_a_server, shell_addresses, with_shell_login
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.server.connection import parse_address
 from bao_backup.terminal.output import print_message
 
 _DOCUMENT_LOGIN_NOTICE = (
@@ -46,11 +44,9 @@ def select_secret_server(source: ClusterSelection, options: ServerOptions, names
     """
     if source.config is None or is_without_document(source):
         return _access_from_shell(options)
-    shell_addresses = _shell_addresses()
+    shell = shell_addresses()
     # A shell without an address is set up for whichever server --to names.
-    shell_matches_option = bool(options.addresses) and (
-        not shell_addresses or _share_a_server(shell_addresses, options.addresses)
-    )
+    shell_matches_option = bool(options.addresses) and (not shell or share_a_server(shell, options.addresses))
     if options.addresses and not _is_in_document(source, source.config, options):
         if not shell_matches_option:
             _require_token_file(options)
@@ -64,13 +60,13 @@ def select_secret_server(source: ClusterSelection, options: ServerOptions, names
         token_file=options.token_file,
     )
     access = load_server_access(source, source.config, choice)
-    if not (shell_matches_option or _share_a_server(shell_addresses, access.connection.addresses)):
+    if not (shell_matches_option or share_a_server(shell, access.connection.addresses)):
         _reject_shell_namespace(namespace)
-        if shell_addresses and not options.addresses:
+        if shell and not options.addresses:
             print_message(_SHELL_IGNORED_WARNING)
     elif options.token_file is None:
         with suppress(ConfigurationError):  # the shell has no token
-            return select_login(access.connection, options, os.environ, Path.home())
+            return with_shell_login(access, shell)
     if options.token_file is None:
         print_message(_DOCUMENT_LOGIN_NOTICE)
     return access
@@ -84,15 +80,8 @@ def _is_in_document(source: ClusterSelection, config: Path, options: ServerOptio
     """Return whether --to names a server of the document. A document for Kubernetes may name none."""
     with suppress(BaoBackupError):
         access = load_server_access(source, config, RestoreChoice(token_file=options.token_file))
-        return _share_a_server(options.addresses, access.connection.addresses)
+        return share_a_server(options.addresses, access.connection.addresses)
     return False
-
-
-def _shell_addresses() -> tuple[str, ...]:
-    """Return the address in BAO_ADDR or VAULT_ADDR, if one is set."""
-    if not any(os.environ.get(name) for name in ("BAO_ADDR", "VAULT_ADDR")):
-        return ()
-    return tuple(select_connection(ServerOptions(), os.environ).addresses)
 
 
 def _require_token_file(options: ServerOptions) -> None:
@@ -100,12 +89,6 @@ def _require_token_file(options: ServerOptions) -> None:
         why = "--to names neither a server of the document nor BAO_ADDR, so neither login is meant for it"
         hint = "give --token-file FILE, or set BAO_ADDR to this server and run bao login"
         raise ConfigurationError("choose a login", why, hint=hint)
-
-
-def _share_a_server(addresses: Iterable[str], others: Iterable[str]) -> bool:
-    """Return whether the two lists of addresses have a server in common."""
-    servers = {parse_address(address).canonical for address in others}
-    return any(parse_address(address).canonical in servers for address in addresses)
 
 
 def _reject_shell_namespace(namespace: str) -> None:

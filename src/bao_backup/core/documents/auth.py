@@ -157,6 +157,14 @@ class ServerAccess(Value, frozen=True, kw_only=True, forbid_unknown_fields=True)
     #: How long a snapshot download may stall.
     stall_seconds: float = 60.0
 
+    def has_login_of(self, other: ServerAccess) -> bool:
+        """Whether both log in with the same credentials."""
+        return (self.auth, self.token_variable, self.token_helper) == (
+            other.auth,
+            other.token_variable,
+            other.token_helper,
+        )
+
     @property
     def client_certificate(self) -> tuple[str, str]:
         """The paths of the TLS client certificate and of its private key.

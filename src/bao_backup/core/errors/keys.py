@@ -51,6 +51,11 @@ class SecretNotWrittenError(ConfigurationError):
         "check the address and the secrets engine, and that the token has permission to read and write the "
         "secret"
     )
+    #: The hint if the token lacks a permission. It may be the document's, which must not get any more.
+    denied_hint = (
+        "use another login than the backups', from bao login or --token-file; bao-backup secrets restore"
+        " --help lists all required permissions"
+    )
 
 
 class KeysRefusedError(VerificationError):

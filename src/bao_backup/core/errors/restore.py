@@ -18,11 +18,21 @@ class RestoreError(SnapshotError):
     transient = False
 
 
+def restore_denied_hint(*, force: bool) -> str:
+    """Return the hint for a login that may not restore. It may be the backups', so its policy must stay."""
+    policy = "bao-backup policy server --for restore" + (" --force" if force else "")
+    return (
+        "never let the backups' login restore; an administrator who confirms at a terminal can set BAO_ADDR"
+        f" to this server and run bao login; otherwise {policy} prints how to create a separate login, for"
+        " --token-file or the tokenSecretRef of an OpenBaoRestore"
+    )
+
+
 class RestoreDeniedError(RestoreError):
     """The token has no permission to restore."""
 
     reason = "RestoreDenied"
-    default_hint = 'the policy needs: path "sys/storage/raft/snapshot" { capabilities = ["update"] }'
+    default_hint = restore_denied_hint(force=False)
 
 
 class RestoreRefusedError(RestoreError):

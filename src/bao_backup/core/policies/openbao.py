@@ -105,8 +105,8 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     if request.purpose is Purpose.RESTORE:
         notes.append(
             "The read permission is for the safety backup, and for comparing the server with the backup "
-            "afterwards. Without it, the outcome may remain unknown. Do not give this role to anyone "
-            "permanently: anyone who can restore can replace every policy on the server."
+            "afterwards. Without it, the outcome may remain unknown. Never bind this role to the identity of "
+            "the backups: anyone who can restore can replace every policy on the server."
         )
         notes.append(
             "secrets restore needs different permissions, which its --help lists. To restore an auth "

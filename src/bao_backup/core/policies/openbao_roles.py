@@ -89,7 +89,7 @@ def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Pol
         shell_command("bao", "read", "-field=role_id", f"{role}/role-id") + " > role_id",
         shell_command("bao", "write", "-f", "-field=secret_id", f"{role}/secret-id") + " > secret_id",
     )
-    return (
+    steps = (
         _enable_method_step(auth),
         PolicyStep(why="Create the role.", commands=(write,)),
         PolicyStep(
@@ -100,6 +100,13 @@ def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Pol
             commands=credentials,
         ),
     )
+    if request.purpose is not Purpose.RESTORE:
+        return steps
+    login = shell_command(
+        "bao", "write", "-field=token", f"auth/{auth.mount}/login", "role_id=@role_id", "secret_id=@secret_id"
+    )
+    why = "For restore --token-file, log in and write the token to a file."
+    return (*steps, PolicyStep(why=why, commands=(f"{login} > token",)))
 
 
 def _userpass_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
@@ -155,12 +162,14 @@ def _aws_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
     config = (
         [shell_command("bao", "write", f"auth/{auth.mount}/config/client", *settings)] if settings else []
     )
+    # The document's IAM role is that of the backups, which must not be able to restore.
+    principal = "" if request.purpose is Purpose.RESTORE else role_arn(request)
     role = shell_command(
         "bao",
         "write",
         f"auth/{auth.mount}/role/{auth.role or policy}",
         "auth_type=iam",
-        f"bound_iam_principal_arn={role_arn(request) or '<ROLE_ARN>'}",
+        f"bound_iam_principal_arn={principal or '<ROLE_ARN>'}",
         *_token_parameters(request, policy),
     )
     why = (

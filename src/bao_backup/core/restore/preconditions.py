@@ -14,6 +14,7 @@ from bao_backup.core.errors.restore import (
     RestoreDeniedError,
     SafetyBackupError,
     UncertainNodeError,
+    restore_denied_hint,
 )
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.server.nodes import Leader, Node, NodeState, are_uninitialized
@@ -54,7 +55,7 @@ def check_may_restore(capabilities: Capabilities, leader: Leader, *, force: bool
         raise RestoreDeniedError(
             f"restore into {leader.address}",
             f"the token lacks permission to update {path}",
-            hint=f'the policy needs: path "{path}" {{ capabilities = ["update"] }}',
+            hint=restore_denied_hint(force=force),
         )
     return ()
 
@@ -89,7 +90,7 @@ def decide_safety_backup(
         raise SafetyBackupError(
             f"take a safety backup of {leader.address}",
             f"the token lacks permission to read {SNAPSHOT_PATH}",
-            hint=f'the policy needs: path "{SNAPSHOT_PATH}" {{ capabilities = ["read", "update"] }}; '
+            hint=f'add "read" on {SNAPSHOT_PATH} to the policy for restores; '
             "or skip the safety backup: safetyBackup: false (--no-safety-backup)",
         )
     return SafetyDecision(Safety.TAKE)

@@ -96,6 +96,11 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     #: it, so that a second start of the same run (Kubernetes may start a pod twice) finds the existing one.
     accepted: Moment | None = None
     bao: ServerAccess
+    #: Further logins to these servers, to compare their data if the restore has erased its own. Command line
+    #: only.
+    other_logins: tuple[ServerAccess, ...] = ()
+    #: The one of them that restores if the login of `bao` may not. Only for a person who confirms.
+    shell_login: ServerAccess | None = None
     #: In JSON it is "wanted", which executors of other releases read.
     choice: BackupChoice = msgspec.field(name="wanted")
     #: The location of the backup. None: a file on this machine.
@@ -124,6 +129,11 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     #: With any key here, only a backup that one of them signed is restored.
     trusted_keys: tuple[TrustedKey, ...] = ()
     deadline_seconds: float = DEFAULT_DEADLINE
+
+    @property
+    def logins(self) -> tuple[ServerAccess, ...]:
+        """The login of `bao`, then the other ones."""
+        return (self.bao, *(login for login in self.other_logins if login != self.bao))
 
     @property
     def own_backups(self) -> OwnBackups | None:

@@ -147,7 +147,9 @@ class EvidenceGatherer:
         self._samples_to_skip = self._backoff_samples
         self._backoff_samples = min(2 * self._backoff_samples, MAX_BACKOFF_SAMPLES)
         try:
-            evidence = self._compare_records(sample, leader, indirect)
+            evidence = self._server.login.read_with_any(
+                lambda: self._compare_records(sample, leader, indirect)
+            )
         except InterruptedRunError:
             raise
         except BaoBackupError as error:
@@ -229,7 +231,7 @@ class EvidenceGatherer:
             self._failed_logins += 1  # counted in advance, because a failed login raises
             self._server.login.ensure(leader)
             self._failed_logins = 0
-        elif self._server.bao.look_up_token(leader).valid is False:
+        elif not self._server.login.is_usable(leader):
             raise LoginError(f"log in to {leader.address}", f"it was refused {self._failed_logins} times")
 
 

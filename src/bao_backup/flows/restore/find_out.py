@@ -106,7 +106,7 @@ def find_out(
         safety_object = safety.head(former)
         before = StoredSnapshot(safety, safety_object, context.identities)
         restore_time = read_backup_time(safety, former, safety_object.modified)
-    server = RestoreServer(bao, context, retry or RestoreRetryPolicy())
+    server = RestoreServer(bao, settings.logins, context, retry or RestoreRetryPolicy())
     neighbours = Neighbours(source, stored.key, former, restore_time, context.identities)
 
     def compare() -> tuple[Leader, RecordComparison, BetterMatch | None]:
@@ -117,7 +117,7 @@ def find_out(
             return compare_with_server(bao, leader, backup, alternative, context)
 
         context.reporter.report(f"comparing the records of {leader.address} with those of {location}")
-        comparison = compare_with(before)
+        comparison = server.login.read_with_any(lambda: compare_with(before))
         # Only the safety backup dates the restore. Without it, any backup taken since would match better.
         check_neighbours = before is not None and comparison.origin is not DataOrigin.BEFORE
         better_match = neighbours.find_better_match(compare_with) if check_neighbours else None

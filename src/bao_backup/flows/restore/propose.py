@@ -75,9 +75,10 @@ def propose_restore(
         ),
         *compare_versions(backup.location, version, leader.version, force=force, products=products),
     ]
-    server.login.ensure(leader)
+    if settings.shell_login is not None:
+        server.login.use_shell_login_if_needed(settings.shell_login, leader, restore_path(force=force))
     paths = tuple(dict.fromkeys((restore_path(force=force), SNAPSHOT_PATH, MARKER_PATH)))
-    capabilities = bao.capabilities(leader, paths)
+    capabilities = server.login.capabilities(leader, paths)
     warnings += check_may_restore(capabilities, leader, force=force)
     leader = find_direct_leader(bao, leader, follow=settings.follow_leader)
     sample = server.sample_health()

@@ -44,7 +44,7 @@ from bao_backup.flows.restore.data_origin import EvidenceGatherer
 from bao_backup.flows.restore.neighbours import Neighbours
 from bao_backup.flows.restore.propose import propose_restore
 from bao_backup.flows.restore.safety_backup import SafetyBackup
-from bao_backup.flows.restore.session import RestoreRetryPolicy, RestoreServer
+from bao_backup.flows.restore.session import RestoreLogin, RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.restore.standbys import (
     Membership,
@@ -98,7 +98,7 @@ class RestoreFlow:
         self._settings = settings
         self._lookup_warnings = lookup_warnings
         self._context = context
-        self._server = RestoreServer(bao, context, retry or RestoreRetryPolicy())
+        self._server = RestoreServer(bao, settings.logins, context, retry or RestoreRetryPolicy())
         self._safety = SafetyBackup(
             settings, safety, server=self._server, context=context, signing_key=signing_key
         )
@@ -131,6 +131,11 @@ class RestoreFlow:
     def safety_key(self) -> str:
         """The key of the safety backup, when it is complete. Also available if a later step fails."""
         return self._safety.key
+
+    @property
+    def login(self) -> RestoreLogin:
+        """The restore's login, which knows whether it has survived."""
+        return self._server.login
 
     @property
     def submitted(self) -> bool:

@@ -6,20 +6,27 @@ revoked at the end.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from math import inf
 from typing import TypeVar
 
 from msgspec.structs import replace
 
+from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.server import LeaderError, LeaderLostError
-from bao_backup.core.restore.preconditions import explain_no_leader
+from bao_backup.core.errors.server import (
+    LeaderError,
+    LeaderLostError,
+    LoginError,
+    SnapshotDeniedError,
+    UnknownTokenError,
+)
+from bao_backup.core.restore.preconditions import Capabilities, explain_no_leader, has_capability
 from bao_backup.core.restore.settling import HealthSample
 from bao_backup.core.server.nodes import Leader
 from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
 from bao_backup.flows.run_context import RunContext
-from bao_backup.ports import Bao
+from bao_backup.ports import Bao, Reporter
 
 T = TypeVar("T")
 GIB = 1024**3
@@ -64,9 +71,11 @@ class RestoreServer:
         retry_policy: how often and how long to try.
     """
 
-    def __init__(self, bao: Bao, context: RunContext, retry_policy: RestoreRetryPolicy) -> None:
+    def __init__(
+        self, bao: Bao, logins: Sequence[ServerAccess], context: RunContext, retry_policy: RestoreRetryPolicy
+    ) -> None:
         self.bao = bao
-        self.login = RestoreLogin(bao)
+        self.login = RestoreLogin(bao, logins, context.reporter)
         self.retry_policy = retry_policy
         self._context = context
         self._leader: Leader | None = None
@@ -112,12 +121,21 @@ class RestoreServer:
 class RestoreLogin:
     """The login that all steps of a restore share, including the safety backup.
 
-    It logs in to `bao` again only if necessary, because some credentials work only once.
+    It logs in to `bao` again only if necessary, because some credentials work only once. `logins` are all
+    known logins, beginning with the one that `bao` is configured with.
+
+    Attributes:
+        lost: whether the login that sent the snapshot has stopped working.
+        exhausted: whether no known login works.
     """
 
-    def __init__(self, bao: Bao) -> None:
+    def __init__(self, bao: Bao, logins: Sequence[ServerAccess], reporter: Reporter) -> None:
         self._bao = bao
+        self._current, *self._others = logins
+        self._reporter = reporter
         self._logged_in = False
+        self.lost = False
+        self.exhausted = False
 
     def ensure(self, leader: Leader) -> None:
         """Log in, unless the token from an earlier login is still usable.
@@ -133,9 +151,85 @@ class RestoreLogin:
         self._bao.login(leader)
         self._logged_in = True
 
+    def is_usable(self, leader: Leader) -> bool:
+        """Whether there is a token that is not known to be invalid. Raises LeaderLostError."""
+        return self._logged_in and self._bao.look_up_token(leader).valid is not False
+
+    def capabilities(self, leader: Leader, paths: Sequence[str]) -> Capabilities:
+        """Log in, and fetch the capabilities on `paths`. Raises LoginError, LeaderLostError."""
+        self.ensure(leader)
+        return self._naming_source(lambda: self._bao.capabilities(leader, paths))
+
+    def use_shell_login_if_needed(self, shell: ServerAccess, leader: Leader, path: str) -> None:
+        """Switch to `shell`, unless the document's login is known to have permission to update `path`."""
+        document = self._current
+        document_may = self._may_update(leader, path)
+        if document_may:
+            return
+        self._reporter.report(
+            f"the document's login may not restore; using your login from {shell.login_source}"
+        )
+        self._switch_to(shell)
+        # A login that cannot look up its capabilities may still have them.
+        if document_may is None and not self._may_update(leader, path):
+            self._reporter.report("your login may not restore either; trying the document's")
+            self._switch_to(document)
+
+    def read_with_any(self, read: Callable[[], T]) -> T:
+        """Call `read`, which logs in and reads a snapshot. While that is refused, try the next known login.
+
+        Raises the last login's LoginError or SnapshotDeniedError, and any other error of `read`.
+        """
+        self.exhausted = False
+        while True:
+            try:
+                return self._naming_source(read)
+            except (LoginError, SnapshotDeniedError):
+                self.lost = True
+                if not self._others:
+                    self.exhausted = True
+                    raise
+            refused = self._current
+            self._reporter.report(
+                f"the login from {refused.login_source} does not work now;"
+                f" comparing with the one from {self._others[0].login_source}"
+            )
+            self._switch_to(self._others[0])
+            self._others.remove(refused)
+
+    def _may_update(self, leader: Leader, path: str) -> bool | None:
+        """Whether the login works and may update `path`. None if it cannot look up its capabilities."""
+        try:
+            return has_capability(self.capabilities(leader, (path,)), path, "update")
+        except LoginError as error:
+            self._reporter.report(error.summary)
+            return False
+
+    def _switch_to(self, login: ServerAccess) -> None:
+        """Revoke the token, and use `login` from now on. The former login becomes the first of the others."""
+        if failure := self.release(may_be_gone=True):
+            self._reporter.report(f"warning: the login token was not revoked: {failure}")
+        self._others.insert(0, self._current)
+        self._others.remove(login)
+        self._current = login
+        self._bao.use_login(login)
+
+    def _naming_source(self, call: Callable[[], T]) -> T:
+        """Return `call()`. If the token is unknown, the hint says which of the logins it belongs to."""
+        try:
+            return call()
+        except UnknownTokenError as error:
+            error.hint = (
+                f"replace the token from {self._current.login_source}, which may be expired, revoked,"
+                " used up, mistyped, bound to another address or erased by a restore"
+            )
+            raise
+
     def forget(self) -> None:
-        """Drop the login without revoking it, because the server is sealed."""
+        """Drop the login without revoking it, because the server is sealed, and has other data now."""
         self._logged_in = False
+        self.lost = True
+        self.exhausted = self._current.from_shell  # with a document, the backup has its login
 
     def release(self, *, may_be_gone: bool) -> str:
         """Revoke the token. Returns the reason if that fails, or else "".

@@ -212,7 +212,7 @@ class BulkRestore:
             missing_count += len(missing)
         if missing_count:
             more = f", and {missing_count - len(examples):,} more" if missing_count > len(examples) else ""
-            hint = "nothing was written; bao-backup secrets restore --help lists all required permissions"
+            hint = f"nothing was written; {SecretNotWrittenError.denied_hint}"
             raise SecretNotWrittenError(
                 "start the restore", f"the token lacks {', '.join(examples)}{more}", hint=hint
             )

@@ -34,12 +34,12 @@ _CODES = re.compile(rb"\x1b\[[0-9;?]*[A-Za-z]")
 class Terminal:
     """The program on a terminal, and its output there."""
 
-    def __init__(self, site: RestoreWorld, *arguments: str) -> None:
+    def __init__(self, site: RestoreWorld, *arguments: str, **variables: str) -> None:
         self._ours, theirs = pty.openpty()
         environment = plain_environment(TERM="xterm", COLUMNS="200", XDG_STATE_HOME=str(site.world.folder))
         self.process = subprocess.Popen(
             [sys.executable, "-c", PROGRAM, "restore", "--config", str(site.world.config), *arguments],
-            env=environment,
+            env=environment | variables,
             stdin=theirs,
             stdout=subprocess.PIPE,
             stderr=theirs,

@@ -4,8 +4,8 @@
 # - The default policy is not needed: this policy includes the required parts of it, and tokens are
 #   created without it. Anyone who can read a snapshot and has the unseal keys can read all secrets.
 # - The read permission is for the safety backup, and for comparing the server with the backup
-#   afterwards. Without it, the outcome may remain unknown. Do not give this role to anyone
-#   permanently: anyone who can restore can replace every policy on the server.
+#   afterwards. Without it, the outcome may remain unknown. Never bind this role to the identity of
+#   the backups: anyone who can restore can replace every policy on the server.
 # - secrets restore needs different permissions, which its --help lists. To restore an auth method
 #   with its restrictions, they include identity/entity-alias, identity/group-alias,
 #   identity/mfa/login-enforcement and sys/quotas.

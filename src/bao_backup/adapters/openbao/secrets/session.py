@@ -230,9 +230,7 @@ class Session:
             return SecretNotWrittenError(doing, why, hint="log in again")
         if response.status == 403:
             why = f"permission denied: the token needs {needed}"
-            return SecretNotWrittenError(
-                doing, why, hint="bao-backup secrets restore --help lists all required permissions"
-            )
+            return SecretNotWrittenError(doing, why, hint=SecretNotWrittenError.denied_hint)
         if response.status == 404:
             hint = "if the backup has it, --enable creates it"
             return SecretNotWrittenError(doing, "there is no such engine or namespace", hint=hint)

@@ -66,7 +66,9 @@ Into new, uninitialised servers, after the cluster was lost:
   bao-backup restore --target s3://backups/team-a latest --init \\
     --to https://vault-0:8200 --to https://vault-1:8200 --unseal-keys -
 \b
-A restore needs more permissions than a backup. To print the policy:
+The document's login usually may not restore. If you confirm at a terminal and
+BAO_ADDR is that server, your shell's login is used instead. With --yes, give
+--token-file. To print the commands that create a login for restores:
   bao-backup policy server --for restore --config clusters.yaml
 \b
 Exit code 9 means that the outcome is unknown. Do not restore again. As soon
@@ -120,8 +122,8 @@ def _restore_options(command: Any) -> Any:
         click.option(
             "--token-file",
             type=file,
-            help="File with the token. Default: the document's login; without a document BAO_TOKEN, or the"
-            " token of `bao login`.",
+            help="File with the token. Default: the document's login if it may restore, or else BAO_TOKEN"
+            " or the token of `bao login`.",
         ),
         click.option(
             "--init",

@@ -7,7 +7,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
+import msgspec
+
 from bao_backup.adapters.system import SystemClock
+from bao_backup.cli.commands.restore.logins import with_other_logins
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.lookup import hints_for_current_command
 from bao_backup.cli.selection.manager import ManagerSelection
@@ -55,7 +58,11 @@ def find_out(
     _check_options(manager, options)
     former = options["former"]
     choice = with_server_from_environment(source, replace(choice, safety=bool(former)))
-    settings = build_restore_settings(source, choice)
+    settings = with_other_logins(build_restore_settings(source, choice), source, choice)
+    # The shell's login comes first, since the document's may not read what shows that a standby is stale.
+    settings = msgspec.structs.replace(
+        settings, bao=settings.shell_login or settings.bao, other_logins=settings.logins
+    )
     if former and "/" not in former and settings.safety is not None:
         former = f"{settings.safety.prefix}/{former}"
     ports = RestorePorts()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -13,7 +14,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
+from bao_backup.cli.commands.restore.logins import with_other_logins
 from bao_backup.cli.commands.restore.messages import (
+    CHECK_NEEDS_LOGIN,
     confirmation_prompt,
     format_init_proposal,
     format_init_success,
@@ -86,7 +89,12 @@ class InteractiveRestoreRequest(RestoreRequest):
             hint = "confirm with --yes, or see what would happen with --dry-run"
             raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
         self.choice = with_server_from_environment(self.source, self.choice, no_login_hint=_NEW_SERVERS_HINT)
-        self.settings = replace(build_restore_settings(self.source, self.choice), unattended=self.yes)
+        settings = with_other_logins(
+            build_restore_settings(self.source, self.choice), self.source, self.choice
+        )
+        if self.yes or not is_terminal():  # nobody would see in time whose login restores
+            settings = replace(settings, shell_login=None)
+        self.settings = replace(settings, unattended=self.yes)
         _check_files(self.choice)
         self._check_manager(self.settings)
         return self.settings
@@ -161,17 +169,25 @@ class InteractiveRestoreRequest(RestoreRequest):
         if safety_key:
             state = str(self.state) if self.state_given else ""
             undo_lines = format_undo_instructions(self.source, self.choice, self.settings, safety_key, state)
-        find_out_line = format_find_out_command(
-            self.source, self.choice, self.settings, outcome.result.key, safety_key
-        )
-        if outcome.restored is not None:
-            return format_success(outcome.restored, undo_lines, find_out_line, verbose=self.verbose)
+        check_lines = self._check_lines(self.settings, outcome)
+        if (completed := outcome.restored) is not None:
+            needs_check = completed.stale_standbys or outcome.no_login_works
+            return format_success(
+                completed, undo_lines, check_lines if needs_check else (), verbose=self.verbose
+            )
         if error is not None and outcome.may_be_applied:
             old_cluster_name = self.proposal.leader.cluster_name if self.proposal is not None else ""
-            return format_possibly_applied(error, old_cluster_name, safety_key, undo_lines, find_out_line)
+            return format_possibly_applied(error, old_cluster_name, safety_key, undo_lines, check_lines)
         if not safety_key:
             return self._suggest_other_target(error)
         return [f"nothing was restored; the safety backup is {safety_key}"]
+
+    def _check_lines(self, settings: RestoreSettings, outcome: RestoreOutcome) -> list[str]:
+        """Return the lines that suggest `restore --find-out`, without a token that the restore has erased."""
+        choice = dataclasses.replace(self.choice, token_file=None) if outcome.login_lost else self.choice
+        result = outcome.result
+        command = format_find_out_command(self.source, choice, settings, result.key, result.safety_key)
+        return [CHECK_NEEDS_LOGIN, command] if outcome.no_login_works else [command]
 
     def _suggest_other_target(self, error: BaoBackupError | None) -> list[str]:
         """If the backup was unreadable in the target of --target-name, suggest another that has it."""

@@ -16,6 +16,9 @@ _LABEL_WIDTH = 14
 UNDO_PREFIX = "To undo this restore, run: "
 CHECK_PREFIX = "To check which data the servers have, run: "
 UNDO_NEEDS_PREFIX = "To undo this restore, you need "
+CHECK_NEEDS_LOGIN = (
+    "The next command needs a login that is valid after the restore: run bao login, or add --token-file FILE"
+)
 
 
 def format_proposal(proposal: Proposal, now: datetime, *, verbose: bool) -> list[str]:
@@ -93,7 +96,7 @@ def confirmation_prompt(cluster: str) -> str:
 
 
 def format_success(
-    completed: CompletedRestore, undo_lines: Sequence[str], find_out_line: str, *, verbose: bool
+    completed: CompletedRestore, undo_lines: Sequence[str], check_lines: Sequence[str], *, verbose: bool
 ) -> list[str]:
     """Describe a successful restore: the next steps, how to undo it, and last the result."""
     result = f"{completed.key} is restored to {completed.namespace}/{completed.name}"
@@ -104,9 +107,7 @@ def format_success(
     if verbose:
         lines.append(one_line(f"{completed.leader.address} {completed.evidence}"))
     lines += [f"next: {step}" for step in completed.next_steps]
-    if stale:
-        lines.append(find_out_line)
-    return [*lines, *undo_lines, one_line(result)]
+    return [*lines, *check_lines, *undo_lines, one_line(result)]
 
 
 def format_possibly_applied(
@@ -114,7 +115,7 @@ def format_possibly_applied(
     old_cluster_name: str,
     safety_key: str,
     undo_lines: Sequence[str],
-    find_out_line: str,
+    check_lines: Sequence[str],
 ) -> list[str]:
     """Describe a failed restore after which the server may have the backup's data. The next step is first.
 
@@ -123,13 +124,13 @@ def format_possibly_applied(
         old_cluster_name: the name of the overwritten cluster, as the server reported it. May be empty.
         safety_key: the key of the safety backup. Empty without one.
         undo_lines: the commands that restore the old data.
-        find_out_line: the command that checks which data the server has.
+        check_lines: the command that checks which data the server has, after what it needs.
     """
     lines = [f"next: {error.hint}"]
     if safety_key:
         of_cluster = f" of the cluster {one_line(old_cluster_name)}" if old_cluster_name else ""
         lines.append(f"the old data{of_cluster} is in the safety backup {safety_key}")
-    return [*lines, *undo_lines, find_out_line]
+    return [*lines, *undo_lines, *check_lines]
 
 
 def format_init_proposal(proposal: InitProposal, now: datetime, *, verbose: bool) -> list[str]:
