@@ -45,6 +45,22 @@ def test_kubectl_waits_for_it_and_shows_it(site):
         assert conditions(site, "late")["Ready"]["observedGeneration"] == 2
 
 
+def test_with_the_annotation_only_critical_findings_make_it_false(site):
+    """Helm and Flux wait for it, and a suspension must not fail their rollout."""
+    site.add(suspend=True)
+    site.add("late", objectives={"maxAge": "3s"})
+
+    def ready(name):
+        return conditions(site, name).get("Ready", {}).get("status"), reason(site, name)
+
+    with site.managed():
+        site.until("the default", lambda: ready("bao") == ("False", "Suspended"))
+        annotate = ("-n", site.namespace, "annotate", "baoc", "--all")
+        site.plane.kubectl(*annotate, "openbao.org/ready-severity=critical")
+        site.until("the warning not to count", lambda: ready("bao") == ("True", "Suspended"))
+        site.until("the critical finding", lambda: ready("late") == ("False", "BackupOverdue"))
+
+
 def test_with_the_crd_of_another_operator(site):
     """Its conditions stay, also its own `Ready`. A cluster without backups gets none of ours."""
     existing_operator.install(site.plane)

@@ -111,11 +111,15 @@ def _affected_target(finding: Finding) -> str:
     return finding.subject or (COPY if finding.code.startswith("Copy") else PRIMARY)
 
 
-def ready_condition(findings: Sequence[Finding], status: BackupStatus, now: datetime) -> Condition | None:
+def ready_condition(
+    findings: Sequence[Finding], status: BackupStatus, now: datetime, *, critical_only: bool
+) -> Condition | None:
     """Build the `Ready` condition: False with the worst finding, or True if there are no findings.
 
-    Returns None for a cluster that has neither findings nor a backup schedule.
+    With `critical_only`, it stays True with a warning, which reason and message still name. Returns None for
+    a cluster that has neither findings nor a backup schedule.
     """
+    counted = [finding for finding in findings if finding.critical or not critical_only]
     if findings:
         worst, *others = findings
         other_codes = dict.fromkeys(finding.code for finding in others)
@@ -132,7 +136,7 @@ def ready_condition(findings: Sequence[Finding], status: BackupStatus, now: date
         message = f"no findings; the last good backup was taken at {format_time(status.last_backup_time)}"
     return Condition(
         type=READY,
-        status="False" if findings else "True",
+        status="False" if counted else "True",
         reason=reason,
         message=READY_MESSAGE_PREFIX + message,
         last_transition_time=now,

@@ -39,6 +39,7 @@ _SCHEDULE_FIELD = "schedule"
 #: Only our CRD has these fields. One of them is set once a manager has reconciled the document.
 _OWN_CRD_FIELDS = frozenset({_SCHEDULE_FIELD, "observedGeneration"})
 _TRIGGER = "trigger-backup"
+_READY_SEVERITY = "ready-severity"
 _STATUS_FIELDS = msgspec.structs.fields(BackupStatus)
 #: API version, namespace, name, uid, generation, the annotations that matter, and the hosts with plain HTTP.
 _Header = tuple[str, str, str, str, int, tuple[tuple[str, str], ...], tuple[str, ...]]
@@ -78,6 +79,8 @@ class CachedCluster(NamedTuple):
     second_trigger: str = ""
     #: The annotation with the heartbeat of a gate; empty when there is none.
     gate: str = ""
+    #: The annotation with the lowest severity that makes `Ready` false; empty if there is none.
+    ready_severity: str = ""
     #: The hosts that its target may reach over plain HTTP.
     plain_http: tuple[str, ...] = ()
 
@@ -104,6 +107,7 @@ class CachedCluster(NamedTuple):
             hold=((hold_key, annotations[hold_key]),) if hold_key else (),
             second_trigger=annotations.get(second_trigger_key, ""),
             gate=annotations.get(GATE_ANNOTATION, ""),
+            ready_severity=annotations.get(annotation_key(annotations, _READY_SEVERITY), ""),
         )
 
     @property

@@ -43,7 +43,12 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesTerminatingError,
 )
 from bao_backup.core.health.cluster import assess
-from bao_backup.core.health.finding import CompleteCommands, leave_commands_unchanged, with_completed_commands
+from bao_backup.core.health.finding import (
+    CompleteCommands,
+    Severity,
+    leave_commands_unchanged,
+    with_completed_commands,
+)
 from bao_backup.core.health.state import ready_condition
 from bao_backup.core.reconcile.backup.observed import (
     Blocked,
@@ -299,7 +304,8 @@ class KubernetesRuntime:
             with_completed_commands(finding, cluster_name, self._complete_commands)
             for finding in assessment.findings
         ]
-        return ready_condition(findings, status, now), assessment.changes_at
+        critical_only = cached.ready_severity == Severity.CRITICAL
+        return ready_condition(findings, status, now, critical_only=critical_only), assessment.changes_at
 
     # --- runs ----------------------------------------------------------------------------------
 
