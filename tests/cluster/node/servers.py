@@ -1,4 +1,7 @@
-"""OpenBao in pods of a real node, with the names, labels, probe and Services of its own Helm chart."""
+"""OpenBao in pods of a real node, with the names, labels, probe and Services of its own Helm chart.
+
+As with the chart's defaults, a pod starts only when the one before it is ready, and none has `retry_join`.
+"""
 
 from __future__ import annotations
 
@@ -17,6 +20,7 @@ IMAGE = "localhost/openbao:test"
 PODS = ("openbao-0", "openbao-1", "openbao-2")
 #: The headless Service, which also lists pods that are not ready.
 INTERNAL = "openbao-internal"
+CA_IN_POD = "/openbao/config/ca.crt"
 LABELS = {"app.kubernetes.io/name": "openbao", "app.kubernetes.io/instance": "openbao", "component": "server"}
 _CONFIGURATION = """
 listener "tcp" {
@@ -28,13 +32,8 @@ listener "tcp" {
 storage "raft" {
   path = "/openbao/data"
   performance_multiplier = 2
-JOINS
 }
 """
-_JOIN = """  retry_join {
-    leader_api_addr     = "https://POD.openbao-internal:8200"
-    leader_ca_cert_file = "/openbao/config/ca.crt"
-  }"""
 
 
 class PodServers:
@@ -49,9 +48,8 @@ class PodServers:
 
     def install(self, replicas: int) -> None:
         """Create empty servers. They may not run yet."""
-        joins = "\n".join(_JOIN.replace("POD", pod) for pod in PODS)
         files = {
-            "server.hcl": _CONFIGURATION.replace("JOINS", joins),
+            "server.hcl": _CONFIGURATION,
             "tls.crt": self._certificate.certificate.read_text(),
             "tls.key": self._certificate.key.read_text(),
             "ca.crt": self._authority.ca_file.read_text(),
@@ -60,7 +58,7 @@ class PodServers:
         servers = {
             "serviceName": INTERNAL,
             "replicas": replicas,
-            "podManagementPolicy": "Parallel",
+            "podManagementPolicy": "OrderedReady",
             "updateStrategy": {"type": "OnDelete"},
             "selector": {"matchLabels": LABELS},
             "template": {"metadata": {"labels": LABELS}, "spec": _pod()},
@@ -113,7 +111,7 @@ def _pod() -> Json:
     fields = {"POD_IP": "status.podIP", "HOSTNAME": "metadata.name", "BAO_RAFT_NODE_ID": "metadata.name"}
     variables = {
         "BAO_ADDR": "https://127.0.0.1:8200",
-        "BAO_CACERT": "/openbao/config/ca.crt",
+        "BAO_CACERT": CA_IN_POD,
         "BAO_API_ADDR": "https://$(POD_IP):8200",
         "BAO_CLUSTER_ADDR": f"https://$(HOSTNAME).{INTERNAL}:8201",
         "HOME": "/openbao/data",

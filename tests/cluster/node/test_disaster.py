@@ -12,9 +12,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from tests.cli.world import NOT_ASKED
 from tests.cluster.crds.server import with_our_crds
 from tests.cluster.node import servers
-from tests.cluster.node.servers import INTERNAL, PODS, PodServers
+from tests.cluster.node.servers import CA_IN_POD, INTERNAL, PODS, PodServers
 from tests.cluster.node.site import RESTRICTED, RIGHTS
 from tests.deploy.rendering import CHART, call_helm
 from tests.harness import age, build
@@ -91,7 +92,7 @@ def store(pod_minio):
 
 
 @pytest.fixture
-def terminal(control_plane, tmp_path):
+def terminal(control_plane, authority, tmp_path):
     """An administrator's shell, with kubectl, helm and bao-backup."""
     programs = (Path(sys.executable).parent, build.binary("kubectl").parent, build.binary("helm").parent)
     variables = {
@@ -100,6 +101,8 @@ def terminal(control_plane, tmp_path):
         "HOME": str(tmp_path),
         "STATE_DIRECTORY": str(tmp_path / "state"),
         "TERM": "dumb",
+        "AWS_CA_BUNDLE": str(authority.ca_file),
+        **NOT_ASKED,
     }
     with Terminal(tmp_path / "terminal", variables) as terminal:
         yield terminal
@@ -181,7 +184,7 @@ def test_a_deleted_namespace_comes_back(control_plane, pods, store, terminal, ol
     control_plane.apply(old.objects)
     assert control_plane.objects("roles", NAMESPACE) == []
     blocks = [block for block in blocks_of(PAGE) if block.heading == "On Kubernetes"]
-    fill_in, upgrade, prepare, restore, choose_pod, unseal, until_ready, back_up = blocks
+    fill_in, upgrade, prepare, restore, pin, choose_pod, join, unseal, until_ready, back_up = blocks
     values = {"NAMESPACE": NAMESPACE, "RELEASE": RELEASE, "RELEASE_NAMESPACE": RELEASE, "CHART": str(CHART)}
     paste(
         terminal,
@@ -192,12 +195,23 @@ def test_a_deleted_namespace_comes_back(control_plane, pods, store, terminal, ol
     printed = paste(terminal, restore.text, [("to continue", f"{NAMESPACE}/openbao")])
     assert not_printed(restore.prints, printed) == [], printed
 
+    (secret,) = (each["stringData"] for each in old.objects if each["metadata"]["name"] == OFFSITE)
+    bucket = {
+        "TARGET": f"s3://{OFFSITE}?endpoint={store.url}&pathStyle=true",
+        "AWS_ACCESS_KEY_ID": secret["accessKeyId"],
+        "AWS_SECRET_ACCESS_KEY": secret["secretAccessKey"],
+    }
+    paste(terminal, with_values(pin.text, bucket))
+    assert any(key.startswith(f"{copy.removesuffix('.json')}.pinned") for key in store.root.keys_in(OFFSITE))
+
     # The first pod by the commands that the restore printed, the others by those of the page.
     commands = "\n".join(re.findall(r"^    (.*kubectl .*)$", printed, re.MULTILINE))
-    (first,) = (pod for pod in PODS if pod in commands)
+    first, *others = PODS
     paste(terminal, commands, [("will be hidden", key) for key in old.unseal_keys])
-    for pod in (pod for pod in PODS if pod != first):
+    leader = {"LEADER": f"https://{first}.{INTERNAL}:8200", "POD_CA": CA_IN_POD}
+    for pod in others:
         paste(terminal, with_values(choose_pod.text, {"POD": pod}))
+        paste(terminal, with_values(join.text, leader))
         for key in old.unseal_keys:
             paste(terminal, unseal.text, [("will be hidden", key)])
         paste(terminal, until_ready.text)

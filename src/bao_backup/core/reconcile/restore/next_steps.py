@@ -135,8 +135,8 @@ def _restored_pod(observed: ObservedRestore, result: Result) -> Pod | None:
 def _unseal_steps(pod: Pod, product: str) -> str:
     first = f"unseal the pod {pod.name} with the unseal keys from the time of the backup"
     others = (
-        "then unseal each other pod with the same keys, once it has joined by retry_join and its status says"
-        " Initialized true"
+        "then unseal each other pod with the same keys, once it has joined, by retry_join or `operator raft"
+        " join`, and its status says Initialized true"
     )
     return f"{format_step_with_commands(first, unseal_pod_commands(pod, product))}\n{others}"
 
@@ -148,7 +148,8 @@ def _restart_steps(pod: Pod, product: str) -> str:
     )
     others = (
         "leave the sealed pods running: they unseal themselves within a minute of that restart; one that was"
-        " restarted while it was sealed needs an empty volume"
+        " restarted while it was sealed needs an empty volume; a pod without retry_join needs `operator raft"
+        " join`"
     )
     return f"{format_step_with_commands(step, [restart_unsealed_pods_command(pod, product)])}\n{others}"
 
