@@ -108,6 +108,8 @@ spec:
           value: costs $$$$ $$(CLUSTER_NAME)/vault/aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa.bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb.ccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc.ddddddddddddddddddddddddddddddddddddddddddddddddddddddddddddd/2026-11-22T02-00-00Z-a5c23aa3.snap
         - name: BACKUP_CONFIG
           value: '{"bao":{"addresses":[],"auth":{"method":"settings of a newer release: give manager and executor the same release"}},"format":3,"settings":{"namespace":"vault","name":"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa.bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb.ccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc.ddddddddddddddddddddddddddddddddddddddddddddddddddddddddddddd","uid":"6f1c2d3e-0000-4000-8000-000000000006","key":"costs $$$$ $$(CLUSTER_NAME)/vault/aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa.bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb.ccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccccc.ddddddddddddddddddddddddddddddddddddddddddddddddddddddddddddd/2026-11-22T02-00-00Z-a5c23aa3.snap","nonce":"5962c5e469ece147b6ff188af806fb30","slot":"2026-11-22T02:00:00Z","bao":{"connection":{"addresses":["https://bao.example.com:8200"]},"auth":{"method":"userpass","file":"/etc/bao/backup/login"}},"target":{"provider":"file","path":"/backups/bao","pathPrefix":"costs $$$$ $$(CLUSTER_NAME)"},"credentials":{},"deadlineSeconds":14340}}'
+        - name: BACKUP_RETRIED_UNTIL
+          value: '2026-11-23T01:59:00Z'
         - name: HTTPS_PROXY
           value: http://proxy.example.com:3128
         - name: BAO_BACKUP_VERBOSE

@@ -36,6 +36,8 @@ SETTINGS_VARIABLE = "BACKUP_CONFIG"
 #: A separate variable, because an older executor rejects unknown settings, but must still take the backup
 #: when the primary target fails.
 _FALLBACK_VARIABLE = "BACKUP_FALLBACK"
+#: The manager retries a run that fails before this time. Separate for the same reason.
+RETRIED_UNTIL_VARIABLE = "BACKUP_RETRIED_UNTIL"
 
 
 class DrillSettings(RestoreTestSpec, frozen=True, kw_only=True, forbid_unknown_fields=True):

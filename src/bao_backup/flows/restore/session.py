@@ -38,9 +38,6 @@ MIN_TOKEN_USES = 3
 class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     """How often and how long a restore retries, in seconds. The run's deadline limits everything."""
 
-    #: Short, since uninitialised servers never elect a leader. But a load balancer may have picked a single
-    #: replaced node.
-    uninitialized_wait: float = 10.0
     #: The maximum number of attempts for each step before the submission.
     attempts: int = 3
     #: The time to wait for a settled leader after the submission: a minimum, and more for each GiB of the
@@ -84,7 +81,7 @@ class RestoreServer:
         """Wait for a leader. If the user must act, the LeaderError's hint says how."""
         policy = self.retry_policy
         if self._leader is not None:  # a leader was seen, so the addresses are right and the cluster exists
-            policy = replace(policy, refused_wait=inf, uninitialized_wait=inf)
+            policy = replace(policy, refused_wait=inf)
         try:
             leader = wait_for_leader(
                 self.bao, self._context, policy, hint_for=self._leader_error_hint, previous=self._leader

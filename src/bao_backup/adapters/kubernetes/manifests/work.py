@@ -17,6 +17,8 @@ from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InternalError
+from bao_backup.core.reconcile.backup.due_run import get_slot_deadline
+from bao_backup.core.reconcile.backup.run_status import retry_delay
 from bao_backup.core.resolve.restore_job import restore_login, restore_template
 from bao_backup.core.restore import settings as of_restore
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
@@ -114,6 +116,9 @@ def build_backup_work(document: OpenBaoCluster, run: StartRun, settings: RunSett
     if backup is None:
         raise InternalError("create the objects for a run", "the document has no spec.backup")
     environment = of_backup.to_environment(settings)
+    if run.trigger is Trigger.SCHEDULED:
+        retried_until = get_slot_deadline(document, run.slot) - retry_delay(run.number)
+        environment[of_backup.RETRIED_UNTIL_VARIABLE] = _format_time(retried_until)
     if settings.target.role_arn:
         environment["AWS_ROLE_ARN"] = settings.target.role_arn
         environment["AWS_WEB_IDENTITY_TOKEN_FILE"] = settings.credentials.role_token

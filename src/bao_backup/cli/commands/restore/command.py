@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
-from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -250,8 +249,7 @@ def restore_command(
         return code
     if _is_job(dry_run=dry_run):
         request: RestoreRequest = JobRestoreRequest()
-        # An operator may be about to initialise the servers.
-        retry = RestoreRetryPolicy(uninitialized_wait=inf)
+        retry = RestoreRetryPolicy()
     else:
         request = _interactive_request(source, options, verbose=invocation.verbose)
         retry = retry_policy_from_wait(RestoreRetryPolicy, options["wait"])

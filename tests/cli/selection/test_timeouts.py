@@ -1,0 +1,71 @@
+"""How long a backup and a restore wait for servers that are not initialised."""
+
+from datetime import UTC, datetime, timedelta
+from math import inf
+
+import pytest
+from tests.adapters.kubernetes.manifests.expected import OPTIONS, SLOT, document_of, run_of
+from tests.cli.world import plain_environment, start
+
+from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
+from bao_backup.adapters.kubernetes.manifests import run_objects
+from bao_backup.cli.selection.cluster import load_settings
+from bao_backup.cli.selection.timeouts import retry_policy_of_job
+from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.run.settings import RETRIED_UNTIL_VARIABLE, to_environment
+from bao_backup.flows.backup.run import RetryPolicy
+
+
+@pytest.mark.parametrize(
+    ("trigger", "attempt", "minutes_after_slot", "seconds"),
+    [
+        (Trigger.SCHEDULED, 1, 0, 10),
+        (Trigger.SCHEDULED, 1, 230, 10),
+        (Trigger.SCHEDULED, 9, 230, inf),
+        (Trigger.SCHEDULED, 1, 239, inf),
+        (Trigger.MANUAL, 1, 0, inf),
+        (Trigger.PRE_UPGRADE, 1, 0, inf),
+    ],
+)
+def test_a_job_gives_up_early_only_if_it_will_be_retried(trigger, attempt, minutes_after_slot, seconds):
+    """The next slot is after 240 minutes, and later attempts have a longer backoff."""
+    document = document_of("service")
+    job = run_objects(document, run_of(document, trigger, attempt), OPTIONS).job
+    (container,) = job["spec"]["template"]["spec"]["containers"]
+    environment = {variable["name"]: variable.get("value") for variable in container["env"]}
+    now = SLOT + timedelta(minutes=minutes_after_slot)
+    assert retry_policy_of_job(RetryPolicy, environment, now).uninitialized_wait == seconds
+
+
+@pytest.fixture
+def empty_server(world):
+    """A server that is not initialised, and a backup."""
+    with DevelopmentServer(DevelopmentCluster(initialised=False)) as server:
+        world.spec["connection"] = {"addresses": [server.address]}
+        world.configure()
+        world.add(0)
+        yield
+
+
+def announced_wait(*arguments, **variables):
+    """The line in which the program says how long it waits for a leader."""
+    with start(*arguments, environment=plain_environment(**variables)) as process:
+        line = next(line for line in process.stderr if "waiting for a leader" in line)
+        process.kill()
+    return line
+
+
+@pytest.mark.usefixtures("empty_server")
+def test_the_executor_obeys_the_jobs_variable(world):
+    """It frees the lock for a restore after ten seconds."""
+    tomorrow = (datetime.now(UTC) + timedelta(days=1)).isoformat()
+    variables = to_environment(load_settings(world.config, None, None)) | {RETRIED_UNTIL_VARIABLE: tomorrow}
+    assert "(up to 10 s)" in announced_wait("backup", **variables)
+
+
+@pytest.mark.usefixtures("empty_server")
+def test_a_restore_waits_as_for_any_leader(world):
+    """Somebody may be about to initialise the servers. It names --init at once."""
+    line = announced_wait("restore", "latest", "--yes", "--config", str(world.config))
+    assert "(up to 300 s)" in line
+    assert "--init" in line
