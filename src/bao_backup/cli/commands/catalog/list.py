@@ -99,8 +99,8 @@ Examples:
   bao-backup list --config clusters.yaml
   bao-backup list --config clusters.yaml --state unproven --output json
   bao-backup list --target s3://backups/team-a --all-clusters --since 36h
-  bao-backup list --target "s3://backups?endpoint=https://s3.example" \\
-    --cluster default/vault --latest
+  bao-backup list --cluster default/vault --latest \\
+    --target "s3://backups?endpoint=https://s3.example&pathStyle=true"
 Other commands take a backup's ID, any unique prefix of it, or its key.
 With --target, credentials come from the environment (AWS_ACCESS_KEY_ID, ...)
 or from --credentials.

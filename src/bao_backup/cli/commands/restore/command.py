@@ -54,16 +54,16 @@ Examples:
 \b
 Without a document, into the server at BAO_ADDR, or into another server that
 is initialised and unsealed:
-  bao-backup restore --target s3://backups/team-a latest
-  bao-backup restore --target s3://backups/team-a --credentials keys \\
-    latest --force --to https://new.example:8200 --ca-file ca.crt \\
-    --token-file token
+  bao-backup restore --target s3://backups --cluster default/vault latest
+  bao-backup restore --target s3://backups --cluster default/vault latest \\
+    --credentials keys --force --to https://new.example:8200 \\
+    --ca-file ca.crt --token-file token
 If the server requires a client certificate, set BAO_CLIENT_CERT and
 BAO_CLIENT_KEY.
 \b
 Into new, uninitialised servers, after the cluster was lost:
-  bao-backup restore --target s3://backups/team-a latest --init \\
-    --to https://vault-0:8200 --to https://vault-1:8200 --unseal-keys -
+  bao-backup restore --target s3://backups --cluster default/vault latest \\
+    --init --to https://vault-0:8200 --to https://vault-1:8200 --unseal-keys -
 \b
 The document's login usually may not restore. If you confirm at a terminal and
 BAO_ADDR is that server, your shell's login is used instead. With --yes, give

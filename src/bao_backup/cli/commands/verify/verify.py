@@ -49,7 +49,8 @@ EPILOG = """\b
 Examples:
   bao-backup verify --config clusters.yaml latest
   bao-backup verify --config clusters.yaml --all --output json
-  bao-backup verify --target s3://backups --all --since 7d
+  bao-backup verify --target s3://backups --cluster default/vault --all \\
+    --since 7d
   bao-backup verify ./vault.snap
 An intact backup without a receipt is adopted: verify writes its receipt.
 A damaged backup no longer counts, neither as "latest" nor for retention.
