@@ -490,15 +490,15 @@ def test_only_an_active_server_takes_a_snapshot() -> None:
 
 
 @pytest.mark.parametrize(
-    ("others", "gives_up", "advice"),
+    ("others", "advice"),
     [
-        (NodeState.NOT_INITIALISED, True, "with --init"),
-        (NodeState.UNREACHABLE, True, "still have their data, start those instead"),
-        (NodeState.SEALED, False, "bao operator unseal"),
+        (NodeState.NOT_INITIALISED, "with --init"),
+        (NodeState.UNREACHABLE, "still have their data, start those instead"),
+        (NodeState.SEALED, "bao operator unseal"),
     ],
 )
-def test_new_servers_are_not_waited_for(others, gives_up, advice) -> None:
-    """Somebody may be unsealing a cluster, but nobody initialises the servers of a lost one."""
+def test_the_wait_for_new_servers_says_what_to_do(others, advice) -> None:
+    """It lasts as long as any other: somebody may be about to initialise or unseal them."""
     site = RestoreSite()
     site.cluster.set_all(others)
     site.cluster.states[next(iter(site.cluster.states))] = NodeState.NOT_INITIALISED
@@ -507,7 +507,7 @@ def test_new_servers_are_not_waited_for(others, gives_up, advice) -> None:
         site.run(bao=site.slow(), retry=RestoreRetryPolicy(pause=0.001, leader_wait=15))
     assert advice in caught.value.hint
     assert any(line.startswith("waiting for a leader") and advice in line for line in site.reporter.words)
-    assert (site.clock.monotonic() - begun < 15) == gives_up
+    assert site.clock.monotonic() - begun >= 15
 
 
 def test_the_cluster_that_was_shown_is_the_one_that_is_overwritten() -> None:
