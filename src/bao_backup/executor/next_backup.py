@@ -53,15 +53,17 @@ class NextBackup:
         if (own_backups := self._own_backups) is None:
             return proposal
 
-        def compare(location: BackupLocation) -> str:
+        def compare(location: BackupLocation) -> tuple[str, str]:
             newest = find_newest_backup(self._open_store(location), location.prefix)
-            return inventory_drop_warning(newest, proposal, own_backups.drop_percent) if newest else ""
+            if newest is None:
+                return "", ""
+            return newest.backup.key, inventory_drop_warning(newest, proposal, own_backups.drop_percent)
 
         # The next backup goes to the first target that responds.
         locations = (own_backups.location, *own_backups.fallbacks)
         for index, location in enumerate(locations):
             try:
-                forecast = call_with_timeout(STEP_TIMEOUT, partial(compare, location))
+                newest_key, forecast = call_with_timeout(STEP_TIMEOUT, partial(compare, location))
             except Exception as error:  # noqa: BLE001 - not even a defect here may stop a restore
                 where = " in a fallback target" if index else ""
                 self._context.reporter.report(
@@ -71,7 +73,7 @@ class NextBackup:
             self._proposal = proposal
             self._locations = locations[index:]
             self._forecast = (forecast,) if forecast else ()
-            return replace(proposal, warnings=(*proposal.warnings, *self._forecast))
+            return replace(proposal, newest_key=newest_key, warnings=(*proposal.warnings, *self._forecast))
         return proposal
 
     @contextmanager

@@ -1,8 +1,13 @@
 """`restore --init` into real servers that are not initialised."""
 
 import os
+import re
+import shlex
+import shutil
 import signal
+import subprocess
 import sys
+import time
 from contextlib import ExitStack
 from types import SimpleNamespace
 
@@ -16,6 +21,10 @@ from tests.servers.program import Site, Witness
 from tests.terminal.keyboard import Keyboard
 
 from bao_backup import api
+from bao_backup.adapters.openbao.new_servers import HttpNewServers
+from bao_backup.core.documents.auth import Auth, ServerAccess
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.server.auth_methods import AuthMethod
 
 pytestmark = pytest.mark.servers
 
@@ -48,6 +57,7 @@ def lose_cluster(folder, name, authority, seal=""):
         keys_file=folder / "keys",
         token=old.root_token,
         cluster_id=taken.json["clusterId"],
+        key=taken.json["key"],
         file=folder / "backups" / taken.json["key"],
     )
 
@@ -82,12 +92,14 @@ def new(tmp_path_factory, server_name, authority):
         )
 
 
-def begin(site, lost, cluster, *more):
+def begin(site, lost, cluster, *more, variables=None):
     """Start `restore --init` with all addresses of the cluster."""
     servers = [word for address in cluster.addresses for word in ("--to", address)]
     backup = () if "--from" in more else ("--target", lost.target, "--latest")
     trust = ("--ca-file", str(cluster.ca_file))
-    return site.begin("restore", *backup, *servers, *trust, "--init", "--yes", *map(str, more))
+    return site.begin(
+        "restore", *backup, *servers, *trust, "--init", "--yes", *map(str, more), variables=variables
+    )
 
 
 def assert_serves(cluster, lost):
@@ -113,7 +125,9 @@ def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
     ended = begin(site, lost, cluster, "--unseal-keys", lost.keys_file).wait(120)
     assert ended.code == 0, ended.err
     first, *others = cluster.addresses
-    *rest, headline = ended.out.splitlines()
+    *rest, pin, headline = ended.out.splitlines()
+    pinned = site.begin(*shlex.split(pin.partition("bao-backup ")[2]), "-o", "json").wait()
+    assert (pinned.code, pinned.json["key"]) == (0, lost.key), pinned.err
     assert headline.endswith(f"is restored: {first} leads the cluster {lost.cluster_id}")
     assert rest == [f"{address} has joined, and is unsealed" for address in others]
     assert "not checked: secrets, logins" in ended.err
@@ -121,6 +135,79 @@ def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
     again = begin(site, lost, cluster).wait()
     assert (again.code, "already leads the backup's cluster" in again.err) == (4, True), again.err
     assert_serves(cluster, lost)
+
+
+def test_new_nodes_that_advertise_production_join_each_other(site, new, openbao):
+    """A rehearsal reuses production's configuration, and its keys."""
+    folder = site.folder / "backups"
+    folder.mkdir()
+    site.describe("openbao", openbao, {"provider": "file", "path": str(folder)})
+    assert site.backup("openbao").code == 0
+    keys = site.folder.parent / "keys"
+    keys.write_text(openbao.unseal_key)
+    copy = new(count=2, retry_join=False, api_addr=openbao.addresses[0])
+    ended = begin(site, SimpleNamespace(target=f"file://{folder}"), copy, "--unseal-keys", keys).wait(120)
+    assert ended.code == 0, ended.err
+    copy.root_token = openbao.root_token
+    for cluster in (openbao, copy):
+        members = cluster.ask("GET", "sys/storage/raft/configuration")["data"]["config"]["servers"]
+        assert {f"https://{member['address']}" for member in members} == {
+            node.place.cluster_url for node in cluster.nodes
+        }
+
+
+def test_an_advertised_address_must_answer_with_the_cluster_id(openbao):
+    """The other nodes fall back to it if they cannot reach the given address."""
+    (address,) = openbao.addresses
+    connection = ConnectionSpec(addresses=(address,), ca_file=str(openbao.ca_file))
+    servers = HttpNewServers(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN)))
+    (status,) = servers.fetch_statuses()
+    assert servers.reaches_only(address, status.cluster_id)
+    assert not servers.reaches_only(address, "another")
+    assert not servers.reaches_only("https://127.0.0.1:9", "")
+    assert not servers.reaches_only("", status.cluster_id)
+
+
+def test_the_printed_commands_work_with_client_certificates(site, lost, new, authority, tmp_path):
+    """The joining node needs a certificate for the leader, too."""
+    cluster = new(count=2, retry_join=False, demands_certificates=True)
+    client = authority.issue("operator", ())
+    variables = {"BAO_CLIENT_CERT": str(client.certificate), "BAO_CLIENT_KEY": str(client.key)}
+    ended = begin(site, lost, cluster, variables=variables).wait(120)
+    assert ended.code == 0, ended.err
+    for command in re.findall(r"^next: [^`\n]*`\w+ ([^`]*)`", ended.out, re.MULTILINE):
+        for keys in [[key] for key in lost.keys[:3]] if "unseal" in command else [[]]:
+            words = [cluster.binary, *shlex.split(command), *keys]
+            subprocess.run(words, env={"HOME": str(tmp_path)}, check=True, timeout=60)
+        cluster.wait_for_leader(60)
+    assert_serves(cluster, lost)
+
+
+@pytest.mark.parametrize("primary_is_lost", [False, True])
+def test_the_printed_pins_name_the_restored_backup_and_the_newest(
+    site, new, openbao, tmp_path, primary_is_lost
+):
+    """They work in the target that the restore has read."""
+    near, far = tmp_path / "near by", tmp_path / "far"
+    near.mkdir()
+    far.mkdir()
+    target = {"provider": "file", "path": str(near)}
+    secondaries = [{"name": "far", "target": {"provider": "file", "path": str(far)}}]
+    site.describe("openbao", openbao, target, secondaryTargets=secondaries)
+    restored = site.backup("openbao").json["key"]
+    time.sleep(1)  # a key has whole seconds
+    newest = site.backup("openbao").json["key"]
+    if primary_is_lost:
+        shutil.rmtree(near)
+    site.describe("openbao", new(), target, auth=site.token(openbao), secondaryTargets=secondaries)
+    ended = site.run("restore", "openbao", "--key", restored, "--init", "--yes", seconds=120)
+    assert ended.code == 0, ended.err
+    for command in re.findall(r"run: bao-backup (pin .*)", ended.out):
+        pinned = site.begin(*shlex.split(command)).wait()
+        assert pinned.code == 0, pinned.err
+    folder = far if primary_is_lost else near
+    pins = [str(file.relative_to(folder)) for file in sorted(folder.rglob("*.pinned-*"))]
+    assert [pin.partition(".pinned-")[0] for pin in pins] == [restored, newest]
 
 
 def test_without_keys_the_server_waits_for_them_and_needs_no_restart(site, lost, new):

@@ -132,6 +132,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     restart_required: bool = False
     #: For such a restore: what the user must do before all nodes serve the data. Empty: nothing.
     next_step: str = ""
+    #: For such a restore: the IDs of the restored backup and of the newest one, to pin in their target.
+    to_pin: tuple[str, ...] = ()
     #: For a drill: the measured recovery time.
     recovery_seconds: float = 0.0
     #: Who ran it: "system:serviceaccount:vault:prod-backup-serviceaccount", or "alice@host".

@@ -1,5 +1,7 @@
 """A restore with `spec.initialize`: it waits like any other, and ends with the next step for pods."""
 
+import re
+
 import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.restore.test_waiting import UPGRADE, backup
@@ -90,6 +92,16 @@ def test_servers_outside_kubernetes_get_the_runs_own_step():
     status = completed(awaiting_keys=True, restored_node=machine, next_step=step).status()
     assert status.condition("ActionRequired").message == step
     assert status.message.endswith(f"next: {step}")
+
+
+def test_the_condition_has_a_pin_for_each_backup():
+    """The message and the event stay on one line."""
+    status = completed(awaiting_keys=True, to_pin=("5c7ad90e", "950b01fb")).status()
+    commands = re.findall(
+        r"bao-backup pin --target \S+ --cluster \S+ (.*)", status.condition("ActionRequired").message
+    )
+    assert commands == ["5c7ad90e --until 30d", "950b01fb --until 30d"]
+    assert "\n" not in status.message
 
 
 def test_an_automatic_seal_needs_a_restart():

@@ -25,7 +25,11 @@ from bao_backup.cli.commands.restore.messages import (
     format_success,
 )
 from bao_backup.cli.commands.restore.request import RestoreRequest
-from bao_backup.cli.commands.restore.undo import format_find_out_command, format_undo_instructions
+from bao_backup.cli.commands.restore.undo import (
+    format_find_out_command,
+    format_pin_commands,
+    format_undo_instructions,
+)
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.lookup import hints_for_current_command
 from bao_backup.cli.selection.restore import (
@@ -158,13 +162,8 @@ class InteractiveRestoreRequest(RestoreRequest):
         error = outcome.error
         if self.settings is None:
             return []
-        if self.choice.initialize:  # its errors already describe the server's state
-            completed = outcome.restored
-            return (
-                format_init_success(completed)
-                if isinstance(completed, CompletedInit)
-                else self._suggest_other_target(error)
-            )
+        if self.choice.initialize:
+            return self._init_summary_lines(outcome)
         undo_lines: list[str] = []
         if safety_key:
             state = str(self.state) if self.state_given else ""
@@ -188,6 +187,17 @@ class InteractiveRestoreRequest(RestoreRequest):
         result = outcome.result
         command = format_find_out_command(self.source, choice, settings, result.key, result.safety_key)
         return [CHECK_NEEDS_LOGIN, command] if outcome.no_login_works else [command]
+
+    def _init_summary_lines(self, outcome: RestoreOutcome) -> list[str]:
+        """Return the last lines of `--init`. Its errors already describe the server's state."""
+        if not isinstance(self.proposal, InitProposal):
+            return self._suggest_other_target(outcome.error)
+        pin_lines = format_pin_commands(self.source, self.proposal, outcome.result.source_target)
+        if isinstance(outcome.restored, CompletedInit):
+            return format_init_success(outcome.restored, pin_lines)
+        # An interrupted restore has steps once the server has the backup.
+        has_steps = outcome.error and outcome.error.steps
+        return pin_lines if outcome.may_be_applied or has_steps else []
 
     def _suggest_other_target(self, error: BaoBackupError | None) -> list[str]:
         """If the backup was unreadable in the target of --target-name, suggest another that has it."""
