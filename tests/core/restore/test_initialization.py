@@ -31,7 +31,7 @@ def test_a_sealed_server_is_to_be_unsealed_unless_its_cluster_lives(other, advic
     [
         (SHAMIR, "old", "; unseal https://b:8200; join https://c:8200 to it", "empty their data"),
         (TRANSIT, "old", "restart every unsealed server once, and https://a:8200 last", "unseal https"),
-        (SHAMIR, "another", "empty their data folders", "already leads"),
+        (SHAMIR, "another", "remove any initialize block", "already leads"),
         (SHAMIR, "", "empty their data folders", "already leads"),
     ],
 )

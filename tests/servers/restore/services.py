@@ -49,7 +49,8 @@ class Console:
             node = next(node for node in self._cluster.nodes if node.name == name)
             self.go_to(node)
             keys = [(KEY_ASKED, self._cluster.unseal_key)] if "unseal" in commands else []
-            done = self.terminal.paste(commands, keys)
+            # The node's machine does not have the variables of the shell that ran the restore.
+            done = self.terminal.paste(f"(\nunset BAO_CACERT VAULT_CACERT\n{commands})", keys)
             assert done.failed == "", done.printed
         return [name for name, _ in steps]
 

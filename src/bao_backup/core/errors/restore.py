@@ -134,7 +134,8 @@ class AlreadyInitializedError(RestoreError):
     reason = "AlreadyInitialized"
     default_hint = (
         "nothing was changed; if that cluster is alive, let new nodes join it, or restore into it without "
-        "--init; if you do not need its data, stop its servers and empty their data folders"
+        "--init; if you do not need its data, stop its servers, remove any initialize block from their"
+        " configuration, and empty their data folders"
     )
 
 

@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.products import VAULT
+from bao_backup.core.server.client_tls import ClientTls
 
 #: A pod of a StatefulSet, as the Helm chart and the OpenBao operator name it in the Raft configuration.
 _POD_NAME_PATTERN = re.compile(r"[a-z0-9][a-z0-9-]*-\d+")
@@ -86,15 +87,18 @@ def restart_unsealed_pods_command(pod: Pod, product: str) -> str:
     return f"for pod in {pods}; do if {is_unsealed}; then {pod.kubectl} delete $pod; fi; done"
 
 
-def restart_service_commands(address: str, product: str, *, needs_keys: bool) -> tuple[str, ...]:
+def restart_service_commands(
+    address: str, product: str, tls: ClientTls, *, needs_keys: bool
+) -> tuple[str, ...]:
     """Return commands that restart the server's systemd service, and unseal it if `needs_keys`.
 
     If the API `address` is empty, the commands use the address from the shell's environment.
     """
     program = _cli_name(product)
     address_flag = f" -address={shlex.quote(address)}" if address else ""
-    status = f"{program} status{address_flag}"
-    unseal = [_unseal_loop(status, f"{program} operator unseal{address_flag}")] if needs_keys else []
+    flags = address_flag + "".join(f" {shlex.quote(flag)}" for flag in tls.flags)
+    status = f"{program} status{flags}"
+    unseal = [_unseal_loop(status, f"{program} operator unseal{flags}")] if needs_keys else []
     return (
         f"systemctl restart {'vault' if product == VAULT else 'openbao'}",
         *unseal,

@@ -126,7 +126,7 @@ def _restart_step(node: Standby, stale: StaleStandbys) -> str:
         commands = restart_pod_commands(pod, stale.product, needs_keys=needs_keys)
     else:
         preamble += f"on {parse_host(address) or 'its machine'} "
-        commands = restart_service_commands(node.address, stale.product, needs_keys=needs_keys)
+        commands = restart_service_commands(node.address, stale.product, stale.tls, needs_keys=needs_keys)
     return format_step_with_commands(f"{node.name}: {preamble}run", commands)
 
 

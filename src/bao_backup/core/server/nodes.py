@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
+from bao_backup.core.server.client_tls import ClientTls
 from bao_backup.core.values import Value
 
 _RECOVER_QUORUM = (
@@ -133,6 +134,8 @@ class StaleStandbys(Value, frozen=True, kw_only=True, omit_defaults=False):
     leader: Standby | None = None
     #: "OpenBao" or "Vault". Empty if it is unknown.
     product: str = ""
+    #: The TLS settings for the printed commands.
+    tls: ClientTls = ClientTls()
 
     @property
     def names(self) -> str:

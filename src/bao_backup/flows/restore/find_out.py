@@ -32,6 +32,7 @@ from bao_backup.core.values import Value
 from bao_backup.flows.catalog.find import complete_key
 from bao_backup.flows.restore.compare import StoredSnapshot, compare_with_server, diff_stored_snapshots
 from bao_backup.flows.restore.neighbours import BetterMatch, Neighbours
+from bao_backup.flows.restore.printed_tls import tls_for_commands
 from bao_backup.flows.restore.session import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.restore.standbys import (
@@ -133,7 +134,7 @@ def find_out(
             nodes = check_nodes(bao, leader, get_changes, context.cancellation)
         else:
             nodes = find_lagging_standbys(bao, leader, context.cancellation)
-        return nodes, _find_nodes_to_restart(bao, leader, nodes, get_changes, context)
+        return nodes, _find_nodes_to_restart(settings, bao, leader, nodes, get_changes, context)
 
     nodes: tuple[NodeCheck, ...] = ()
     stale = None
@@ -220,6 +221,7 @@ def _was_taken_from_other_servers(store: Readable, key: str, members: Sequence[s
 
 
 def _find_nodes_to_restart(
+    settings: RestoreSettings,
     bao: Bao,
     leader: Leader,
     nodes: Sequence[NodeCheck],
@@ -248,6 +250,7 @@ def _find_nodes_to_restart(
         namespace=infer_server_namespace([check.node.address for check in nodes], ""),
         leader=leader_node,
         product=leader.product,
+        tls=tls_for_commands(settings),
     )
 
 

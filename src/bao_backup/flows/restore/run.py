@@ -42,6 +42,7 @@ from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.restore.compare import StoredSnapshot
 from bao_backup.flows.restore.data_origin import EvidenceGatherer
 from bao_backup.flows.restore.neighbours import Neighbours
+from bao_backup.flows.restore.printed_tls import tls_for_commands
 from bao_backup.flows.restore.propose import propose_restore
 from bao_backup.flows.restore.safety_backup import SafetyBackup
 from bao_backup.flows.restore.session import RestoreLogin, RestoreRetryPolicy, RestoreServer
@@ -230,6 +231,7 @@ class RestoreFlow:
             namespace=infer_server_namespace([node.address for node in nodes], job_namespace),
             leader=leader_node,
             product=proposal.leader.product,
+            tls=tls_for_commands(self._settings),
         )
 
     # --- the second step ----------------------------------------------------------------------
