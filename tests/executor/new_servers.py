@@ -18,9 +18,15 @@ class MemoryNode:
         self.data = None
         self.state = NodeState.NOT_INITIALISED
         self.received_keys = []
+        self.leaders_tried = set()
         self.loads = 0
         #: Whether it writes a snapshot that it has accepted, and whether it can reach a leader.
         self.applies = self.joins = True
+
+    @property
+    def is_active(self):
+        """Whether it leads."""
+        return self.state is NodeState.ACTIVE
 
     def status(self):
         """As the port."""
@@ -30,6 +36,7 @@ class MemoryNode:
             state=self.state,
             description=self.state.value,
             initialized=self.data is not None if answers else None,
+            cluster_id={"empty": "throwaway", "backup": "old"}.get(self.data, "") if self.is_active else "",
             version=self.servers.version,
             seal_type=self.servers.seal_type,
             storage_type=self.servers.storage_type,
@@ -58,7 +65,7 @@ class MemoryNode:
     def membership(self):
         """As the port."""
         with self.servers.call("membership"):
-            return Standby(name="node0", address=self.address, raft_address="node0:8201")
+            return Standby(name="node0", address=self.servers.advertised, raft_address="node0:8201")
 
     def force_restore(self, chunks, size):
         """As the port."""
@@ -77,6 +84,7 @@ class MemoryNode:
 
     def join(self, leader_address):
         """As the port."""
+        self.leaders_tried.add(leader_address)
         with self.servers.call("join"):
             if not self.joins:
                 raise RestoreRefusedError(f"join {leader_address}", "failed to get raft challenge")
@@ -93,12 +101,19 @@ class MemoryServers:
         self.nodes = [MemoryNode(self, f"https://node{number}:8200") for number in range(count)]
         self.seal_type, self.storage_type, self.version = seal_type, "raft", "2.4.4"
         self.balanced, self.has_seal_key = False, True
+        #: The nodes' `api_addr`, and the node that responds at each such address.
+        self.advertised, self.routes = "https://balancer:8200", {}
         self.calls = []
         self.fault, self.fault_at, self.fault_after = None, -1, False
 
     def fetch_statuses(self):
         """As the port."""
         return tuple(node.status() for node in self.nodes)
+
+    def reaches_only(self, address, cluster_id):
+        """As the port."""
+        reached = self.routes.get(address)
+        return bool(reached and cluster_id) and reached.status().cluster_id == cluster_id
 
     def node(self, status):
         """As the port."""

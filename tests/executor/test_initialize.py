@@ -151,6 +151,14 @@ def test_a_store_that_fails_once_does_not_cost_the_server(run):
     assert (run.end().exit_code, run.first.loads) == (0, 2)
 
 
+def test_a_failed_listing_costs_only_the_pins(run):
+    """A restore by key needs no permission to list."""
+    run.store = FaultyStore(run.site.store, [Fault("list", StorageDeniedError("list", "403"), times=99)])
+    result = run.end(choice=BackupChoice(key=EARLIER))
+    assert (result.exit_code, result.to_pin) == (0, ())
+    assert any("403" in warning for warning in result.warnings)
+
+
 def test_a_store_that_refuses_keeps_its_exit_code(run):
     """The message adds the state of the server."""
     fault = Fault("get", StorageDeniedError("read", "403"), key=EARLIER, after=700)
@@ -239,6 +247,20 @@ def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
     assert "failed to get raft challenge" in result.message
     assert "only if one had the node_id of https://node0:8200: correct it, stop all" in result.message
     assert_tells_the_truth(result, run)
+
+
+@pytest.mark.parametrize("behind", ["the first node", "production", "nothing"])
+def test_the_advertised_address_is_tried_only_if_it_reaches_the_first_node(run, behind):
+    """After the restore, production has the same cluster id."""
+    production = run.former.nodes[0]
+    production.data, production.state = "backup", NodeState.ACTIVE
+    advertised = run.servers.advertised
+    run.servers.routes[advertised] = {"the first node": run.first, "production": production}.get(behind)
+    stuck = run.servers.nodes[1]
+    stuck.joins = False
+    assert run.end().reason == "NodesNotJoined"
+    assert (advertised in stuck.leaders_tried) == (behind == "the first node")
+    assert run.first.address in stuck.leaders_tried
 
 
 def test_an_address_without_a_server_is_left_out_with_a_warning(run):
