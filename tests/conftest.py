@@ -10,6 +10,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from tests.harness import isolation, trust, tuning
 
+from bao_backup.adapters.local import executors
 from bao_backup.managers.folders import default_state_directory
 
 pytest_plugins = [
@@ -80,6 +81,13 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     gc.enable()
     # Hypothesis asks the collector who holds its generator, and does not see a frozen holder.
     session.config.addinivalue_line("filterwarnings", "ignore:It looks like `register_random`")
+
+
+def pytest_sessionfinish() -> None:
+    """Reap the runs that in-process managers left behind when they closed. Python would warn of each."""
+    for child in executors._detached_children:
+        child.kill()
+        child.wait()
 
 
 def pytest_configure(config: pytest.Config) -> None:
