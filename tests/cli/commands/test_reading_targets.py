@@ -197,7 +197,8 @@ def test_scrub_report_and_check_cover_every_target(command, world, targets):
     shutil.rmtree(near.target)
     checked = command("check", "-o", "json").json["secondaryTargets"]
     assert [checked[name]["exitCode"] for name in ("near", "far")] == [5, 0]
-    assert not {"leader", "login"} & {line["name"] for line in checked["far"]["lines"]}
+    assert {line["name"]: line["state"] for line in checked["far"]["lines"]}["login"] == "Skipped"
+    assert [row.split()[0] for row in command("check").out.splitlines() if row].count("serverClock") == 1
 
 
 def test_rules_in_options_prune_one_target(command, world):

@@ -57,6 +57,7 @@ from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.executor.tasks.check import PreparedCheck, prepare_check
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import CHECK
+from bao_backup.flows.check.server_checks import LINE_NAMES as SERVER_LINE_NAMES
 from bao_backup.ownership import find_unreadable
 from bao_backup.terminal.output import (
     complete_hint_commands,
@@ -172,6 +173,8 @@ def check_command(
             reporter=reporter,
         )
     record_run_result(run_result)
+    if output != "json" and source.target_name not in {None, PRIMARY}:
+        report = _without_server_lines(report)
     _print_report(report, output)
     if error is not None:
         raise error
@@ -196,6 +199,11 @@ def _should_check_kubernetes(source: ClusterSelection) -> bool:
         why = f"{option} is for checking the server and the store, but --kubernetes only reads documents"
         raise ConfigurationError("run the check", why, hint="omit one of the two options")
     return True
+
+
+def _without_server_lines(report: CheckReport) -> CheckReport:
+    """Drop the lines that a secondary target always skips. JSON keeps them, since programs look them up."""
+    return replace(report, lines=tuple(line for line in report.lines if line.name not in SERVER_LINE_NAMES))
 
 
 def _print_summary(report: CheckReport) -> None:

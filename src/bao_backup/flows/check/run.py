@@ -33,6 +33,7 @@ from bao_backup.flows.check.encryption_checks import (
     evaluate_recipients,
 )
 from bao_backup.flows.check.lines import CheckLines
+from bao_backup.flows.check.server_checks import LINE_NAMES as SERVER_LINE_NAMES
 from bao_backup.flows.check.server_checks import ServerCheck
 from bao_backup.flows.check.storage_checks import StoreCheck
 from bao_backup.flows.run_context import RunContext
@@ -124,6 +125,8 @@ class CheckFlow:
         """Run all checks. Raises InterruptedRunError after cleaning up; `report` has the lines so far."""
         if self._request.is_primary:
             self._server.run()
+        else:
+            self._lines.skip(SERVER_LINE_NAMES, "the server is checked with the primary target")
         self._store.run()
         self._check_unmanaged()
         self._check_encryption()
