@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, parse_attestation_keys
 
 
 def is_signed(backup: StoredBackup) -> bool:
     """Whether the backup has a signature. Only reading it shows whether that is valid."""
-    return bool(parse_attestation_keys(backup.attestations, {AttestationKind.TAKEN}))
+    return bool(parse_attestation_keys(backup.attestations, {"taken"}))
 
 
 def unsigned_keys(backups: Sequence[StoredBackup]) -> frozenset[str]:
