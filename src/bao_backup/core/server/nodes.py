@@ -29,7 +29,7 @@ INITIALIZE_HINT = "check the address; new servers need bao operator init, or a r
 USER_ACTION_HINTS = frozenset({UNSEAL_HINT, UNSEAL_NODES_HINT, INITIALIZE_HINT})
 
 
-class StandbyHint(Value, frozen=True, kw_only=True):
+class StandbyHint(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """What to do if every given address is a standby's: the text around the leader's address.
 
     It depends on where the addresses were given.
