@@ -36,6 +36,7 @@ def has_ended(pid):
         return True
 
 
+@pytest.mark.system
 @pytest.mark.parametrize(("script", "code"), [("exit 0", 0), ("exit 42", 42), ("kill -KILL $$", 137)])
 def test_the_exit_code(script, code):
     """As a shell reports it. The handlers of signals are as before."""
@@ -44,6 +45,7 @@ def test_the_exit_code(script, code):
     assert signal.getsignal(signal.SIGTERM) is before
 
 
+@pytest.mark.system
 def test_a_file_that_cannot_be_executed(tmp_path):
     """A script without its first line."""
     file = tmp_path / "script"

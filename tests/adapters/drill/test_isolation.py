@@ -54,6 +54,7 @@ def test_a_network_of_its_own_passes(tmp_path: Path) -> None:
         verify_isolation(stream)
 
 
+@pytest.mark.system
 def test_the_same_network_does_not(tmp_path: Path) -> None:
     """A process that was started as any other."""
     with listener(tmp_path) as stream, pytest.raises(NotIsolatedError, match="shares the network"):

@@ -111,6 +111,7 @@ def test_a_name(tmp_path: Path) -> None:
     assert server.seen[0].headers["host"] == f"localhost:{server.port}"
 
 
+@pytest.mark.system  # macOS has only 127.0.0.1
 def test_a_name_stands_for_all_its_addresses(tmp_path: Path) -> None:
     """Every IP address of a Service's name is asked, and the token goes to the active node."""
     hosts = ["127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.0.4"]

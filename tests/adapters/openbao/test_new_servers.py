@@ -43,6 +43,7 @@ def test_one_initialised_answer_counts(health, initialized):
     assert status.initialized is initialized
 
 
+@pytest.mark.system  # macOS has only 127.0.0.1
 def test_every_ip_address_of_a_name_is_asked():
     """The one at which nothing listens is reported, too."""
     with node_with(LIVING) as stub:

@@ -12,7 +12,9 @@ from tests.cli.conftest import Command
 from tests.cli.world import plain_environment
 from tests.harness import build
 
-SHELLS = ("bash", "zsh", "fish")
+#: Click runs bash, and warns if it is missing or as old as that of macOS.
+BASH = pytest.param("bash", marks=pytest.mark.system)
+SHELLS = (BASH, "zsh", "fish")
 
 
 @pytest.mark.parametrize("shell", SHELLS)
@@ -25,7 +27,7 @@ def test_the_script_is_printed(command: Command, shell: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "shell", ["bash", *(pytest.param(name, marks=pytest.mark.servers) for name in ("zsh", "fish"))]
+    "shell", [BASH, *(pytest.param(name, marks=pytest.mark.servers) for name in ("zsh", "fish"))]
 )
 def test_the_shell_takes_the_script(command: Command, shell: str) -> None:
     """Each shell accepts its script."""

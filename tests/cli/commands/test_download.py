@@ -126,6 +126,7 @@ def read_only(tmp_path: Path) -> Iterator[Path]:
     subprocess.run(["umount", str(folder)], check=True)
 
 
+@pytest.mark.system
 def test_a_disk_that_is_read_only(command: Command, world: World, read_only: Path) -> None:
     """The clean-up fails, too, and does not hide the cause."""
     world.add(0)

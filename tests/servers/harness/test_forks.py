@@ -69,6 +69,7 @@ def test_a_time_limit(tmp_path):
         forks.run([sys.executable, tmp_path / "script.py"], timeout=0.2)
 
 
+@pytest.mark.system
 def test_it_ends_with_the_tests(tmp_path):
     """Even when they are killed."""
     (tmp_path / "script.py").write_text(FOREVER)

@@ -209,6 +209,7 @@ def test_linked_file(store: Store, folder: Path) -> None:
     assert (read(store, "name"), outside.read_text()) == (b"ours", "secret")
 
 
+@pytest.mark.system  # macOS refuses a name that is not UTF-8
 def test_other_things(store: Store, folder: Path) -> None:
     """Named pipes and invalid names are not objects, and block nothing."""
     os.mkfifo(folder / "pipe")
