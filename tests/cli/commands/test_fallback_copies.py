@@ -1,6 +1,7 @@
 """The other targets get what a fallback took, and whoever writes to the fallback gains no power over them."""
 
 import shutil
+from pathlib import Path
 
 import pytest
 from tests.cli.targets import Targets
@@ -82,8 +83,11 @@ def test_only_a_signed_backup_justifies_a_deletion_elsewhere(command, world, tar
     assert targets.names("primary") == targets.names("offsite") == later
 
 
-def test_unsigned_backups_fail_no_copy_once_a_signed_one_follows(command, world, targets):
-    """They stay behind, and `health` and `check` accept that. A wrong signature still fails."""
+@pytest.mark.parametrize(
+    "tamper", [lambda file: file.write_text("{}"), Path.unlink], ids=["wrong", "removed"]
+)
+def test_backups_from_before_signing_fail_no_copy(command, world, targets, tamper):
+    """They stay behind, and `health` and `check` accept that. A later one needs its signature."""
     (world.folder / "secrets/signing").mkdir()
     public = command("key", "generate", "secrets/signing/signing", config=None).out.strip()
     signing = {"signing": {"secretRef": {"name": "signing"}}, "trustedKeys": [{"publicKey": public}]}
@@ -100,9 +104,10 @@ def test_unsigned_backups_fail_no_copy_once_a_signed_one_follows(command, world,
     targets.configure(signing)
     forged = targets.back_up()
     (signature,) = (world.folder / "primary").rglob(f"{forged}.taken-*")
-    signature.write_text("{}")
+    tamper(signature)
     targets.back_up()
     targets.configure(signing, offsite={})
+    assert "unmanaged" in {line["name"] for line in command("check", "-o", "json").json["lines"]}
     copied = command("copy", "-o", "json")
     failed = [each["reason"] for each in copied.json if each["key"].endswith(forged)]
     assert (copied.code, failed, forged in targets.names("offsite")) == (6, ["BackupNotTrusted"], False)

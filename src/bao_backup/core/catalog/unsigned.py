@@ -17,12 +17,12 @@ def is_signed(backup: StoredBackup) -> bool:
 def unsigned_keys(backups: Sequence[StoredBackup]) -> frozenset[str]:
     """Return the keys of the good backups whose missing signature is no failure. They still do not count.
 
-    These are the backups that a signed one has superseded, safety backups and break-glass copies. Any other
-    unsigned backup means that signing has stopped.
+    These are the backups from before the first signed one, safety backups and break-glass copies. Any other
+    unsigned backup has lost its signature, or was written by somebody without the key.
     """
     signed_times = [backup.taken for backup in backups if backup.good and is_signed(backup)]
-    last_signed = max(signed_times, default=datetime.min.replace(tzinfo=UTC))
+    first_signed = min(signed_times, default=datetime.min.replace(tzinfo=UTC))
     unsigned = (backup for backup in backups if backup.good and not is_signed(backup))
     return frozenset(
-        backup.key for backup in unsigned if backup.taken <= last_signed or backup.kind in EXPLICIT_ONLY_KINDS
+        backup.key for backup in unsigned if backup.taken <= first_signed or backup.kind in EXPLICIT_ONLY_KINDS
     )
