@@ -29,6 +29,7 @@ from bao_backup.pipes import caching_pipe_reads
 from bao_backup.signals import handling_interrupts
 from bao_backup.terminal.errors import stderr_is_terminal
 from bao_backup.terminal.output import completing_hints, discard_output, print_error, use_non_blocking_paths
+from bao_backup.terminal.warnings import current_target
 
 PROGRAM_NAME = "bao-backup"
 #: The shell's completion script calls the program with this variable.
@@ -184,6 +185,8 @@ def _complete_hints(arguments: list[str], text: str) -> str:
         return text
     from bao_backup.cli.hint_completion import HintCompleter  # most runs print no hint
 
+    if target := current_target():  # a command that goes through all targets has reached this one
+        arguments = [*arguments, "--target-name", target]
     return HintCompleter(program, arguments)(text)
 
 

@@ -10,7 +10,7 @@ from contextvars import ContextVar
 WARNING_PREFIX = "warning: "
 #: The warnings so far. The dict serves as an ordered set.
 _COLLECTED_WARNINGS: ContextVar[dict[str, None] | None] = ContextVar("collected warnings", default=None)
-_TARGET_PREFIX = ContextVar("the target that warnings are about", default="")
+_TARGET = ContextVar("the secondary target that messages are about", default="")
 _EARLIER_WARNINGS: ContextVar[tuple[str, ...]] = ContextVar("warnings from before the command", default=())
 
 
@@ -40,11 +40,21 @@ def collecting_warnings() -> Iterator[None]:
 @contextmanager
 def warnings_for_target(target: str) -> Iterator[None]:
     """Within this context, prefix warnings with the secondary target's name. "" means the primary target."""
-    token = _TARGET_PREFIX.set(f"the target {target}: " if target else "")
+    token = _TARGET.set(target)
     try:
         yield
     finally:
-        _TARGET_PREFIX.reset(token)
+        _TARGET.reset(token)
+
+
+def current_target() -> str:
+    """Return the name that `warnings_for_target` has set."""
+    return _TARGET.get()
+
+
+def _with_target(warning: str) -> str:
+    target = current_target()
+    return f"the target {target}: {warning}" if target else warning
 
 
 def filter_message(message: str) -> str | None:
@@ -52,7 +62,7 @@ def filter_message(message: str) -> str | None:
     collected = _COLLECTED_WARNINGS.get()
     if collected is None or not message.startswith(WARNING_PREFIX):
         return message
-    warning = _TARGET_PREFIX.get() + message.removeprefix(WARNING_PREFIX)
+    warning = _with_target(message.removeprefix(WARNING_PREFIX))
     if warning in collected:
         return None
     collected[warning] = None
@@ -69,6 +79,6 @@ def collected_warnings(priority: Iterable[str] = ()) -> tuple[str, ...]:
 
     The order matters because a result that is too long keeps only its first warnings.
     """
-    prefixed = [_TARGET_PREFIX.get() + warning for warning in priority]
+    prefixed = [_with_target(warning) for warning in priority]
     collected = (_COLLECTED_WARNINGS.get() or {}).copy()
     return tuple(dict.fromkeys((*prefixed, *collected)))

@@ -412,6 +412,8 @@ def test_commands_delete_with_the_secret_of_prune(least, pruner, tmp_path, name)
     keys = pruner.user.keys
     site.secret("pruner", accessKeyId=keys.access_key, secretAccessKey=keys.secret_key)
     assert check_lines(site, *chosen)["delete"]["state"] == "Warning"
+    (hint,) = [line for line in site.run("check", CLUSTER).out.splitlines() if "--for prune" in line]
+    assert ("--target-name far" in hint) == (name == "far")
     pruner.allow(least.printed("prune", *chosen))
     earlier = probes()
     assert (check_lines(site, *chosen)["delete"]["state"], probes()) == ("Passed", earlier)
