@@ -51,6 +51,6 @@ class _StoreWithPruneSecret:
             self._store.delete(key)
         except StorageDeniedError as error:
             if not os.path.isdir(self._folder):
-                hint = f"only the prune Secret may delete: run this on a machine that has {self._folder}"
+                hint = f"only the prune Secret may delete: run this where {self._folder} exists, too"
                 raise StorageDeniedError(error.doing, error.why, hint=hint, details=error.details) from error
             self._open_prune_store().delete(key)

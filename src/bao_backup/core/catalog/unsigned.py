@@ -24,5 +24,7 @@ def unsigned_keys(backups: Sequence[StoredBackup]) -> frozenset[str]:
     first_signed = min(signed_times, default=datetime.min.replace(tzinfo=UTC))
     unsigned = (backup for backup in backups if backup.good and not is_signed(backup))
     return frozenset(
-        backup.key for backup in unsigned if backup.taken <= first_signed or backup.kind in EXPLICIT_ONLY_KINDS
+        backup.key
+        for backup in unsigned
+        if backup.taken <= first_signed or backup.kind in EXPLICIT_ONLY_KINDS
     )
