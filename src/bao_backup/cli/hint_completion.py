@@ -164,7 +164,7 @@ def _missing_arguments(mention: _Mention, command: click.Command, current: Comma
     return [
         reused.get(argument.name) or re.findall("[A-Z]+", argument.human_readable_name)[-1]
         for argument in _positional_arguments(mention.command)[mention.argument_count :]
-        if argument.required
+        if argument.required or (argument.name == "cluster" and reused["cluster"])
     ]
 
 
