@@ -133,24 +133,35 @@ class Terminal(Running):
         for descriptor in (slave, orders, answers):
             os.close(descriptor)
 
-    def paste(self, text: str, answers: Sequence[tuple[str, str]] = (), seconds: float = 90) -> Pasted:
+    def paste(
+        self,
+        text: str,
+        answers: Sequence[tuple[str, str]] = (),
+        seconds: float = 90,
+        *,
+        if_asked: Sequence[tuple[str, str]] = (),
+    ) -> Pasted:
         """Run commands; each of `answers` is typed after its question was printed.
 
+        The questions of `if_asked` may come in any order, or not at all.
         Raises HarnessError after a timeout, or if a question was not asked.
         """
         file = self._folder / f"pasted-{self._count}.sh"
         self._count += 1
         file.write_text(text + "\n", encoding="utf-8")
         os.write(self._orders, f"{file}\n".encode())
-        left, printed, seen = list(answers), "", 0
+        left, optional, printed, seen = list(answers), list(if_asked), "", 0
         deadline = time.monotonic() + seconds * SLOWER
         while time.monotonic() < deadline:
             ready = select.select([self._master, self._answers], [], [], 0.1)[0]
             if self._master in ready:
                 printed += os.read(self._master, 1 << 16).decode(errors="replace").replace("\r\n", "\n")
-                if left and left[0][0] in printed[seen:]:
-                    seen = printed.index(left[0][0], seen) + len(left[0][0])
-                    self._type(*left.pop(0))
+                for question, line in (*left[:1], *optional):
+                    if question in printed[seen:]:
+                        seen = printed.index(question, seen) + len(question)
+                        self._type(question, line)
+                        (left if (question, line) in left else optional).remove((question, line))
+                        break
             elif self._answers in ready and not select.select([self._master], [], [], 0)[0]:
                 said = os.read(self._answers, 1 << 16).decode().strip()
                 if left:
