@@ -27,8 +27,8 @@ from bao_backup.core.documents.target_url import format_target_url, parse_target
 
 FILE = "first.yaml"
 TOKEN = Path("secrets", "openbao-token", "token")
-#: What the stand-ins for stores hold: two objects below team-a.
-OBJECTS = ("other/1", "team-a/1", "team-a/2")
+#: What the stand-ins for stores hold: two objects in the cluster's folder.
+OBJECTS = ("team-a/other/1", "team-a/default/openbao/1", "team-a/default/openbao/2")
 LAST_ANSWERS = [
     ("Schedule", "@daily"),
     ("daily backups", "3"),
@@ -116,11 +116,11 @@ def store(monkeypatch: pytest.MonkeyPatch) -> Iterator[HttpServer]:
     ],
 )
 def test_every_cloud(command: Command, world: World, store: HttpServer, place: str, options: str) -> None:
-    """The document has the URL's target, and `init` counts only what is below the prefix."""
+    """The document has the URL's target, and `init` counts only what is in the cluster's folder."""
     url = f"{place}/team-a?endpoint={store.url}{options}"
     answer = command("init", "--file", FILE, "--target", url, "--non-interactive", config=None)
     assert (answer.code, answer.out) == (0, f"{FILE}\n"), answer.err
-    assert "backups/team-a is reachable, and has 2 objects" in answer.err
+    assert "backups/team-a/default/openbao is reachable, and has 2 objects" in answer.err
     assert "the store's credentials were not saved" in answer.err
     document = yaml.safe_load((world.folder / FILE).read_text())
     spec = parse_cluster(document, strict=True).spec
