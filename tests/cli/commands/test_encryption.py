@@ -393,19 +393,19 @@ def lines_of(answer):
 
 
 def test_check_proves_that_an_identity_fits(command, world, anna, ben):
-    """For new backups, and for the newest one. After plain backups, it says what to upgrade."""
+    """For new backups, and for the newest one. A single recipient gets advice."""
     take(command)
     encrypt_to(world, anna)
     before = lines_of(command("check", "-o", "json", *anna.option))
     assert before["identity"]["state"] == "Passed"
-    assert all(
-        each in before["recipients"]["remedy"] for each in ("second recipient", "latest", "policy store")
-    )
+    assert "second recipient" in before["recipients"]["remedy"]
     wrong = command("check", "-o", "json", *ben.option)
     assert (wrong.code, lines_of(wrong)["identity"]["reason"]) == (1, "IdentityMissing")
     key = take(command)
     encrypt_to(world, anna, ben)
-    assert key in lines_of(command("check", "-o", "json", *anna.option))["identity"]["words"]
+    after = lines_of(command("check", "-o", "json", *anna.option))
+    assert key in after["identity"]["words"]
+    assert not after["recipients"].get("remedy"), "earlier plain backups need none"
     assert lines_of(command("check", "-o", "json", *ben.option))["identity"]["state"] == "Failed"
 
 

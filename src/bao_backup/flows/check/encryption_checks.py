@@ -38,12 +38,6 @@ from bao_backup.flows.verify.source import open_source
 from bao_backup.ports import Store
 from bao_backup.ports.keys import Identity
 
-_NEWLY_ENCRYPTED_HINT = (
-    "upgrade every machine that restores, because earlier releases treat the newest unencrypted backup as "
-    "the latest; also reapply bao-backup policy store --for verify and --for prune, because older policies "
-    "do not match .snap.age"
-)
-
 #: The store, and its backups, the newest first. None: they could not be listed.
 StoreListing = tuple[Store, Sequence[StoredBackup]] | None
 #: The header, and the first block of 64 KiB with its nonce and tag.
@@ -67,13 +61,12 @@ def evaluate_recipients(recipients: Sequence[str], backups: Sequence[StoredBacku
             )
         return
     message = f"backups are encrypted to {format_count(len(recipients), 'recipient')}"
-    remedies = []
+    remedy = ""
     if len(recipients) == 1:
-        remedies.append("add a second recipient: if the only identity is lost, so is every backup")
+        remedy = "add a second recipient: if the only identity is lost, so is every backup"
     if plain_count:
         message += f"; {plain_count} stored in plaintext will remain unencrypted"
-        remedies.append(_NEWLY_ENCRYPTED_HINT)
-    yield passed_line("recipients", message, "; ".join(remedies))
+    yield passed_line("recipients", message, remedy)
 
 
 def check_identities(
