@@ -24,8 +24,8 @@ from bao_backup.terminal.progress import LogReporter
 
 EPILOG = """\b
 Examples:
-  bao-backup diff --config clusters.yaml 5c7ad90e latest
-  bao-backup accept --config clusters.yaml latest --reason "cleaned up"
+  bao-backup diff --config clusters.yaml 5c7ad90e 3879de12
+  bao-backup accept --config clusters.yaml 3879de12 --reason "cleaned up"
 With --config, the hold ends in every reachable target. The next copy from the
 primary target ends it in the others.
 """
