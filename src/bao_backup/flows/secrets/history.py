@@ -13,6 +13,7 @@ from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import POLICIES, MountCollector
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import BREAK_GLASS_KIND, display_id
+from bao_backup.core.catalog.unsigned import unsigned_keys
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import (
@@ -54,6 +55,8 @@ class History:
     changes: Iterable[SecretChange]
     #: What was skipped below the path.
     warnings: tuple[str, ...]
+    #: The keys of those in `not_opened` whose missing signature is no failure, as before signing began.
+    unsigned: frozenset[str] = frozenset()
 
 
 class _Opened(NamedTuple):
@@ -69,6 +72,8 @@ class _Backup:
     times: BackupTimes
     #: Its Raft index, if its receipt is known. It orders backups of the same second.
     raft_index: int = 0
+    #: Whether it needs a signature, and is not expected to have one.
+    unsigned: bool = False
     opened: _Opened | None = None
     error: BaoBackupError | None = None
 
@@ -83,7 +88,7 @@ class HistoryFlow:
     trusted: Sequence[PublicKey]
     unseal: Callable[[SnapshotSource], Unsealed]
     context: RunContext
-    #: Called for each backup that is not opened, even if the search ends with an error.
+    #: Called for each backup that unexpectedly is not opened, even if the search ends with an error.
     warn: Callable[[str], None]
     #: With several targets: backup key -> its copies, which are read instead of `store`.
     copies: Mapping[str, FailoverCopies] = field(default_factory=dict)
@@ -114,7 +119,11 @@ class HistoryFlow:
 
         The newest is opened first, so that the user is prompted immediately, and for the current keys.
         """
-        entries = [_Backup(stored, BackupTimes.from_backup(stored, None)) for stored in backups]
+        unsigned = unsigned_keys(backups) if self.trusted else frozenset()
+        entries = [
+            _Backup(stored, BackupTimes.from_backup(stored, None), unsigned=stored.key in unsigned)
+            for stored in backups
+        ]
         checks: set[KeyCheck] = set()
         self.context.reporter.report(f"opening {format_count(len(entries), 'backup')}")
         for backup in sorted(entries, key=lambda backup: backup.stored.kind == BREAK_GLASS_KIND):
@@ -236,10 +245,11 @@ class HistoryFlow:
         not_opened = tuple(
             _as_unopened(backup, backup.error) for backup in backups if backup.error is not None
         )
-        return History(opened_keys, not_opened, changes, tuple(sorted(warnings)))
+        unsigned = frozenset(backup.stored.key for backup in backups if backup.unsigned)
+        return History(opened_keys, not_opened, changes, tuple(sorted(warnings)), unsigned)
 
     def _warn_if_failed(self, backup: _Backup) -> None:
-        if backup.error is not None:
+        if backup.error is not None and not backup.unsigned:
             self.warn(f"{backup.stored.key} was not opened: {backup.error.reason}: {backup.error.why}")
 
 

@@ -146,9 +146,12 @@ def _print_summary(history: History, *, show_legend: bool) -> None:
         print_message(f"warning: {one_line(warning)}")
     if show_legend:
         print_message(_RESTORE_FROM_LEGEND)
-    if history.not_opened:
-        count = f"{len(history.not_opened)} of {len(history.not_opened) + len(history.backups)} backups"
-        hints = dict.fromkeys(backup.hint for backup in history.not_opened if backup.hint)
+    if history.unsigned:
+        skipped = format_count(len(history.unsigned), "unsigned backup")
+        print_message(f"skipped: {skipped}; to search those too, use --target without --trusted-key")
+    if failed := [backup for backup in history.not_opened if backup.key not in history.unsigned]:
+        count = f"{len(failed)} of {len(history.not_opened) + len(history.backups)} backups"
+        hints = dict.fromkeys(backup.hint for backup in failed if backup.hint)
         print_message(
             "\n  ".join((f"warning: the history is incomplete: {count} could not be opened", *hints))
         )
