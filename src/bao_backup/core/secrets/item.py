@@ -77,6 +77,8 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     withheld: str = ""
     #: A message naming its unsupported fields. It is written without them, and never counts as unchanged.
     unknown: str = ""
+    #: A remark that the backup has other versions of it, which are not restored.
+    versions_note: str = ""
 
     def __repr__(self) -> str:
         """Show only the name."""

@@ -38,16 +38,25 @@ def version_item(
     """Return the item that restores one version of a secret, even if that version was deleted."""
     settings = metadata.settings if metadata else {}
     versions = metadata.versions if metadata else ()
-    notes = ["only OpenBao supports metadata_cas_required"] if "metadata_cas_required" in settings else []
+    note = "only OpenBao supports metadata_cas_required" if "metadata_cas_required" in settings else ""
+    versions_note = ""
     if other_versions := sum(version != state and not version.destroyed for version in versions):
-        notes.append(
-            f"{format_count(other_versions, 'other version')} not restored: see secrets get --version"
-        )
+        count = format_count(other_versions, "other version")
+        versions_note = f"{count} not restored: see secrets get --version"
     created = state.created_time if state else ""
     deletion_time = state.deletion_time if state else ""
     # An unknown field may be bookkeeping that every secret has, so it must not block restoring the values.
     unknown = str(UnknownFieldsError(metadata.unknown)) if metadata and metadata.unknown else ""
-    return Item(name, fields, settings, created, deletion_time, note="; ".join(notes), unknown=unknown)
+    return Item(
+        name,
+        fields,
+        settings,
+        created,
+        deletion_time,
+        note=note,
+        unknown=unknown,
+        versions_note=versions_note,
+    )
 
 
 def parse_engine_config(plaintext: bytes) -> dict[str, Any] | None:

@@ -270,7 +270,7 @@ class BulkRestore:
         if item.unknown:
             self._add_warnings(_UNKNOWN_FIELDS_WARNING)
         if action.writes:
-            notes += [comparison.loss, comparison.warning, item.note]
+            notes += [comparison.loss, comparison.warning, item.note, item.versions_note]
             if comparison.loss:
                 self.destructive += 1
             self._add_warnings(item.plan_warning, comparison.plan_warning)

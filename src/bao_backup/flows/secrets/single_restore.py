@@ -50,7 +50,16 @@ class SingleRestore:
         self.existed = bool(self.version) or comparison.presence is not Presence.MISSING
         self.deletion: str = comparison.state.get("deletion", "")
         self.version_survives: bool = comparison.state.get("stays", False)
-        notes = (comparison.loss, item.note, item.unknown, comparison.warning, metadata_warning)
+        # If the server still has the secret, it has its own earlier versions, too.
+        versions_note = "" if self.version else item.versions_note
+        notes = (
+            comparison.loss,
+            item.note,
+            versions_note,
+            item.unknown,
+            comparison.warning,
+            metadata_warning,
+        )
         self.warnings = [note for note in (*notes, item.plan_warning, comparison.plan_warning) if note]
         self.earlier_warnings: list[str] = []
         action = Action.OVERWRITE if self.existed else Action.CREATE
