@@ -1,0 +1,107 @@
+"""Cues that have the accidents which the pages undo, and check that they are undone."""
+
+from tests.harness.postgres import ADMIN, ADMIN_PASSWORD, Postgres
+from tests.servers.manual import grants
+from tests.servers.manual.cues.cue import cue
+from tests.servers.manual.route import README, how_to
+from tests.servers.manual.site import PASSWORD
+from tests.servers.restore.disaster_site import a_second_later
+
+MISTAKE = "a-mistake"
+A_TIME = r"2026-11-2\dT\d\d:00:00Z"
+
+
+def lose_secrets(site):
+    """One is overwritten, one is deleted, and a third is new."""
+    site.set_password("db", MISTAKE)
+    site.cluster.ask("DELETE", "secret/metadata/app/smtp")
+    site.set_password("webhook", "newer")
+
+
+@cue(README, "bao-backup secrets restore")
+def a_secret_is_overwritten(reader):
+    """It comes back from the newest backup."""
+    reader.choose(reader.site.backups()[-1])
+    reader.site.set_password("db", MISTAKE)
+    yield
+    assert reader.site.password("db") == PASSWORD
+
+
+@cue("--before 2026", "--token-file token")
+def a_token_for_restores(reader):
+    """It is in the backup, so it still works when the restore is undone."""
+    reader.site.write("token", grants.restore_token(reader))
+    reader.back_up()
+    reader.site.examples[A_TIME] = a_second_later()
+    yield
+
+
+@cue(how_to("restore-secrets"))
+def secrets_and_an_engine_are_lost(reader):
+    """From here on, the shell has the keys of people who read backups."""
+    cluster = reader.site.cluster
+    grants.use_keys(reader, "auditor", "--for verify")
+    cluster.ask("PUT", "sys/mounts/pki", {"type": "pki"})
+    cluster.ask("PUT", "pki/root/generate/internal", {"common_name": "example", "key_type": "ec"})
+    reader.choose(reader.back_up())
+    lose_secrets(reader.site)
+    cluster.ask("DELETE", "sys/mounts/pki")
+    reader.back_up()
+    yield
+
+
+@cue("Bring one secret back")
+def secrets_are_lost_again(reader):
+    """The page's overview has restored them."""
+    lose_secrets(reader.site)
+    yield
+    assert reader.site.password("db") == PASSWORD
+
+
+@cue("Bring a folder back")
+def the_folder_is_whole_again(reader):
+    """The newer secret is left alone."""
+    yield
+    assert [reader.site.password(name) for name in ("smtp", "webhook")] == [PASSWORD, "newer"]
+
+
+@cue("database/config/app")
+def a_database_password_is_overwritten(reader):
+    """The server tries the restored password on a real database."""
+    cluster = reader.site.cluster
+    with Postgres() as database:
+        connection = {"plugin_name": "postgresql-database-plugin", "connection_url": database.url()}
+        cluster.ask("PUT", "sys/mounts/database", {"type": "database"})
+        cluster.ask(
+            "PUT", "database/config/app", connection | {"username": ADMIN, "password": ADMIN_PASSWORD}
+        )
+        download_new_backup(reader)
+        cluster.ask("PUT", "database/config/app", {"password": MISTAKE, "verify_connection": False})
+        yield
+
+
+@cue("bao-backup browse", "auth/approle/role/web")
+def a_role_to_look_at(reader):
+    """The unseal keys are in a file this time."""
+    reader.site.cluster.ask("PUT", "auth/approle/role/web", {"token_policies": "web"})
+    reader.site.write("keys.txt", "\n".join(reader.site.unseal_keys))
+    download_new_backup(reader)
+    yield
+
+
+def download_new_backup(reader):
+    """Make `vault.snap` a backup of the present data."""
+    reader.back_up()
+    reader.run("rm vault.snap && bao-backup download --config clusters.yaml latest vault.snap")
+
+
+@cue(how_to("roll-back"))
+def a_bad_change(reader):
+    """The reader's login is newer than the backup, as on most days, so the restore erases it."""
+    site = reader.site
+    reader.back_up()
+    site.examples[A_TIME] = a_second_later()
+    site.set_password("db", MISTAKE)
+    reader.answers["Token (will be hidden): "] = grants.restore_token(reader)
+    reader.run("unset BAO_TOKEN")
+    yield

@@ -1,0 +1,113 @@
+"""The one site on which the manual is followed: its servers, its folder, and its names for the examples."""
+
+import os
+import re
+import sys
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+
+import yaml
+from tests.harness import debian, trust
+from tests.harness.ports import free_ports
+from tests.harness.process import wait_until
+from tests.servers.barrier.filled import rekey, wait_for_kv
+from tests.servers.manual.administrator import Administrator
+from tests.servers.program import NOWHERE
+
+CLUSTER = "default/vault"
+BUCKET, PREFIX, SECOND_BUCKET = "backups", "team-a", "elsewhere"
+PASSWORD = "the-right-one"
+
+
+class ManualSite:
+    """An OpenBao and a MinIO with TLS, a webhook, and the folder with `clusters.yaml` and `secrets`."""
+
+    def __init__(self, home, cluster, minio, hook):
+        self.home, self.cluster, self.minio, self.hook = home, cluster, minio, hook
+        self.folder = home / "work"
+        self.document = self.folder / "clusters.yaml"
+        self.target = f"s3://{BUCKET}/{PREFIX}?endpoint={minio.url}"
+        self.administrator = Administrator(home, cluster, minio)
+        self.unseal_keys = rekey(cluster, 3, 2)[:2]
+        #: No slot comes during the test.
+        self.schedule = f"0 {(datetime.now(UTC).hour + 12) % 24} * * *"
+        #: What stands here for the pages' examples, as a pattern and its replacement.
+        self.examples = {
+            r"https://s3\.example": minio.url,
+            r"https://(vault-\d|new)\.example:8200": cluster.addresses[0],
+            r"BUCKET/PREFIX": f"{BUCKET}/{PREFIX}",
+            r"(/etc/[\w-]+/|(?<= ))ca\.crt": str(cluster.ca_file),
+            r"/etc/(bao-backup|vault\.d)": str(self.folder),
+            r"\{provider: file, path: /var/backups/bao\}": "{}",  # the primary target stays
+            r'"0 \d+ \* \* [*\d]"': f'"{self.schedule}"',
+        }
+        for bucket in (BUCKET, SECOND_BUCKET):
+            minio.root.make_bucket(bucket)
+        cluster.ask("DELETE", "sys/mounts/secret")
+        cluster.ask("PUT", "sys/mounts/secret", {"type": "kv", "options": {"version": "2"}})
+        for name in ("db", "smtp"):
+            self.set_password(name, PASSWORD)
+        (home / "bin").mkdir()
+        (home / "bin/bao").symlink_to(cluster.binary)
+        debian.require("age", "age-keygen")
+
+    def variables(self):
+        """The environment of the reader's shell. It has no login yet, and reaches no cloud."""
+        return trust.OF_TESTS | {
+            "PATH": f"{self.home / 'bin'}:{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "HOME": str(self.home),
+            "LANG": "C.UTF-8",
+            "TERM": "dumb",
+            "COLUMNS": "1000",  # no line is wrapped
+            "NO_COLOR": "1",
+            "STATE_DIRECTORY": str(self.home / "state"),
+            "BAO_BACKUP_SERVE_LISTEN": f"127.0.0.1:{free_ports(1)[0]}",
+            "BAO_ADDR": self.cluster.addresses[0],
+            "BAO_CACERT": str(self.cluster.ca_file),
+            "SSL_CERT_FILE": str(self.cluster.ca_file),
+            "AWS_ENDPOINT_URL": self.minio.url,  # for the examples that would go to Amazon
+            "AWS_EC2_METADATA_DISABLED": "true",
+            "AWS_EC2_METADATA_SERVICE_ENDPOINT": NOWHERE,
+            "AWS_METADATA_ENDPOINT": NOWHERE,
+        }
+
+    def fill_in(self, text):
+        """The text of a page, with this site's values for the examples."""
+        for example, value in self.examples.items():
+            text = re.sub(example, value, text)
+        return text
+
+    def read_document(self):
+        """The content of `clusters.yaml`."""
+        return yaml.safe_load(self.document.read_text())
+
+    def write(self, name, content):
+        """Write a file below the folder, and return its path. Nobody else may read it."""
+        file = (self.folder / name).resolve()
+        file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+        file.touch(mode=0o600)
+        file.write_text(content)
+        return file
+
+    def backups(self, bucket=BUCKET, kind=""):
+        """The keys of a bucket's backups of one class, oldest first."""
+        receipt = re.compile(rf".*/{kind}[\d-]+T[\d-]+Z-\w{{8}}\.snap(\.age)?\.json")
+        return [
+            key.removesuffix(".json") for key in self.minio.root.keys_in(bucket) if receipt.fullmatch(key)
+        ]
+
+    @contextmanager
+    def awaiting_a_copy(self):
+        """After the block, wait until the manager has put a new backup into the second target."""
+        before = self.backups(SECOND_BUCKET)
+        yield
+        wait_until("a copy", lambda: self.backups(SECOND_BUCKET)[-1] not in before, seconds=30, every=0.2)
+
+    def set_password(self, name, password):
+        """Write one of the application's secrets."""
+        wait_for_kv(self.cluster, f"secret/data/app/{name}", {"password": password})
+
+    def password(self, name):
+        """Read one of the application's secrets."""
+        return self.cluster.ask("GET", f"secret/data/app/{name}")["data"]["data"]["password"]
