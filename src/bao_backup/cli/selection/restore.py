@@ -30,6 +30,7 @@ from bao_backup.core.documents.backup_url import matches_target, other_store_err
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
+from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.resolve.local import settings_for_copy, settings_from_document
 from bao_backup.core.resolve.overrides import override_server
@@ -124,6 +125,16 @@ def is_without_document(source: ClusterSelection) -> bool:
     A document that is named only by BAO_BACKUP_CONFIG, and not by --config, is ignored if --target is given.
     """
     return source.config is None or (source.target is not None and not source.config_is_explicit)
+
+
+def with_resolved_target(source: ClusterSelection, settings: RestoreSettings) -> ClusterSelection:
+    """Return `source` with the path prefix that the restore really uses, which printed commands need."""
+    if source.target is None or settings.source is None:
+        return source
+    target = settings.source.target
+    if target.path_prefix == parse_target_url(source.target).path_prefix:
+        return source
+    return dataclasses.replace(source, target=format_target_url(target))
 
 
 def with_server_from_environment(
@@ -442,7 +453,8 @@ def _locate_cluster(
         )
         target = open_target(resolved.without_config())
         location = _cluster_location(target, namespace, name)
-        return _with_prefix_of_key(location, choice.key, f"{namespace}/{name}"), namespace, name
+        key = key_of_file(str(choice.file), target.target) if choice.file else choice.key
+        return _with_prefix_of_key(location, key or "", f"{namespace}/{name}"), namespace, name
     selected = select_backups(source.without_config(), key=choice.key)
     return (
         _cluster_location(selected.target, selected.namespace, selected.name),

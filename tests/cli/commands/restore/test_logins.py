@@ -80,12 +80,14 @@ def test_the_documents_login_compares_after_the_token_is_erased(site: RestoreWor
     assert site.command("restore", "--find-out", "--key", site.key, *token).code == 0
 
 
-def test_the_documents_login_goes_to_no_other_address(site: RestoreWorld) -> None:
+@pytest.mark.parametrize("by_path", [False, True])
+def test_the_documents_login_goes_to_no_other_address(site: RestoreWorld, *, by_path: bool) -> None:
     """Then no login is left, and the printed check asks for one instead of naming the erased token."""
     token = new_token(site)
     site.world.spec["connection"] = {"addresses": [f"http://127.0.0.1:{free_ports(1)[0]}"]}
     site.login("backup")
-    answer = site.command("restore", "latest", *token, "--to", site.server.address, "--yes")
+    backup = str(site.world.target / site.key) if by_path else "latest"
+    answer = site.command("restore", backup, *token, "--to", site.server.address, "--yes")
     assert (answer.code, "were not compared" in answer.err) == (0, True), answer.err
     lines = answer.out.splitlines()
     check = shlex.split(lines[lines.index(CHECK_NEEDS_LOGIN) + 1].removeprefix(CHECK_PREFIX))

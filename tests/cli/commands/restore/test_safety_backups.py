@@ -1,5 +1,9 @@
 """What becomes of safety backups: those of the cluster, and those of a trial restore into other servers."""
 
+import shlex
+
+import pytest
+
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 
 
@@ -42,13 +46,17 @@ def test_that_of_a_trial_restore_is_not_taken_for_the_clusters_data(site):
     assert (result["warnings"], result["shrunk"], result["forked"]) == ([], "", "")
 
 
-def test_it_goes_below_the_prefix_that_the_key_has(site):
-    """The target is the whole bucket, and only the key names the path prefix."""
+@pytest.mark.parametrize("by_path", [False, True])
+def test_it_goes_below_the_prefix_that_the_key_has(site, by_path):
+    """The target is the whole bucket, and only the key names the path prefix. The printed undo finds it."""
     folder = site.world.target
     (folder / "team").mkdir()
     (folder / "default").rename(folder / "team/default")
     server = ("--to", site.server.address, "--token-file", str(site.token()))
-    restore = ("restore", "--target", str(folder), f"team/{site.key}")
-    assert site.command(*restore, *server, "--yes", config=None).code == 0
+    backup = (f"{folder}/team/{site.key}", "--cluster", "default/prod") if by_path else (f"team/{site.key}",)
+    answer = site.command("restore", "--target", str(folder), *backup, *server, "--yes", config=None)
+    assert answer.code == 0
     (safety,) = site.safety_keys()
     assert safety.startswith("team/default/prod/")
+    _, *undo = shlex.split(answer.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
+    assert site.command(*undo, "--dry-run", "--json", config=None).json["key"] == safety

@@ -37,6 +37,7 @@ from bao_backup.cli.selection.restore import (
     RestoreChoice,
     build_restore_settings,
     check_choice,
+    with_resolved_target,
     with_server_from_environment,
 )
 from bao_backup.cli.selection.target import select_backups
@@ -99,6 +100,7 @@ class InteractiveRestoreRequest(RestoreRequest):
         if self.yes or not is_terminal():  # nobody would see in time whose login restores
             settings = replace(settings, shell_login=None)
         self.settings = replace(settings, unattended=self.yes)
+        self.source = with_resolved_target(self.source, settings)
         _check_files(self.choice)
         self._check_manager(self.settings)
         return self.settings

@@ -97,7 +97,7 @@ def format_find_out_command(
         key: the key of the backup.
         former: the key of the safety backup. Empty without one.
     """
-    selector = ["--from", key] if choice.file is not None else ["--key", key]
+    selector = ["--from", key] if settings.choice.file else ["--key", key]
     arguments = [
         *selector,
         *_to_arguments({"--former": former}),
