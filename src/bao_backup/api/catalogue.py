@@ -56,6 +56,7 @@ from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.history import History
 from bao_backup.flows.storage.read import read_receipt
+from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.targets.failover import FailoverCopies
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.flows.verify.scrub import ScrubOutcome
@@ -114,12 +115,14 @@ class Catalogue:
         with operation(None) as context:
             if lookup := self._targets.lookup(self._trusted, context):
                 return tuple(copies.current.backup for copies in lookup.find_all(Selection()))
-        return build_catalog(self._store.list(self._location.prefix), self._location.prefix)
+        backups = build_catalog(self._store.list(self._location.prefix), self._location.prefix)
+        return with_real_times(self._store, backups, Selection())
 
     def find(self, key: str = "latest", *, progress: OnProgress | None = None) -> StoredBackup:
         """Find the backup that `key` names: an ID or ID prefix, a key, a URL, or "latest"."""
         with operation(progress) as context:
-            return self._find(key, context, SelectedBackups.find).current.backup
+            copy = self._find(key, context, SelectedBackups.find).current
+            return with_real_times(copy.target.store, [copy.backup], Selection())[0]
 
     def receipt(self, key: str = "latest") -> Receipt:
         """Return a backup's receipt: what was stored, and what it contains. Fails if it has none."""

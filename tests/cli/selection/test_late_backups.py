@@ -6,6 +6,8 @@ from datetime import datetime
 
 import pytest
 
+from bao_backup.api import open_catalogue
+
 SLOT, REAL = "2026-11-02T02:00:00Z", "2026-11-02T07:30:00Z"
 BETWEEN = "2026-11-02T05:00:00Z"
 
@@ -80,3 +82,13 @@ def test_a_report_has_what_was_taken_in_its_period(command, late):
     """The slot lies before the period."""
     report = command("report", "--since", BETWEEN, "--json").json
     assert [backup["key"] for backup in report["backups"]] == [late]
+
+
+@pytest.mark.parametrize("has_secondary", [False, True])
+def test_the_api_has_both_times(world, late, offsite, has_secondary):
+    """In a listing, and for a single backup."""
+    others = {"offsite": open_catalogue(offsite.as_uri(), "default/prod")} if has_secondary else None
+    catalogue = open_catalogue(world.target.as_uri(), "default/prod", secondary_targets=others)
+    for backup in (catalogue.backups()[0], catalogue.find("latest")):
+        assert backup.key == late
+        assert [backup.taken, backup.real_time] == [datetime.fromisoformat(time) for time in (SLOT, REAL)]

@@ -182,11 +182,10 @@ class Lookup:
         available = self.targets.wait_for(self.targets.names)
         if not available:
             raise self.targets.errors[self.targets.names[0]]
-        if not selection.is_all:
-            available = [
-                target._replace(backups=with_real_times(target.store, target.backups, selection))
-                for target in available
-            ]
+        available = [
+            target._replace(backups=with_real_times(target.store, target.backups, selection))
+            for target in available
+        ]
         all_backups = _unique_backups(available)
         return [
             self._with_failover(copy) if selection.matches(copy.backup) else FailoverCopies(copy)
