@@ -1,12 +1,14 @@
 """The steps that remain after a restore into new servers has failed."""
 
+import re
 from datetime import UTC, datetime
 
 import pytest
+from msgspec.structs import replace
 from tests.core.restore.test_compatibility import CONTENTS, LEADER
 
 from bao_backup.core.errors.base import InterruptedRunError
-from bao_backup.core.restore.init_outcome import InitStage, explain_init_failure
+from bao_backup.core.restore.init_outcome import InitStage, explain_init_failure, remaining_init_steps
 from bao_backup.core.restore.initialization import InitProposal
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
@@ -41,3 +43,25 @@ def test_each_command_has_a_line_of_its_own(capsys, stage, exit_code, commands):
     assert (max(counts), sum(counts), error.message.count("`bao operator")) == (1, commands, commands)
     # A cluster from before Vault 1.3 ends at this stage, and takes its keys only after a restart.
     assert ("restart" in error.hint) == (stage is InitStage.SENT)
+
+
+@pytest.mark.parametrize(
+    ("ips", "flags"),
+    [
+        (["192.0.2.1"], ["-address=https://all:8200"]),
+        (
+            ["192.0.2.1", "2001:db8::2"],
+            [
+                "-address=https://192.0.2.1:8200 -tls-server-name=all",
+                "'-address=https://[2001:db8::2]:8200' -tls-server-name=all",
+            ],
+        ),
+    ],
+)
+def test_each_command_reaches_its_own_node_behind_a_shared_name(ips, flags):
+    """By the name, the keys would go to any of them."""
+    nodes = tuple(
+        NodeStatus(address="https://all:8200", ip=ip, state=NodeState.NOT_INITIALISED) for ip in ips
+    )
+    steps = remaining_init_steps(replace(PROPOSAL, new_nodes=nodes), sealed=True, waiting=nodes[1:])
+    assert re.findall("`bao operator unseal (.*?)`", " ".join(steps)) == flags

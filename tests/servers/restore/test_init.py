@@ -289,7 +289,7 @@ def test_a_signal_during_the_initialisation_says_how_to_start_over(site, lost, n
     ended = running.wait()
     assert (ended.code, ended.result["reason"]) == (7, "Interrupted"), ended.err
     if cluster.nodes[0].health() != NOT_INITIALISED:
-        assert "lacks the backup; stop it, empty its data folder" in ended.err
+        assert "lacks the backup; stop all the new servers, empty their data folders" in ended.err
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,9 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 from enum import Enum, auto
+from urllib.parse import urlsplit
+
+from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, one_line
 from bao_backup.core.errors.restore import (
@@ -17,10 +20,13 @@ from bao_backup.core.errors.restore import (
 from bao_backup.core.errors.server import LeaderLostError
 from bao_backup.core.products import VAULT
 from bao_backup.core.restore.initialization import UNCHANGED_HINT, InitProposal, describe_needed_keys
+from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
 
 _NO_RETRY_HINT = "do not restore again"
+#: Even one given address may stand for several servers: a load balancer, or nodes that join by `retry_join`.
+_START_OVER_HINT = "stop all the new servers, empty their data folders, start them, and restore again"
 #: The phrase in general restore errors that says the server is untouched.
 _NOT_RESTORED_HINT = "nothing was restored"
 
@@ -54,7 +60,7 @@ def explain_init_failure(
     if stage in (InitStage.INITIALIZING, InitStage.INITIALIZED):
         verb = "may be" if stage is InitStage.INITIALIZING else "is"
         state = f"{first.name} {verb} initialised with throwaway keys that nobody has, and lacks the backup"
-        hint = _compose_hint(state, error, _start_over_hint(proposal))
+        hint = _compose_hint(state, error, _START_OVER_HINT)
         if isinstance(error, RestoreError | LeaderLostError):
             error = _convert_error(error, InitIncompleteError)
         return _with_hint(error, hint)
@@ -111,12 +117,6 @@ def _convert_error(error: BaoBackupError, error_class: type[BaoBackupError]) -> 
     return replacement
 
 
-def _start_over_hint(proposal: InitProposal) -> str:
-    if len(proposal.new_nodes) == 1:
-        return "stop it, empty its data folder, start it, and restore again"
-    return "stop all the new servers, empty their data folders, start them, and restore again"
-
-
 def _unknown_outcome_steps(proposal: InitProposal) -> tuple[str, ...]:
     """Return how to check whether the first node has the backup, and what to do in either case.
 
@@ -136,7 +136,7 @@ def _unknown_outcome_steps(proposal: InitProposal) -> tuple[str, ...]:
     steps = remaining_init_steps(proposal, sealed=False, waiting=proposal.new_nodes[1:])
     return (
         f"{first.name} is initialised with throwaway keys, and may have the backup: it does if {criterion}",
-        f"otherwise {_start_over_hint(proposal)}",
+        f"otherwise {_START_OVER_HINT}",
         *(f"if it has the backup, {step}" for step in steps),
     )
 
@@ -149,7 +149,7 @@ def wrong_seal_key_error(proposal: InitProposal) -> RestoreSealedError:
     hint = (
         "give every server the seal of the backup with the same key as at the time of the backup, and"
         " restart it; recovery keys do not replace that key; if it stays sealed, its log says why: then"
-        f" {_start_over_hint(proposal)}"
+        f" {_START_OVER_HINT}"
     )
     return RestoreSealedError(f"restore into {first.name}", why, hint=hint)
 
@@ -163,10 +163,11 @@ def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> B
     )
     causes = (
         f"check that they reach {first.address} and each other's cluster_addr, and that each has its own"
-        " node_id"
+        " node_id; if that address is a port that is forwarded to this machine, end each join command with"
+        " the server's own address instead"
     )
     # A node that joins under the leader's id replaces the leader's address in the Raft configuration.
-    shared_id = f"only if one had the node_id of {first.name}: correct it, {_start_over_hint(proposal)}"
+    shared_id = f"only if one had the node_id of {first.name}: correct it, {_START_OVER_HINT}"
     steps = (state, causes, *remaining_init_steps(proposal, sealed=False, waiting=waiting), shared_id)
     return _with_steps(NodesNotJoinedError(f"join the other nodes to {first.name}", why), steps)
 
@@ -231,8 +232,18 @@ def _join_command(proposal: InitProposal, node: NodeStatus) -> str:
 def _format_command(proposal: InitProposal, command: str, node: NodeStatus, *arguments: str) -> str:
     """Format a `bao` or `vault` command line for `node`, in backticks."""
     program = "vault" if proposal.leader.product == VAULT else "bao"
-    words = [f"-address={node.address}", *proposal.tls.flags, *arguments]
+    words = [*_connection_flags(proposal, node), *arguments]
     return f"`{program} {command} {shlex.join(words)}`"
+
+
+def _connection_flags(proposal: InitProposal, node: NodeStatus) -> list[str]:
+    """Return the flags that reach `node`: by its IP address, if its name stands for other nodes, too."""
+    address, tls = node.address, proposal.tls
+    if any(other.address == address and other.ip != node.ip for other in proposal.new_nodes):
+        named = parse_address(address)
+        address = f"{urlsplit(address).scheme}://{replace(named, host=node.ip).host_and_port}{named.prefix}"
+        tls = replace(tls, server_name=tls.server_name or named.host)
+    return [f"-address={address}", *tls.flags]
 
 
 def describe_unchecked(proposal: InitProposal, first: NodeStatus) -> tuple[str, ...]:
