@@ -24,18 +24,22 @@ from bao_backup.terminal.warnings import collected_warnings, collecting_warnings
 
 if TYPE_CHECKING:
     from bao_backup.core.notify.run_findings import RunReport
+    from bao_backup.core.schedule.cron import Schedule
     from bao_backup.flows.notify.cron_run import Job
 
 Command = Callable[..., Any]
 #: Keys in the `meta` of the click context.
 _RESULT_KEY = "bao_backup.result"
+_SCHEDULE_KEY = "bao_backup.schedule"
 _TARGETS_KEY = "bao_backup.targets"
 _FAILED_COPIES_KEY = "bao_backup.failed_copies"
 
 
-def record_run_result(result: Result) -> None:
-    """Record the run's result, for `with_notifications` to send."""
-    click.get_current_context().meta[_RESULT_KEY] = result
+def record_run_result(result: Result, schedule: Schedule | None = None) -> None:
+    """Record the run's result, and the backups' schedule if it is known, for `with_notifications` to send."""
+    meta = click.get_current_context().meta
+    meta[_RESULT_KEY] = result
+    meta[_SCHEDULE_KEY] = schedule
 
 
 def record_run_targets(covered: Collection[str], tried: Mapping[str, Result] | None = None) -> None:
@@ -139,6 +143,7 @@ def _run_and_notify(name: str, run: Callable[[], Any], notify: NotifyOptions, op
         if _RESULT_KEY in meta:
             covered, tried = meta.get(_TARGETS_KEY, (None, None))
             run_report = _build_report(name, options, meta[_RESULT_KEY], covered, tried)
+            run_report = run_report._replace(schedule=meta.get(_SCHEDULE_KEY))
             if name != "backup" and job_found_primary_emptied(
                 _build_job("backup", {"source": source}, notify)
             ):

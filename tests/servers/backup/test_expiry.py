@@ -73,6 +73,7 @@ def test_the_server_decides_how_long_a_periodic_token_lasts(site, openbao, in_bu
     granted = ended.result["expiries"][0]
     lifetime = datetime.fromisoformat(granted["time"]) - datetime.fromisoformat(granted["renewed"])
     assert (granted["subject"], lifetime) == ("Token", timedelta(hours=1))
+    assert "warning: the token expires at" in ended.err
     assert [name for name, _ in warned(checked)] == ["login"]
 
 

@@ -60,6 +60,7 @@ from bao_backup.terminal.progress import create_reporter
 
 if TYPE_CHECKING:
     from bao_backup.core.resolve.local import SlotRuns
+    from bao_backup.core.schedule.cron import Schedule
 
 EPILOG = """\b
 Examples:
@@ -111,11 +112,13 @@ def backup_command(  # noqa: PLR0913 - one for each option
     """
     hold_run_claim()
     is_default_state = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
+    schedule: Schedule | None = None
 
     def apply_options(settings: RunSettings) -> RunSettings:
         return _apply_class(with_trusted_keys(settings, source), trigger)
 
     def load() -> RunSettings | SlotRuns:
+        nonlocal schedule
         check_option_conflicts(source)
         if source.target is not None:
             from bao_backup.cli.selection.without_document import settings_from_options
@@ -139,6 +142,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
                     replace(settings, trigger=Trigger.MANUAL, fallback=fallback_name)
                 ),
             )
+            schedule = document.schedule
         _refuse_during_restore(runs.backups[PRIMARY], state, is_default_state=is_default_state)
         return runs._replace(copies={}) if source.target_name else runs
 
@@ -159,11 +163,11 @@ def backup_command(  # noqa: PLR0913 - one for each option
             retry=retry,
             targets=targets,
         )
-    record_run_result(run_result)
+    record_run_result(run_result, schedule)
     if error is not None:
         print_error(error, verbose=invocation.verbose)
     for expiry in run_result.expiries:
-        if is_warning_due(expiry, None, run_result.finished):
+        if is_warning_due(expiry, schedule, run_result.finished):
             print_message(f"warning: {expiry.describe(run_result.finished)}: {expiry.remedy}")
     _print_backup_result(run_result, output)
     return run_result.exit_code

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.health.finding import Code, Finding, build_finding, failure_finding
@@ -13,6 +13,9 @@ from bao_backup.core.reconcile.backup.fallback import describe_fallback
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.schedule.credential_expiry import is_warning_due
+
+if TYPE_CHECKING:
+    from bao_backup.core.schedule.cron import Schedule
 
 #: Command -> the finding when it fails.
 FAILURE_CODE_BY_COMMAND = {
@@ -39,6 +42,8 @@ class RunReport(NamedTuple):
     selected_target: str = ""
     #: Whether the backup job has found that the primary target lost its earlier backups.
     primary_emptied: bool = False
+    #: The document's schedule: a renewed token must last until its next slot. None: unknown.
+    schedule: Schedule | None = None
 
     @property
     def backup_target(self) -> str:
@@ -98,7 +103,7 @@ def _backup_findings(run: RunReport) -> Iterator[Finding]:
             Code.ENCRYPTION_STOPPED, finished, ENCRYPTION_STOPPED, subject=run.selected_target
         )
     for expiry in result.expiries:
-        if is_warning_due(expiry, None, finished):
+        if is_warning_due(expiry, run.schedule, finished):
             message = expiry.describe(finished)
             yield build_finding(
                 Code.CREDENTIAL_EXPIRING, finished, message, remedy=expiry.remedy, subject=expiry.subject

@@ -153,7 +153,8 @@ def warning_start(expiry: Expiry, schedule: Schedule | None) -> datetime | None:
 def is_warning_due(expiry: Expiry, schedule: Schedule | None, now: datetime) -> bool:
     """Whether it is time to warn about this expiry."""
     start = warning_start(expiry, schedule)
-    return start is not None and start <= now
+    # A run renews its token after the time at which its backup finished.
+    return start is not None and start <= max(now, expiry.renewed or now)
 
 
 def merge_expiries(

@@ -1,0 +1,28 @@
+"""The findings of one run from cron."""
+
+import pytest
+from tests.core.reconcile.backup.world import at
+
+from bao_backup.core.notify.run_findings import RunReport, run_findings
+from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.core.schedule.credential_expiry import Expiry
+from bao_backup.core.schedule.cron import Schedule
+
+
+@pytest.mark.parametrize(
+    ("schedule", "codes"), [("0 2 * * *", ["CredentialExpiring"]), ("0 * * * *", []), (None, [])]
+)
+def test_a_renewed_token_must_last_until_the_next_slot(schedule, codes):
+    """The server granted ten hours, after the backup finished. Without a document, no slot is known."""
+    now = at("02:01")
+    result = Result(
+        outcome=Outcome.SUCCEEDED,
+        reason="",
+        message="",
+        exit_code=0,
+        started=now,
+        finished=now,
+        expiries=(Expiry(subject="Token", time=at("12:01"), renewed=at("02:02")),),
+    )
+    run = RunReport("backup", result, {"": result}, schedule=schedule and Schedule.parse(schedule, "UTC"))
+    assert [finding.code for finding in run_findings(run)] == codes
