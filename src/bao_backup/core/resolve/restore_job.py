@@ -172,7 +172,8 @@ def _restore_spec_problems(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> 
     yield from login_problems(restore.spec.auth)
     if restore_login(restore, cluster) is None:
         alternatives = "auth, jwtAuthRole or tokenSecretRef, or spec.restore.jwtAuthRole of the cluster"
-        yield "auth", f"expected a login, separate from the backups': {alternatives}"
+        how = "bao-backup policy server --for restore --config FILE prints how to create it"
+        yield "auth", f"expected a login, separate from the backups': {alternatives} ({how})"
     if source is None and restore.spec.source.target_name and cluster.spec.backup:
         yield "source.targetName", f"expected one of {', '.join(cluster.spec.backup.target_names)}"
         return
