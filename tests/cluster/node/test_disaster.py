@@ -184,7 +184,7 @@ def test_a_deleted_namespace_comes_back(control_plane, pods, store, terminal, ol
     control_plane.apply(old.objects)
     assert control_plane.objects("roles", NAMESPACE) == []
     blocks = [block for block in blocks_of(PAGE) if block.heading == "On Kubernetes"]
-    fill_in, upgrade, prepare, restore, pin, choose_pod, join, unseal, until_ready, back_up = blocks
+    fill_in, upgrade, prepare, restore, store_keys, choose_pod, join, unseal, until_ready, back_up = blocks
     values = {"NAMESPACE": NAMESPACE, "RELEASE": RELEASE, "RELEASE_NAMESPACE": RELEASE, "CHART": str(CHART)}
     paste(
         terminal,
@@ -196,12 +196,9 @@ def test_a_deleted_namespace_comes_back(control_plane, pods, store, terminal, ol
     assert not_printed(restore.prints, printed) == [], printed
 
     (secret,) = (each["stringData"] for each in old.objects if each["metadata"]["name"] == OFFSITE)
-    bucket = {
-        "TARGET": f"s3://{OFFSITE}?endpoint={store.url}&pathStyle=true",
-        "AWS_ACCESS_KEY_ID": secret["accessKeyId"],
-        "AWS_SECRET_ACCESS_KEY": secret["secretAccessKey"],
-    }
-    paste(terminal, with_values(pin.text, bucket))
+    keys = {"AWS_ACCESS_KEY_ID": secret["accessKeyId"], "AWS_SECRET_ACCESS_KEY": secret["secretAccessKey"]}
+    paste(terminal, with_values(store_keys.text, keys))
+    paste(terminal, "\n".join(re.findall(r"bao-backup pin .*", printed)))
     assert any(key.startswith(f"{copy.removesuffix('.json')}.pinned") for key in store.root.keys_in(OFFSITE))
 
     # The first pod by the commands that the restore printed, the others by those of the page.

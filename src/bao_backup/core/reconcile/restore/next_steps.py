@@ -168,7 +168,7 @@ def _pin_steps(observed: ObservedRestore, result: Result) -> list[str]:
         return []
     command = ["bao-backup", "pin", *_target_options(observed, target)]
     return [
-        f"to keep the backup {name}, run with write access to the target: "
+        f"before these steps, keep the backup {name} from retention; run with write access to the target: "
         + shlex.join([*command, name, "--until", PIN_DURATION])
         for name in result.to_pin
     ]
