@@ -14,6 +14,7 @@ import pytest
 
 #: Their files take longest. At the end of a run, one process would work on them while the others wait.
 _FIRST = (
+    "tests/servers/manual/",
     *("tests/servers/restore/", "tests/servers/balancers/", "tests/servers/barrier/", "tests/managers/"),
     *("tests/servers/test_", "tests/servers/policies/", "tests/deploy/"),
     *("tests/contracts/secrets/", "tests/contracts/storage/", "tests/year/"),
