@@ -52,7 +52,7 @@ class Kept:
 def kept(openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> Kept:
     """A run made the newest one, and the older ones are its copies with their own receipts."""
     kept = Kept(site, in_bucket)
-    site.describe("kept", openbao, in_bucket.target(site), retention={"maxCount": 2})
+    site.describe("kept", openbao, in_bucket.target(site), schedule="@daily", retention={"maxCount": 2})
     ended = site.begin_job(site.job("kept", key=kept.keys[0])).wait()
     assert_backup(in_bucket, ended)
     body, receipt = in_bucket.read(kept.keys[0]), in_bucket.read(f"{kept.keys[0]}.json")
