@@ -1,7 +1,7 @@
 """Reads every file and pipe that a user gives, within limits of size, depth and width.
 
 Errors name the limit or the line, and never the content: it may be a secret. Nor do they repeat a name
-that may be one (`file_names`). A pipe may be read many times (`pipes`).
+that may be one (`host.file_names`). A pipe may be read many times (`host.pipes`).
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from bao_backup.core.decoding import (
 )
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import redact_error_filenames, redact_path
-from bao_backup.pipes import read_once_per_command, read_pipe
+from bao_backup.host.file_names import redact_error_filenames, redact_path
+from bao_backup.host.pipes import read_once_per_command, read_pipe
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable

@@ -26,8 +26,8 @@ from bao_backup.core.schedule.credential_expiry import Credential, Expiry, build
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.host.signals import acknowledge_interrupt
 from bao_backup.ports import Bao, Store
-from bao_backup.signals import acknowledge_interrupt
 from bao_backup.user_input import read_text
 
 if TYPE_CHECKING:  # only drills and restores load them

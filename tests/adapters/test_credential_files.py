@@ -12,7 +12,7 @@ from bao_backup.adapters.system import require_credentials
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import find_credentials
-from bao_backup.pipes import as_pipe
+from bao_backup.host.pipes import as_pipe
 from bao_backup.wiring import read_trusted_keys
 
 SECRET = "hush/a+b#c="

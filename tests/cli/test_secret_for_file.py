@@ -30,8 +30,8 @@ from bao_backup.cli.unquoted_secrets import is_input_file_option
 from bao_backup.core.run.settings import from_environment
 from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.executor.keys.source import KeySource
-from bao_backup.file_names import REDACTED_NAME
-from bao_backup.pipes import as_pipe
+from bao_backup.host.file_names import REDACTED_NAME
+from bao_backup.host.pipes import as_pipe
 from bao_backup.user_input import read_bytes
 from bao_backup.wiring import open_run_store
 

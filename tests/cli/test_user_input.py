@@ -24,7 +24,7 @@ SOURCE = Path(bao_backup.__file__).parent
 #: The modules that read something else than a user's text, and what that is.
 OWN = {
     "user_input.py": "the reader",
-    "pipes.py": "the reader's pipes",
+    "host/pipes.py": "the reader's pipes",
     "adapters/audit_trail.py": "the pod's token",
     "adapters/documents.py": "one number of a document that was read",
     "adapters/drill/": "/proc, and the files of a drill's server",
@@ -120,7 +120,8 @@ def test_a_pipe_that_does_not_end(tmp_path):
 def test_both_names_of_a_piped_standard_input_get_its_content(names):
     """As in `--identity /dev/stdin --unseal-keys -`."""
     script = (
-        "from bao_backup import pipes, user_input\n"
+        "from bao_backup import user_input\n"
+        "from bao_backup.host import pipes\n"
         "with pipes.caching_pipe_reads(): "
         f"print(*(user_input.read_text(name, 'read it') for name in {names}))"
     )

@@ -16,7 +16,7 @@ from bao_backup.terminal.child import run_child
 
 PARENT = """
 import os, sys
-from bao_backup.signals import handling_interrupts
+from bao_backup.host.signals import handling_interrupts
 from bao_backup.terminal.child import run_child
 with handling_interrupts():
     sys.exit(run_child(sys.argv[2:], os.environ, stdin=None, is_shell=sys.argv[1] == "shell", grace=1))

@@ -17,10 +17,10 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
-from bao_backup.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.ownership import describe_os_error, open_file
+from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
+from bao_backup.host.ownership import describe_os_error, open_file
 
 AUDIT_FILE_VARIABLE = "BAO_BACKUP_AUDIT_FILE"
 #: A pod's ServiceAccount tokens: the one that Kubernetes mounts, and the one for OpenBao.

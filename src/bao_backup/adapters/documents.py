@@ -19,7 +19,7 @@ from bao_backup.core.documents.api_groups import GROUPS
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.restore import RESTORE_KIND
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
-from bao_backup.file_names import redact_path
+from bao_backup.host.file_names import redact_path
 from bao_backup.user_input import MAX_DOCUMENT_BYTES, load_json, load_yaml, read_text, unreadable_file_error
 
 DOCUMENT_SUFFIXES = (".yaml", ".yml", ".json")

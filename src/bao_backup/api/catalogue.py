@@ -49,7 +49,6 @@ from bao_backup.executor.restore import RestorePorts
 from bao_backup.executor.targets.enclosing import check_not_cluster_folder
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.check import prepare_check
-from bao_backup.file_names import absolute_unless_secret
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
 from bao_backup.flows.catalog.latest_checks import find_fork, find_replacement
 from bao_backup.flows.restore.initialize import CheckKeys
@@ -61,6 +60,7 @@ from bao_backup.flows.targets.failover import FailoverCopies
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.flows.verify.scrub import ScrubOutcome
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow
+from bao_backup.host.file_names import absolute_unless_secret
 from bao_backup.ports import Reporter
 from bao_backup.wiring import load_identities, open_store_at, parse_trusted_keys, read_trusted_keys
 

@@ -15,9 +15,9 @@ from bao_backup.executor.keys.source import KeySource
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks.drill import DrillRequest
 from bao_backup.executor.tasks.table import DRILL
-from bao_backup.file_names import absolute_unless_secret
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.host.file_names import absolute_unless_secret
 
 
 @dataclass(frozen=True, kw_only=True)

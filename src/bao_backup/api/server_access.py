@@ -10,7 +10,7 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.nodes import StandbyHint
-from bao_backup.file_names import absolute_unless_secret
+from bao_backup.host.file_names import absolute_unless_secret
 
 
 @dataclass(frozen=True)

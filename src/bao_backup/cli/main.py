@@ -23,7 +23,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         from bao_backup.cli.program import run_command_line
         from bao_backup.core.errors.base import one_line
-        from bao_backup.ownership import redirect_ownership_warnings
+        from bao_backup.host.ownership import redirect_ownership_warnings
         from bao_backup.terminal.output import print_message
 
         with redirect_ownership_warnings(lambda text: print_message(one_line(f"warning: {text}"))):

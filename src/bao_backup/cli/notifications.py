@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from bao_backup.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.cli.selection.cluster import ClusterSelection, read_name_and_receivers
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.core.catalog.unmanaged import is_backup_key
@@ -19,6 +18,7 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
+from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.terminal.output import print_message, write_out
 from bao_backup.terminal.warnings import collected_warnings, collecting_warnings
 

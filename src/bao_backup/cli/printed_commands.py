@@ -13,7 +13,7 @@ import click
 from bao_backup.cli.invocation import Invocation
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.server.nodes import StandbyHint
-from bao_backup.file_names import FILE_PLACEHOLDER, is_descriptor_path, may_be_secret
+from bao_backup.host.file_names import FILE_PLACEHOLDER, is_descriptor_path, may_be_secret
 
 PROGRAM = "bao-backup"
 #: The URLs of receivers are secrets, so these parameters are never repeated.

@@ -12,7 +12,6 @@ import click
 from click.exceptions import NoArgsIsHelpError
 
 from bao_backup import __version__
-from bao_backup.blocking import THREAD_WRAPPER
 from bao_backup.cli.aliases import ALIASES_HELP, add_option_aliases, expand_aliases
 from bao_backup.cli.audit import add_audit
 from bao_backup.cli.command_table import COMMANDS
@@ -24,9 +23,10 @@ from bao_backup.cli.unquoted_secrets import reject_split_secret
 from bao_backup.cli.usage import format_usage_error, usage_error
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import redact_error_filenames
-from bao_backup.pipes import caching_pipe_reads
-from bao_backup.signals import handling_interrupts
+from bao_backup.host.blocking import THREAD_WRAPPER
+from bao_backup.host.file_names import redact_error_filenames
+from bao_backup.host.pipes import caching_pipe_reads
+from bao_backup.host.signals import handling_interrupts
 from bao_backup.terminal.errors import stderr_is_terminal
 from bao_backup.terminal.output import completing_hints, discard_output, print_error, use_non_blocking_paths
 from bao_backup.terminal.warnings import current_target

@@ -8,7 +8,7 @@ from pathlib import Path
 from bao_backup.cli.printed_commands import PROGRAM, CommandLine, CommandPart
 from bao_backup.cli.program import program
 from bao_backup.core.health.finding import Finding, with_completed_commands
-from bao_backup.file_names import absolute_unless_secret, redact_path
+from bao_backup.host.file_names import absolute_unless_secret, redact_path
 
 #: The options that select a manager, with their parameters.
 _MANAGER_OPTIONS = {

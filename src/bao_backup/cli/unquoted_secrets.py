@@ -13,10 +13,10 @@ from functools import partial
 
 import click
 
-from bao_backup.blocking import call_with_timeout
 from bao_backup.cli.help.options import reword_range_error
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import REDACTED_NAME, may_be_secret
+from bao_backup.host.blocking import call_with_timeout
+from bao_backup.host.file_names import REDACTED_NAME, may_be_secret
 
 #: Arguments that are neither files nor parts of a secret.
 _RESERVED_WORDS = frozenset({"-", "--", "-h", "--help", "latest", "oldest", "random"})

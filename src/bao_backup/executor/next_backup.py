@@ -9,13 +9,13 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from bao_backup.blocking import call_with_timeout
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import BackupLocation, OwnBackups
 from bao_backup.flows.restore.next_backup import find_newest_backup, inventory_drop_warning, record_restore
 from bao_backup.flows.run_context import RunContext
+from bao_backup.host.blocking import call_with_timeout
 from bao_backup.ports import Store
 from bao_backup.wiring import load_signing_key
 

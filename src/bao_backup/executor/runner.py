@@ -17,13 +17,13 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.system import keep_freed_memory
-from bao_backup.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, Result
 from bao_backup.core.run.result import build_failure_result, encode_result
 from bao_backup.flows.run_context import RunContext
-from bao_backup.ownership import open_file
+from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
+from bao_backup.host.ownership import open_file
 from bao_backup.ports import Clock, Reporter
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.warnings import WARNING_PREFIX, collected_warnings, is_collecting_warnings

@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TypeVar
 
-from bao_backup.blocking import BackgroundCall
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
+from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Clock
 
 T = TypeVar("T")

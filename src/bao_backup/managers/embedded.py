@@ -17,7 +17,6 @@ from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.manager_files import PublishedFindings
 from bao_backup.adapters.local.runtime import LocalRuntime
 from bao_backup.adapters.system import SystemClock, notify_systemd_ready
-from bao_backup.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.core.catalog.names import run_nonce
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import StartRun
@@ -32,6 +31,7 @@ from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import to_environment
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
+from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.managers.embedded_health import IsolationWatch, LocalClusters, StateWatch
 from bao_backup.managers.health_board import HealthBoard
 from bao_backup.managers.logs import LineLog

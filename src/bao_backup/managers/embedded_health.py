@@ -10,12 +10,12 @@ from bao_backup.adapters.local.clusters import ClusterRow, ClusterTable
 from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.documents import ClusterEntry
 from bao_backup.adapters.local.runtime import LocalRuntime
-from bao_backup.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding, build_finding
 from bao_backup.core.health.manager import writes_refused_finding
+from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.managers.health_board import HealthBoard, KnownCluster
 from bao_backup.managers.logs import LineLog
 from bao_backup.ports import Clock

@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from types import FrameType
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.signals import acknowledge_interrupt
+from bao_backup.host.signals import acknowledge_interrupt
 
 #: linux/prctl.h.
 _PR_SET_PDEATHSIG = 1

@@ -15,8 +15,8 @@ from typing import Any
 import click
 import msgspec
 
-from bao_backup.blocking import call_with_timeout
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
+from bao_backup.host.blocking import call_with_timeout
 from bao_backup.terminal.errors import (
     format_error,
     format_run_error,

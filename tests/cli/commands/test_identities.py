@@ -16,7 +16,7 @@ from tests.harness.certificates import Authority
 from bao_backup import api
 from bao_backup.adapters.openbao.connection import tls_context
 from bao_backup.api.server_access import build_server_access
-from bao_backup.pipes import as_pipe, caching_pipe_reads
+from bao_backup.host.pipes import as_pipe, caching_pipe_reads
 from bao_backup.user_input import read_bytes
 
 pytestmark = pytest.mark.usefixtures("server")

@@ -7,7 +7,7 @@ from tests.cli.commands.test_encryption import place
 from tests.cli.commands.test_lookup import BODY, add_target, printed
 from tests.harness.age import person
 
-from bao_backup.pipes import as_pipe
+from bao_backup.host.pipes import as_pipe
 
 
 @pytest.mark.parametrize("lost", ["backup", "target"])

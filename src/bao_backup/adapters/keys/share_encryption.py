@@ -12,7 +12,7 @@ import pyrage
 
 from bao_backup.core.documents.encryption import parse_recipient, parse_recipients
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import redact_path
+from bao_backup.host.file_names import redact_path
 
 _KEY_PREFIXES = ("age1", "ssh-")
 _ONE_KEY_PER_PERSON_HINT = (

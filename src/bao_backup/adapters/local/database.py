@@ -22,7 +22,12 @@ from bao_backup.adapters.local.locks import get_inode
 from bao_backup.adapters.local.migrations import INCOMPLETE_SCHEMA_QUERY, SCHEMA_VERSION, migration_statements
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.ownership import check_symlink_owner, describe_foreign_owner, describe_os_error, open_file
+from bao_backup.host.ownership import (
+    check_symlink_owner,
+    describe_foreign_owner,
+    describe_os_error,
+    open_file,
+)
 
 #: The file's name in the state folder.
 DATABASE_FILE = "state.db"

@@ -23,7 +23,7 @@ from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.run.result import reword_for_manager
 from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
-from bao_backup.ownership import open_file
+from bao_backup.host.ownership import open_file
 from bao_backup.ports import Clock
 
 #: A run that has not exited this long after its deadline is killed.

@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 from bao_backup.core.errors.configuration import AnotherManagerError, ConfigurationError
-from bao_backup.ownership import describe_os_error, open_file
+from bao_backup.host.ownership import describe_os_error, open_file
 
 #: Locking is retried, because other processes hold a lock briefly to test whether it is free.
 MAX_LOCK_ATTEMPTS = 10

@@ -12,7 +12,7 @@ import msgspec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import decode_findings, encode_findings
-from bao_backup.ownership import describe_os_error, open_file
+from bao_backup.host.ownership import describe_os_error, open_file
 
 FINDINGS_FILE = "findings.jsonl"
 OPTIONS_FILE = "options.json"

@@ -19,7 +19,7 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import decode_result
-from bao_backup.ownership import describe_os_error, open_file, open_folder
+from bao_backup.host.ownership import describe_os_error, open_file, open_folder
 
 #: The environment variable that passes the claim's file descriptor to the executor.
 CLAIM_VARIABLE = "BAO_BACKUP_RUN_CLAIM"

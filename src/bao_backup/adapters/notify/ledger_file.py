@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from bao_backup.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.ownership import describe_os_error, open_file
+from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
+from bao_backup.host.ownership import describe_os_error, open_file
 
 
 class LedgerFile:

@@ -23,7 +23,6 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.notify.http import KumaPush, Ping, Webhook
 from bao_backup.adapters.notify.services import AppriseService
-from bao_backup.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.notify.message import Message, MessageKind, Notice
@@ -37,6 +36,7 @@ from bao_backup.core.notify.receivers import (
     watched_command,
 )
 from bao_backup.core.notify.summary import PERIODS
+from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.ports.notifier import Notifier
 from bao_backup.user_input import MAX_LIST_BYTES, read_text, unreadable_file_error
 

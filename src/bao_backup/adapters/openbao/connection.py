@@ -18,11 +18,11 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint
+from bao_backup.host.pipes import as_pipe
 from bao_backup.net.client import ResponseTooLargeError
 from bao_backup.net.proxy import SERVER_PROXY_VARIABLES, Proxy, ProxyError
 from bao_backup.net.timed_response import TimedResponse
 from bao_backup.net.tls import apply_tls_policy
-from bao_backup.pipes import as_pipe
 from bao_backup.user_input import MAX_LIST_BYTES, read_bytes, read_text
 
 #: OpenSSL's X509_V_ERR_* numbers (x509_vfy.h), which are part of its interface.

@@ -15,7 +15,7 @@ from bao_backup.adapters.openbao.responses import classify_error_response
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.server import LoginError, ServerFailedError
 from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind
-from bao_backup.pipes import read_once_per_command
+from bao_backup.host.pipes import read_once_per_command
 from bao_backup.user_input import read_text
 
 #: The prefixes of tokens. A secret id with such a prefix is still wrapped.

@@ -12,7 +12,6 @@ import click
 from click.core import ParameterSource
 from msgspec.structs import replace
 
-from bao_backup.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.notifications import (
     failed_copies_reader,
@@ -46,6 +45,7 @@ from bao_backup.core.schedule.credential_expiry import is_warning_due
 from bao_backup.executor.backup import hold_run_claim
 from bao_backup.executor.targets.backup import TargetLog, run_backups
 from bao_backup.flows.backup.run import RetryPolicy
+from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.terminal.output import (
     discard_output,
     output_option,

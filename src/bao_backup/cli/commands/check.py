@@ -58,7 +58,7 @@ from bao_backup.executor.tasks.check import PreparedCheck, prepare_check
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import CHECK
 from bao_backup.flows.check.server_checks import LINE_NAMES as SERVER_LINE_NAMES
-from bao_backup.ownership import find_unreadable
+from bao_backup.host.ownership import find_unreadable
 from bao_backup.terminal.output import (
     complete_hint_commands,
     output_option,

@@ -14,7 +14,7 @@ import click
 from bao_backup.adapters.devserver import serve_development
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import redact_path
+from bao_backup.host.file_names import redact_path
 from bao_backup.terminal.output import write_out
 
 EPILOG = """\b

@@ -12,7 +12,7 @@ from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.notify.receivers import RECEIVERS_SECRET
-from bao_backup.file_names import redact_path
+from bao_backup.host.file_names import redact_path
 from bao_backup.terminal.output import output_option, print_error, print_json, print_table
 
 EPILOG = """\b

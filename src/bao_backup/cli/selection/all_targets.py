@@ -12,7 +12,6 @@ from typing import Any
 
 import msgspec
 
-from bao_backup.blocking import call_with_timeout
 from bao_backup.cli.notifications import record_run_result, record_run_targets, recorded_run_result
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document
 from bao_backup.core.documents.backup import BackupSpec
@@ -21,6 +20,7 @@ from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
 from bao_backup.executor.runner import SETTINGS_LOAD_TIMEOUT, save_result
+from bao_backup.host.blocking import call_with_timeout
 from bao_backup.terminal.output import collecting_json, print_error, print_json, write_out
 from bao_backup.terminal.warnings import collected_warnings, warnings_for_target
 

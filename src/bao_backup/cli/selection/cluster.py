@@ -24,7 +24,7 @@ from bao_backup.core.errors.configuration import ConfigurationError, DocumentErr
 from bao_backup.core.run.settings import RunSettings, from_environment
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
-from bao_backup.file_names import absolute_unless_secret
+from bao_backup.host.file_names import absolute_unless_secret
 from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:  # runs that the environment configures do not read documents

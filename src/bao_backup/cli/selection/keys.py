@@ -11,7 +11,7 @@ import click
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.executor.keys.source import KeySource as KeySource  # noqa: PLC0414
-from bao_backup.file_names import may_be_secret, redact_path
+from bao_backup.host.file_names import may_be_secret, redact_path
 
 
 def _parse_namespace_keys(value: str) -> tuple[str, str]:

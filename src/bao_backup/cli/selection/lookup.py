@@ -21,12 +21,12 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.file_names import FILE_PLACEHOLDER, may_be_secret, redact_path
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.targets.listings import NamedTarget, TargetListings
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.flows.verify.source import DamageRecorder
+from bao_backup.host.file_names import FILE_PLACEHOLDER, may_be_secret, redact_path
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import credentials_for_commands, open_store_at
 

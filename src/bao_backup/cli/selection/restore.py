@@ -49,7 +49,7 @@ from bao_backup.core.run.tasks import document_for_target
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
-from bao_backup.file_names import absolute_unless_secret
+from bao_backup.host.file_names import absolute_unless_secret
 from bao_backup.wiring import read_trusted_keys
 
 DOING = "restore a backup"

@@ -25,7 +25,7 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import BROWSING_VARIABLE, parse_address
-from bao_backup.file_names import absolute_unless_secret, may_be_secret, redact_path
+from bao_backup.host.file_names import absolute_unless_secret, may_be_secret, redact_path
 from bao_backup.user_input import read_text
 
 #: The file in which `bao login` and `vault login` store their token.

@@ -11,7 +11,6 @@ import msgspec
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import read_secret_folder
-from bao_backup.blocking import call_with_timeout
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -22,8 +21,9 @@ from bao_backup.executor.targets.enclosing import (
     find_enclosing_target,
 )
 from bao_backup.executor.targets.selected import OpenTarget
-from bao_backup.file_names import absolute_unless_secret
 from bao_backup.flows.catalog.find import backups_by_folder
+from bao_backup.host.blocking import call_with_timeout
+from bao_backup.host.file_names import absolute_unless_secret
 from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from urllib.parse import parse_qs, quote, unquote
 
 from bao_backup.core.catalog.name_matching import parse_backup_path
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import may_be_secret
+from bao_backup.host.file_names import may_be_secret
 
 _VARIABLE_PATTERN = re.compile(r"\$(?:(\w+)|\{(\w+)\})")
 _AZURE_LOCATION_PATTERN = re.compile(r"azure://(?P<account>[a-z0-9]+)/(?P<path>[^?]+)\?(?P<options>.*)")

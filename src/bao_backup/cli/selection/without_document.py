@@ -13,7 +13,7 @@ from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.file_names import absolute_unless_secret
+from bao_backup.host.file_names import absolute_unless_secret
 from bao_backup.terminal.output import print_message
 
 #: The cluster of `backup` and `check` with --target, if --cluster is not given. The target may be empty yet.

@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from bao_backup.blocking import call_with_timeout
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import is_object_name, receipt_key
 from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, decode_receipt
@@ -24,6 +23,7 @@ from bao_backup.core.errors.verification import VerificationError
 from bao_backup.executor.targets.selected import OpenTarget
 from bao_backup.flows.catalog.find import backups_by_folder
 from bao_backup.flows.storage.read import read_small
+from bao_backup.host.blocking import call_with_timeout
 
 #: How long a folder is probed, in seconds. The work that follows reports a store that does not respond.
 PROBE_TIMEOUT_SECONDS = 10.0

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from bao_backup.blocking import call_with_timeout
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.host.blocking import call_with_timeout
 from bao_backup.ports import Store
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.client_tls import ClientTls
-from bao_backup.file_names import is_descriptor_path
+from bao_backup.host.file_names import is_descriptor_path
 
 
 def tls_for_commands(settings: RestoreSettings) -> ClientTls:

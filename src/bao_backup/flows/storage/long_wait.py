@@ -6,7 +6,7 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from bao_backup.blocking import BackgroundCall
+from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Reporter
 
 MAX_SILENT_SECONDS = 2.0

@@ -8,7 +8,6 @@ from contextlib import AbstractContextManager
 from functools import partial
 from typing import NamedTuple
 
-from bao_backup.blocking import BackgroundCall
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.documents.backup_url import matches_target
@@ -18,6 +17,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.transfer.fail_fast import open_fail_fast_store
 from bao_backup.flows.verify.source import DamageRecorder
+from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Store
 
 #: How long to wait for a target that the result does not depend on, from the start of the listings.

@@ -6,10 +6,10 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar, cast
 
-from bao_backup.blocking import BackgroundCall
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError, StorageUnreachableError
 from bao_backup.core.storage.objects import Stored
+from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Store
 
 T = TypeVar("T")

@@ -20,7 +20,7 @@ from bao_backup.adapters.kubernetes.api.kubeconfigs import (
 )
 from bao_backup.adapters.kubernetes.api.transport import RenewingTransport, replace_session
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.file_names import redact_path
+from bao_backup.host.file_names import redact_path
 from bao_backup.net.proxy import parse_proxy, proxy_for
 
 #: An environment variable that is set in every pod.

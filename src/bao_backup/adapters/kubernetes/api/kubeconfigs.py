@@ -27,7 +27,7 @@ from kubernetes_asyncio.config.kube_config import ConfigNode, KubeConfigLoader
 
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.base import one_line
-from bao_backup.file_names import may_be_secret, redact_path
+from bao_backup.host.file_names import may_be_secret, redact_path
 from bao_backup.user_input import MAX_DOCUMENT_BYTES, load_yaml, read_text
 
 #: The errors that loading a kubeconfig or running its exec plugin can raise. Format them with

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageError, StorageQuotaError
-from bao_backup.ownership import describe_foreign_owner, make_folder
+from bao_backup.host.ownership import describe_foreign_owner, make_folder
 
 #: Permissions for the owner and its group. The umask may remove some.
 FOLDER_MODE = 0o750

@@ -16,7 +16,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from bao_backup.adapters.storage.file.disk import FILE_MODE
-from bao_backup.ownership import chown_to_folder_owner
+from bao_backup.host.ownership import chown_to_folder_owner
 
 _PARTIAL_NAME_PATTERN = re.compile(r"\.bao-backup-[0-9a-f]{16}\.partial")
 #: flock(2) on file systems that have no locks.

@@ -16,7 +16,6 @@ import click
 from click.core import ParameterSource
 from msgspec.structs import replace
 
-from bao_backup.blocking import call_with_timeout
 from bao_backup.cli.commands.manager.fleet import completer_for, read_kubernetes_fleet, read_local_fleet
 from bao_backup.cli.commands.manager.health_targets import list_targets, watched_clusters
 from bao_backup.cli.program import as_bao_backup_error
@@ -42,6 +41,7 @@ from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.storage.read import map_concurrently
+from bao_backup.host.blocking import call_with_timeout
 from bao_backup.ports import Store
 from bao_backup.terminal.output import discard_output, output_option, print_error, print_result
 

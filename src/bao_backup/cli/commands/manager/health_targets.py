@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from bao_backup.blocking import BackgroundCall
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
     check_option_conflicts,
@@ -34,6 +33,7 @@ from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.catalog.find import find_newest
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.verify.sizes import find_wrong_sizes
+from bao_backup.host.blocking import BackgroundCall
 from bao_backup.terminal.output import print_message
 from bao_backup.wiring import open_run_store, parse_trusted_keys, read_trusted_keys
 

@@ -50,11 +50,11 @@ from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.executor.keys.validation import check_unseal_keys, require_key_files
 from bao_backup.executor.restore import RestoreOutcome
-from bao_backup.file_names import redact_path
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.find import LATEST
 from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.restore.initialize import CheckKeys
+from bao_backup.host.file_names import redact_path
 from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter

@@ -17,7 +17,7 @@ from bao_backup.core.catalog.names import display_id, is_encrypted
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.restore.initialization import PIN_DURATION, InitProposal
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.file_names import FILE_PLACEHOLDER, is_descriptor_path, redact_path
+from bao_backup.host.file_names import FILE_PLACEHOLDER, is_descriptor_path, redact_path
 
 #: Parameters that concern the restored backup, or only a single invocation.
 _NOT_REPEATED = frozenset(

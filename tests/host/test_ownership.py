@@ -76,7 +76,7 @@ WRITERS = {
 
 
 def test_no_writer_of_the_state_forgets_it():
-    """They create their files with `bao_backup.ownership`."""
+    """They create their files with `bao_backup.host.ownership`."""
     creates = re.compile(
         r"\.mkdir\(|makedirs|os\.open\(.*O_CREAT|\.write_(text|bytes)\(|\.touch\(|\.open\(\"[wax]"
     )

@@ -9,7 +9,7 @@ import sys
 #: gets SIGINT there. Prints how many there were; one that hangs ends by itself, and tells where.
 PROGRAM = """
 import faulthandler, os, signal, sys
-from bao_backup.signals import handling_interrupts
+from bao_backup.host.signals import handling_interrupts
 
 def leave_with_interrupt_at(wanted):
     seen = 0

@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from bao_backup.adapters.notify import receivers
-from bao_backup.blocking import TimeoutCaller
+from bao_backup.host.blocking import TimeoutCaller
 
 
 def test_only_one_call_is_left_behind():
