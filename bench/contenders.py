@@ -16,7 +16,8 @@ from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings
 from bao_backup.core.restore.settings import to_environment as restore_environment
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.run.settings import RunSettings, to_environment
+from bao_backup.core.run.environment import to_environment
+from bao_backup.core.run.settings import RunSettings
 from bench.places import Bucket, Place
 
 PROGRAM = Path(sys.executable).with_name("bao-backup")

@@ -27,7 +27,7 @@ from bao_backup.adapters.openbao.connection import tls_context
 from bao_backup.adapters.openbao.login import read_token
 from bao_backup.cli.program import COMMANDS, option_variable_name, program
 from bao_backup.cli.unquoted_secrets import is_input_file_option
-from bao_backup.core.run.settings import from_environment
+from bao_backup.core.run.environment import from_environment
 from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.host.file_names import REDACTED_NAME

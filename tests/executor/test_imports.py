@@ -18,7 +18,8 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
 from bao_backup.core.restore import settings as of_restore
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.run.settings import RunSettings, to_environment
+from bao_backup.core.run.environment import to_environment
+from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.providers import Provider
 

@@ -25,7 +25,7 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.reconcile.backup.observed import DeleteRun, RunState
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.settings import to_environment
+from bao_backup.core.run.environment import to_environment
 from bao_backup.managers.embedded import read_cluster_metrics
 from bao_backup.managers.http import serve_http
 from bao_backup.managers.logs import LineLog

@@ -27,7 +27,7 @@ from tests.harness.process import SLOWER, tail
 
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.settings import to_environment
+from bao_backup.core.run.environment import to_environment
 
 #: A port on which nothing listens, where the library would look for a cloud's identity.
 NOWHERE = "http://127.0.0.1:9"

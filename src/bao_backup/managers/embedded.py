@@ -28,7 +28,7 @@ from bao_backup.core.health.finding import Code
 from bao_backup.core.health.manager import NO_DOCUMENTS, file_findings
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.settings import to_environment
+from bao_backup.core.run.environment import to_environment
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller

@@ -14,8 +14,8 @@ from tests.cli.world import TIMEOUT, World, plain_environment, start
 from bao_backup.adapters.devserver import DevelopmentServer
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.resolve.local import settings_from_document
+from bao_backup.core.run.environment import to_environment
 from bao_backup.core.run.result import decode_result
-from bao_backup.core.run.settings import to_environment
 from bao_backup.core.storage.objects import probe_keys
 
 #: What a folder does not tell of itself.

@@ -12,7 +12,7 @@ from bao_backup.adapters.kubernetes.manifests import run_objects
 from bao_backup.cli.selection.cluster import load_settings
 from bao_backup.cli.selection.timeouts import retry_policy_of_job
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.run.settings import RETRIED_UNTIL_VARIABLE, to_environment
+from bao_backup.core.run.environment import RETRIED_UNTIL_VARIABLE, to_environment
 from bao_backup.flows.backup.run import RetryPolicy
 
 

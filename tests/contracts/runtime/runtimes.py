@@ -27,8 +27,8 @@ from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
 from bao_backup.core.resolve.local import settings_from_document
+from bao_backup.core.run.environment import to_environment
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.core.run.settings import to_environment
 from bao_backup.ports.runtime import Runtime
 
 T = TypeVar("T")

@@ -16,7 +16,8 @@ from bao_backup.core.documents.target import SecretName, Target
 from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.run.settings import DEFAULT_JWT_FILE, RunSettings, from_environment, to_environment
+from bao_backup.core.run.environment import from_environment, to_environment
+from bao_backup.core.run.settings import DEFAULT_JWT_FILE, RunSettings
 from bao_backup.core.server.auth_methods import AuthMethod
 
 RUNNABLE = {

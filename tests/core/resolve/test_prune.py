@@ -11,7 +11,8 @@ from bao_backup.adapters.kubernetes.manifests import run_objects, task_objects
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.settings import RunSettings, from_environment
+from bao_backup.core.run.environment import from_environment
+from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_run
 
 PRUNE = {"schedule": "@daily", "credentialsSecretRef": {"name": "may-delete"}}

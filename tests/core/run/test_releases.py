@@ -27,7 +27,7 @@ from bao_backup.core.resolve.job import job_settings
 from bao_backup.core.resolve.restore_job import restore_settings_from_documents
 from bao_backup.core.restore import settings as of_restore
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.core.run import settings as of_backup
+from bao_backup.core.run import environment as of_backup
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.values import Value
 from bao_backup.core.wire_format import FORMAT, decode_settings, encode_settings

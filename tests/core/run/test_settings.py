@@ -17,7 +17,8 @@ from bao_backup.core.documents.provider_options import Encryption, S3Options
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
-from bao_backup.core.run.settings import RunSettings, from_environment, to_environment
+from bao_backup.core.run.environment import from_environment, to_environment
+from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import MIB, CredentialFiles, LockMode

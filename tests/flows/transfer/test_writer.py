@@ -14,7 +14,7 @@ from bao_backup.core.documents.recipients import with_recipients
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.resolve.job import settings_for_check_job, settings_for_copy_job
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.settings import from_environment, to_environment
+from bao_backup.core.run.environment import from_environment, to_environment
 from bao_backup.core.run.tasks import document_for_run
 
 SOURCE = Path(bao_backup.__file__).parent

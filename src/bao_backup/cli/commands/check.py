@@ -49,7 +49,8 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.notify.receivers import RECEIVERS_SECRET
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.restore.settings import BackupLocation
-from bao_backup.core.run.settings import SETTINGS_VARIABLE, RunSettings
+from bao_backup.core.run.environment import SETTINGS_VARIABLE
+from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.values import Value

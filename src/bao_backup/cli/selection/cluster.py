@@ -21,7 +21,8 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
-from bao_backup.core.run.settings import RunSettings, from_environment
+from bao_backup.core.run.environment import from_environment
+from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 from bao_backup.host.file_names import absolute_unless_secret

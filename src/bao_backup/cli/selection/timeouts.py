@@ -14,7 +14,8 @@ from bao_backup.cli.selection.cluster import ClusterSelection, open_document
 from bao_backup.core.catalog.selection import parse_instant
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.run.settings import DEFAULT_DEADLINE_SECONDS, RETRIED_UNTIL_VARIABLE
+from bao_backup.core.run.environment import RETRIED_UNTIL_VARIABLE
+from bao_backup.core.run.settings import DEFAULT_DEADLINE_SECONDS
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.flows.leader import LeaderRetryPolicy
 from bao_backup.terminal.confirm import is_terminal

@@ -1,16 +1,10 @@
-"""The settings of one run, and the environment variables that pass them to its executor.
-
-The settings are one JSON document in `BACKUP_CONFIG`. `CLUSTER_NAMESPACE`, `CLUSTER_NAME` and `BACKUP_KEY`
-are also set, for users who inspect the Job. No variable holds a secret, only the paths of secret files.
-"""
+"""The settings of one run. `environment` passes them to its executor."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from datetime import datetime
 
 import msgspec
-from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import check_run_hash, cluster_prefix
@@ -24,20 +18,12 @@ from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS, CredentialFiles
 from bao_backup.core.values import Value
 from bao_backup.core.verify.scrub import VerifyObjective
-from bao_backup.core.wire_format import decode_settings, encode_settings
 
 DEFAULT_JWT_FILE = "/var/run/secrets/tokens/openbao-token"
 DEFAULT_TOKEN_FOLDER = "/etc/bao/backup/token"  # noqa: S105 - a path
 DEFAULT_CA_FILE = "/etc/bao/tls/ca.crt"
 #: Four hours, as `spec.backup.activeDeadlineSeconds`; the run's own deadline is a minute before.
 DEFAULT_DEADLINE_SECONDS = 4 * 3600 - 60
-
-SETTINGS_VARIABLE = "BACKUP_CONFIG"
-#: A separate variable, because an older executor rejects unknown settings, but must still take the backup
-#: when the primary target fails.
-_FALLBACK_VARIABLE = "BACKUP_FALLBACK"
-#: The manager retries a run that fails before this time. Separate for the same reason.
-RETRIED_UNTIL_VARIABLE = "BACKUP_RETRIED_UNTIL"
 
 
 class DrillSettings(RestoreTestSpec, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -120,31 +106,3 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def prefix(self) -> str:
         """The folder of this cluster's backups in the store."""
         return cluster_prefix(self.target.path_prefix, self.namespace, self.name)
-
-
-def to_environment(settings: RunSettings) -> dict[str, str]:
-    """Return the environment variables that pass these settings to an executor."""
-    fallback_variable = {_FALLBACK_VARIABLE: settings.fallback} if settings.fallback and settings.key else {}
-    return {
-        **fallback_variable,
-        "CLUSTER_NAMESPACE": settings.namespace,
-        "CLUSTER_NAME": settings.name,
-        "BACKUP_KEY": settings.key,
-        SETTINGS_VARIABLE: encode_settings(replace(settings, fallback="") if fallback_variable else settings),
-    }
-
-
-def from_environment(environment: Mapping[str, str]) -> RunSettings:
-    """Parse a run's settings from variables set by `to_environment` or by the OpenBao operator.
-
-    Raises:
-        ConfigurationError: settings are missing, wrong, or in the format of another release.
-    """
-    text = environment.get(SETTINGS_VARIABLE, "").strip()
-    if text:
-        settings = decode_settings(SETTINGS_VARIABLE, text, RunSettings)
-        return replace(settings, fallback=settings.fallback or environment.get(_FALLBACK_VARIABLE, ""))
-    # Most runs do not need this module, so load it only here.
-    from bao_backup.core.run.operator_job import settings_from_operator_environment  # noqa: PLC0415
-
-    return settings_from_operator_environment(environment)

@@ -9,7 +9,7 @@ from tests.adapters.kubernetes.manifests.expected import CASES, TASKS, document_
 
 from bao_backup.adapters.kubernetes.cache.jobs import is_backup_job, is_restore_job, is_task_job, is_watched
 from bao_backup.adapters.kubernetes.manifests import task_objects
-from bao_backup.core.run.settings import from_environment
+from bao_backup.core.run.environment import from_environment
 
 NAME = "check-prod-0123abcd"
 

@@ -6,7 +6,8 @@ from typing import Any
 
 from tests.adapters.kubernetes.manifests.expected import drill_job
 
-from bao_backup.core.run.settings import RunSettings, from_environment
+from bao_backup.core.run.environment import from_environment
+from bao_backup.core.run.settings import RunSettings
 
 
 def pod() -> dict[str, Any]:

@@ -9,7 +9,7 @@ from bao_backup.core.catalog.names import Task, task_run_name
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.restore import parse_restore
 from bao_backup.core.restore import settings as of_restore
-from bao_backup.core.run.settings import from_environment
+from bao_backup.core.run.environment import from_environment
 
 SECRET = {"name": "decrypts"}
 DRILLS = {"schedule": "@daily", "server": {"image": "openbao/openbao:2.7.2"}, "identitySecretRef": SECRET}

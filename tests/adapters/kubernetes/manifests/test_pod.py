@@ -22,7 +22,7 @@ from bao_backup.core.documents.job_template import (
     ROLE_VARIABLES,
 )
 from bao_backup.core.resolve.job import job_settings
-from bao_backup.core.run.settings import from_environment
+from bao_backup.core.run.environment import from_environment
 from bao_backup.core.server.auth_methods import AuthMethod
 
 openshift = st.booleans()

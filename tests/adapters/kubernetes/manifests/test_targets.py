@@ -11,7 +11,7 @@ from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.restore import parse_restore
 from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.restore.settings import from_environment
-from bao_backup.core.run import settings as run_environment
+from bao_backup.core.run import environment as run_environment
 
 
 def bucket(name, **more):

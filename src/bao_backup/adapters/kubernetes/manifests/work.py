@@ -22,7 +22,7 @@ from bao_backup.core.reconcile.backup.run_status import retry_delay
 from bao_backup.core.resolve.restore_job import restore_login, restore_template
 from bao_backup.core.restore import settings as of_restore
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
-from bao_backup.core.run import settings as of_backup
+from bao_backup.core.run import environment as of_backup
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import build_task_command
 from bao_backup.core.storage.settings import CredentialFiles
