@@ -254,10 +254,7 @@ def backup_findings(
     if stopped is not None and stopped.status == "True":
         yield build_finding(Code.ENCRYPTION_STOPPED, stopped.last_transition_time, stopped.message)
     targets = {"", *backup.target_names} if backup else None
-    losses = list(
-        loss_findings(entry for entry in status.holdings if targets is None or entry.target in targets)
-    )
-    yield from losses
+    yield from loss_findings(entry for entry in status.holdings if targets is None or entry.target in targets)
     for condition in status.conditions:
         if condition.status != "False":
             continue
@@ -273,11 +270,8 @@ def backup_findings(
                 Code.CHECK_FAILED, since, f"{condition.reason}: {message}", reason=condition.reason
             )
         # The condition stays when the retention is removed, or moves to `prune`.
-        elif condition.type == "RetentionEnforced" and (backup is None or backup.run_policy is not None):
-            if condition.reason != "BackupsMissing":
-                yield build_finding(Code.RETENTION_FAILED, since, message)
-            elif all(loss.subject for loss in losses):  # older executors report the loss only here
-                yield build_finding(Code.BACKUPS_MISSING, since, message)
+        elif condition.reason == "RetentionFailed" and (backup is None or backup.run_policy is not None):
+            yield build_finding(Code.RETENTION_FAILED, since, message)
 
 
 def loss_findings(

@@ -15,6 +15,7 @@ from bao_backup.core.documents.status import LOCK_HOLDER, LatestSnapshot
 from bao_backup.core.health.cluster import backup_findings
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.run.result import decode_result, encode_result
+from bao_backup.core.targets.emptied import Holdings
 
 
 def test_no_run_before_a_slot() -> None:
@@ -288,18 +289,21 @@ def test_a_plain_backup_after_encrypted_ones() -> None:
         assert codes == ["EncryptionStopped"] * stopped
 
 
-def test_something_else_deletes_the_backups() -> None:
-    """Each run is good, and each of its backups is gone when the next one comes."""
+@pytest.mark.parametrize(("folder", "is_lost"), [("old", True), ("new", False)])
+def test_a_backup_finds_its_target_empty(folder, is_lost) -> None:
+    """Something else deleted the earlier backups, unless the target was moved."""
     world = World()
-    for hour, kept in ((1, 1), (2, 1), (3, 2)):
-        world.until(at(f"0{hour}:00"))
-        world.finish(retention=RetentionOutcome(kept=kept))
+    for hour, where in ((1, "old"), (2, folder)):
+        now = at(f"0{hour}:00")
+        world.until(now)
+        holdings = Holdings(folder=where, was_empty=True, oldest=now, newest=now)
+        world.finish(retention=RetentionOutcome(kept=1), holdings=holdings)
         world.settle()
-        condition = world.status.condition("RetentionEnforced")
-        assert condition is not None
-        assert condition.reason == ("BackupsMissing" if hour == 2 else "RetentionApplied")
-    (event,) = world.told("BackupsMissing")
-    assert event.startswith(f"{world.started[0].key} and all other earlier backups are gone")
+    condition = world.status.condition("RetentionEnforced")
+    assert condition.reason == ("BackupsMissing" if is_lost else "RetentionApplied")
+    assert len(world.told("BackupsMissing")) == is_lost
+    codes = [each.code for each in backup_findings(None, world.status, at("00:00"))]
+    assert codes == ["BackupsMissing"] * is_lost
 
 
 @pytest.mark.parametrize("unfit", [{"size": 8 * 2**30 + 1}, {"cluster_id": ""}, {"server_version": "v" * 65}])

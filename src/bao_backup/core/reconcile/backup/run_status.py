@@ -15,11 +15,11 @@ from bao_backup.core.formatting import format_count, format_size, humanize_durat
 from bao_backup.core.reconcile.backup.conditions import record_holds
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Run
-from bao_backup.core.run.outcome import Result, RetentionOutcome
+from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.schedule.credential_expiry import merge_expiries
 from bao_backup.core.schedule.duration import format_duration
-from bao_backup.core.targets.emptied import update_known_holdings
+from bao_backup.core.targets.emptied import is_primary_emptied, update_known_holdings
 
 INITIAL_RETRY_DELAY = timedelta(minutes=1)
 MAX_RETRY_DELAY = timedelta(minutes=15)
@@ -101,7 +101,7 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
         previous_backup = context.observed.status.last_primary_backup
     _record_location(context, result, previous_backup)
     _record_keys(context, result)
-    _record_retention(context, result, previous_backup)
+    _record_retention(context, result)
 
 
 def record_holdings(context: ReconcileContext, target: str, result: Result, *, after_failure: bool) -> None:
@@ -215,44 +215,24 @@ def _record_keys(context: ReconcileContext, result: Result) -> None:
     context.set_condition("KeysProven", status, reason, message, since=result.finished)
 
 
-def _record_retention(
-    context: ReconcileContext, result: Result, previous_backup: SuccessfulBackup | None
-) -> None:
+def _record_retention(context: ReconcileContext, result: Result) -> None:
     """Set `RetentionEnforced` from the run's retention outcome, if it has one."""
     retention = result.retention
     if retention is None:
         return
-    if previous_backup is not None and _are_earlier_backups_gone(result, retention, previous_backup):
-        message = (
-            f"{previous_backup.key} and all other earlier backups are gone: unless the target was "
-            "changed, something else is deleting them, such as a bucket lifecycle rule"
-        )
+    if retention.failed_count:
+        # A truncated result may not name the backups that failed.
+        message = ": ".join((f"{retention.failed_count} not dropped", *retention.failed[:1]))
+        context.set_condition("RetentionEnforced", "False", "RetentionFailed", message, since=result.finished)
+        context.add_event("RetentionFailed", message, warning=True)
+    elif is_primary_emptied(context.status.holdings):
+        message = "all earlier backups are gone: something else deleted them, such as a bucket lifecycle rule"
         context.set_condition("RetentionEnforced", "False", "BackupsMissing", message, since=result.finished)
-        if not any(entry.lost_at and not entry.target for entry in context.status.holdings):
-            context.add_event("BackupsMissing", message, warning=True)
-        return
-    if retention.failed_count == 0:
+    else:
         message = f"{retention.kept} kept, {retention.dropped_count} dropped"
         context.set_condition("RetentionEnforced", "True", "RetentionApplied", message, since=result.finished)
         if retention.dropped_count:
             context.add_event("RetentionApplied", message)
-        return
-    # A truncated result may not name the backups that failed.
-    message = ": ".join((f"{retention.failed_count} not dropped", *retention.failed[:1]))
-    context.set_condition("RetentionEnforced", "False", "RetentionFailed", message, since=result.finished)
-    context.add_event("RetentionFailed", message, warning=True)
-
-
-def _are_earlier_backups_gone(
-    result: Result, retention: RetentionOutcome, previous_backup: SuccessfulBackup
-) -> bool:
-    """Return whether the earlier backups have vanished from the folder of the new backup.
-
-    They have if retention saw only the new backup, although `previous_backup` was stored in the same folder.
-    """
-    counts = (retention.kept, retention.dropped_count, retention.failed_count)
-    same_folder = previous_backup.key.rpartition("/")[0] == result.key.rpartition("/")[0]
-    return counts == (1, 0, 0) and same_folder and previous_backup.key != result.key
 
 
 def record_failed_run(
