@@ -84,11 +84,9 @@ nav:
       - Release notes: CHANGELOG.md
   - Explanation:
       - How it works: docs/explanation/how-it-works.md
-      - Architecture: docs/explanation/architecture.md
       - Threat model: docs/explanation/threat-model.md
-      - What is tested: docs/explanation/tests.md
+      - What is not tested: docs/explanation/not-tested.md
       - Benchmarks: docs/explanation/benchmarks.md
-      - Decisions: docs/decisions/README.md
   - Take part:
       - Contributing: CONTRIBUTING.md
       - Code of conduct: CODE_OF_CONDUCT.md

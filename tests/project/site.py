@@ -23,9 +23,21 @@ CONFIGURATION = ROOT / "mkdocs.yml"
 #: Pages at the root that the site has; each folder comes whole.
 PAGES = ("README.md", "CONTRIBUTING.md", "SECURITY.md", "CODE_OF_CONDUCT.md", "CHANGELOG.md")
 FOLDERS = ("docs", "changes")
+#: The site has these and the decisions, but not in its navigation.
+FOR_CONTRIBUTORS = (
+    "docs/explanation/architecture.md",
+    "docs/explanation/tests.md",
+    "docs/decisions/README.md",
+)
 LINK = re.compile(r"\]\((?!https?://|mailto:|#)([^)\s#]+)")
 #: Loads the builder from its own folder, apart from the project's packages.
 PROGRAM = "import sys; sys.path.insert(0, sys.argv.pop(1)); from zensical.main import cli; cli()"
+
+
+def pages_for_users() -> set[str]:
+    """The pages of the manual, by their paths in the project."""
+    written = {path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("*.md")}
+    return {name for name in written if not name.startswith("docs/decisions/")} - set(FOR_CONTRIBUTORS)
 
 
 def linked_files(page: Path) -> Iterator[Path]:

@@ -1,4 +1,4 @@
-"""The site is built without a warning, has every page in its navigation, and loads nothing from elsewhere."""
+"""The site builds without a warning, lists the pages for users, and loads nothing from elsewhere."""
 
 from __future__ import annotations
 
@@ -13,15 +13,12 @@ from urllib.parse import unquote
 
 import pytest
 import yaml
-from tests.project.site import CONFIGURATION, PAGES, build_site
-from tests.project.tree import ROOT
+from tests.project.site import CONFIGURATION, PAGES, build_site, pages_for_users
 
 from bao_backup.cli.program import COMMANDS
 
 #: Whatever names another machine.
 ELSEWHERE = re.compile(r"[a-z]+:|//")
-#: These are reached from their index.
-DECISIONS = "docs/decisions"
 
 
 @dataclass
@@ -101,9 +98,7 @@ def in_navigation(entry: Any) -> Iterator[str]:
             yield from in_navigation(inner)
 
 
-def test_every_page_is_in_the_navigation() -> None:
+def test_every_page_for_users_is_in_the_navigation() -> None:
     """Exactly once, so nobody needs to know its address."""
-    written = {path.relative_to(ROOT).as_posix() for path in (ROOT / "docs").rglob("*.md")}
-    written = {name for name in written if not name.startswith(DECISIONS)} | {f"{DECISIONS}/README.md"}
     listed = list(in_navigation(yaml.safe_load(CONFIGURATION.read_text(encoding="utf-8"))["nav"]))
-    assert sorted(listed) == sorted(written | set(PAGES))
+    assert sorted(listed) == sorted(pages_for_users() | set(PAGES))
