@@ -1,4 +1,4 @@
-"""Draws the moving pictures of the pages: sessions on the real OpenBao, as a terminal shows them.
+"""Draws the terminal pictures of the pages: sessions on the real OpenBao, as a terminal shows them.
 
 make picture                     all of them
 python -m demo.picture drill     those that are named
@@ -10,7 +10,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from demo.animation import Film, draw
+from rich.text import Text
+
+from demo.drawing import command_rows, draw, output_rows
 from demo.recording import Command
 from demo.sessions import SESSIONS, Session
 from demo.stage import Stage, stage
@@ -18,25 +20,25 @@ from demo.stage import Stage, stage
 IMAGES = Path(__file__).resolve().parent.parent / "docs" / "images"
 
 
-def film_of(session: Session, place: Stage) -> Film:
-    """Run the steps of a session."""
-    film = Film()
+def rows_of(session: Session, place: Stage) -> list[Text]:
+    """Run the steps of a session, and return what the terminal shows in the end."""
+    rows: list[Text] = []
     for step in session.steps:
         if isinstance(step, Command):
-            film.type(step.line)
-            film.play(place.run(step))
+            rows += command_rows(step.line)
+            rows += output_rows(place.run(step).lines)
         else:
             step(place)
-    return film
+    return rows
 
 
 def main(wanted: list[str]) -> None:
     """Run all sessions, since each goes on from the one before, and write the pictures."""
     with tempfile.TemporaryDirectory() as folder, stage(Path(folder)) as place:
         for name, session in SESSIONS.items():
-            film = film_of(session, place)
+            rows = rows_of(session, place)
             if not wanted or name in wanted:
-                (IMAGES / f"{name}.svg").write_text(draw(film, session.height), encoding="utf-8")
+                (IMAGES / f"{name}.svg").write_text(draw(rows), encoding="utf-8")
 
 
 if __name__ == "__main__":

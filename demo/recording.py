@@ -1,4 +1,4 @@
-"""Runs a command on a terminal, and records when each of its lines appeared and changed."""
+"""Runs a command on a terminal, and records the lines that it leaves there."""
 
 from __future__ import annotations
 
@@ -9,13 +9,12 @@ import re
 import select
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-#: Seconds before a question is answered, and between two keys.
-THINKING = 3.0
-TYPING = 0.08
+#: Seconds before a question is answered. A prompt may discard what was typed before it was ready.
+THINKING = 1.0
 #: A program that is silent for so many seconds waits for an answer that it does not get.
 SILENCE = 60.0
 #: What a program sends to a terminal: colours, which stay in the text, other controls, and text.
@@ -37,22 +36,22 @@ class Command:
 
 @dataclass
 class Recording:
-    """The lines of a terminal, each with all its texts and the seconds at which they appeared."""
+    """The lines of a terminal, with their colours."""
 
-    lines: list[list[tuple[float, str]]] = field(default_factory=list)
+    lines: list[str] = field(default_factory=list)
     _row: int = 0
     _rewrite: bool = False
     _rest: str = ""
 
-    def feed(self, at: float, written: str) -> None:
-        """Take what a program wrote at this time."""
+    def feed(self, written: str) -> None:
+        """Take what a program wrote."""
         written = self._rest + written
         cut = _INCOMPLETE.search(written)
         self._rest = cut[0] if cut else ""
         for sent in _SENT.finditer(written[: cut.start()] if cut else written):
             if sent["text"] == "\n":
                 self._row, self._rewrite = self._row + 1, False
-                self._write(at, "")
+                self._write("")
             elif sent["text"] == "\r":
                 self._rewrite = True
             elif control := sent["control"]:
@@ -60,19 +59,15 @@ class Recording:
                     self._row = max(0, self._row - int(control[:-1] or 1))
                 elif control.endswith("K"):
                     self._rewrite = True
-                    self._write(at, "")
+                    self._write("")
             else:
-                self._write(at, sent[0])
+                self._write(sent[0])
 
-    def _write(self, at: float, text: str) -> None:
+    def _write(self, text: str) -> None:
         while len(self.lines) <= self._row:
-            self.lines.append([(at, "")])
-        texts = self.lines[self._row]
-        whole = text if self._rewrite else texts[-1][1] + text
+            self.lines.append("")
+        self.lines[self._row] = text if self._rewrite else self.lines[self._row] + text
         self._rewrite = self._rewrite and not text
-        if texts[-1][0] == at:
-            texts.pop()
-        texts.append((at, whole))
 
 
 def record(command: Command, environment: Mapping[str, str], folder: Path) -> Recording:
@@ -91,7 +86,7 @@ def record(command: Command, environment: Mapping[str, str], folder: Path) -> Re
         start_new_session=True,
     )
     os.close(theirs)
-    recording, begun, written = Recording(), time.monotonic(), ""
+    recording, written = Recording(), ""
     decoder = codecs.getincrementaldecoder("utf-8")()
     answers = list(command.answers.items())
     while True:
@@ -103,9 +98,10 @@ def record(command: Command, environment: Mapping[str, str], folder: Path) -> Re
         except OSError:  # the program closed its side
             break
         written += part
-        recording.feed(time.monotonic() - begun, part)
+        recording.feed(part)
         if answers and answers[0][0] in written:
-            _type(ours, answers.pop(0)[1])
+            time.sleep(THINKING)
+            os.write(ours, f"{answers.pop(0)[1]}\n".encode())
     os.close(ours)
     if process.wait() != command.exit_code:
         raise SystemExit(f"{command.line} ended with {process.returncode}: {_text(written)}")
@@ -115,10 +111,3 @@ def record(command: Command, environment: Mapping[str, str], folder: Path) -> Re
 def _text(written: str) -> str:
     """The end of what a program wrote, without colours and other controls."""
     return "".join(sent["text"] or "" for sent in _SENT.finditer(written))[-1000:]
-
-
-def _type(terminal: int, keys: Sequence[str]) -> None:
-    time.sleep(THINKING)
-    for key in (*keys, "\n"):
-        os.write(terminal, key.encode())
-        time.sleep(TYPING)

@@ -15,8 +15,6 @@ class Session:
     """Commands in order, and what happens between them."""
 
     steps: tuple[Command | Scene, ...]
-    #: The rows of the terminal. By default all lines are visible in the end.
-    height: int | None = None
 
     @property
     def commands(self) -> list[Command]:
@@ -56,7 +54,6 @@ SESSIONS = {
     ),
     "restore": Session(
         (Command(f"bao-backup restore {TARGET} --latest", answers={"to continue": "default/openbao"}),),
-        height=32,
     ),
     "empty-server": Session(
         (
@@ -69,6 +66,5 @@ SESSIONS = {
             Command("bao login -no-print - < old-token"),
             Command("bao kv get secret/app/db"),
         ),
-        height=30,
     ),
 }

@@ -19,7 +19,7 @@ from tests.harness.openbao.server_program import OPENBAO, program
 from tests.harness.ports import free_ports
 from tests.harness.process import wait_until
 
-from demo.animation import WIDTH
+from demo.drawing import WIDTH
 from demo.recording import Command, Recording, record
 
 SECRET = {"user": "app", "password": "correct horse"}
@@ -115,7 +115,7 @@ class Stage:
             line = line.replace(theirs, ours)
         ran = Command(line, command.answers, command.exit_code)
         recording = record(ran, self.environment, self.work)
-        recording.lines = [[(at, self.public(text)) for at, text in texts] for texts in recording.lines]
+        recording.lines = [self.public(line) for line in recording.lines]
         return recording
 
     def public(self, text: str) -> str:

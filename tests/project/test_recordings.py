@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import re
 import shlex
-from html import unescape
 from xml.etree import ElementTree as ET
 
 import pytest
-from demo.animation import Film, draw
+from demo.drawing import WIDTH, command_rows, draw, output_rows
 from demo.picture import IMAGES
 from demo.recording import Recording
 from demo.sessions import SESSIONS
@@ -28,7 +27,7 @@ every_session = pytest.mark.parametrize("name", SESSIONS)
 
 
 def lines_of(name: str) -> list[str]:
-    """All lines that a picture shows at any time."""
+    """All lines that a picture shows."""
     drawn = ET.parse(IMAGES / f"{name}.svg").getroot()
     return [
         " ".join(text.text or "" for text in line.findall(f"{SVG}text")) for line in drawn.iter(f"{SVG}g")
@@ -62,16 +61,10 @@ def test_a_picture_shows_nothing_of_the_machine(name: str) -> None:
 
 
 @every_session
-def test_a_picture_moves_only_where_the_reader_wants_it(name: str) -> None:
-    """Every animation is inside the media query, and ends. Nothing is loaded, and there is no script."""
+def test_a_picture_is_still(name: str) -> None:
+    """Every viewer shows all of it at once. Nothing is loaded, and there is no script."""
     file = IMAGES / f"{name}.svg"
-    before, _, inside = file.read_text(encoding="utf-8").partition(
-        "@media screen and (prefers-reduced-motion:no-"
-    )
-    assert "animation" not in before
-    assert "animation" in inside
-    assert "infinite" not in inside
-    assert not re.search(r"<script|url\(|href|@import", before + inside)
+    assert not re.search(r"animat|visibility|<script|url\(|href|@import", file.read_text(encoding="utf-8"))
     assert file.stat().st_size < LARGEST
 
 
@@ -87,21 +80,15 @@ def test_every_picture_is_on_a_page_and_is_described() -> None:
 def test_a_recording_follows_the_terminal() -> None:
     """A progress line that is written again is one line, whose last text stays."""
     recording = Recording()
-    recording.feed(0.0, "\x1b[?25l10%")
-    recording.feed(1.0, "\r\x1b[")
-    recording.feed(1.0, "2K\x1b[32m90%\x1b[0m\r\n")
-    recording.feed(2.0, "\x1b[1A\x1b[2Kdone\r\n")
-    assert [texts[-1] for texts in recording.lines] == [(2.0, "done"), (2.0, "")]
-    assert [at for at, text in recording.lines[0] if "%" in text] == [0.0, 1.0]
+    for written in ("\x1b[?25l10%", "\r\x1b[", "2K\x1b[32m90%\x1b[0m\r\n"):
+        recording.feed(written)
+    assert recording.lines == ["\x1b[32m90%\x1b[0m", ""]
+    recording.feed("\x1b[1A\x1b[2Kdone\r\n")
+    assert recording.lines == ["done", ""]
 
 
-def test_without_animation_the_end_of_the_session_is_visible() -> None:
-    """Texts that were replaced are hidden, and the last rows fill the terminal."""
-    film = Film()
-    film.type("count")
-    film.play(Recording([[(0.0, "10%"), (1.0, "100%")], [(1.0, "a < b")], [(2.0, "end")]]))
-    drawn = ET.fromstring(draw(film, height=2))
-    scrolled, *lines = list(drawn.iter(f"{SVG}g"))
-    assert scrolled.get("transform") == "translate(0 -38)"
-    visible = [line.findtext(f"{SVG}text") for line in lines if line.get("visibility") != "hidden"]
-    assert [unescape(text or "") for text in visible] == ["$ count", "100%", "a < b", "end"]
+def test_output_is_drawn_as_text() -> None:
+    """Markup in it stays text, and a long line is wrapped."""
+    rows = [*command_rows("count"), *output_rows(["a < b", "x" * (WIDTH + 1), ""])]
+    drawn = [line.findtext(f"{SVG}text") for line in ET.fromstring(draw(rows)).iter(f"{SVG}g")]
+    assert drawn == ["$ count", "a < b", "x" * WIDTH, "x"]

@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from demo.picture import film_of
+from demo.picture import rows_of
 from demo.sessions import SESSIONS
 from demo.stage import stage
 from tests.project.tree import ROOT
@@ -39,8 +39,8 @@ def test_the_demo() -> None:
 def test_a_session_is_recorded(tmp_path: Path) -> None:
     """Its commands work on a real OpenBao. The picture shows what they print, and nothing of this machine."""
     with stage(tmp_path) as place:
-        film = film_of(SESSIONS["session"], place)
-    shown = "\n".join(each.text.plain for each in film.shown if each.end is None)
+        rows = rows_of(SESSIONS["session"], place)
+    shown = "\n".join(row.plain for row in rows)
     assert "the leader is https://vault-0.example:8200" in shown
     assert "1 verified, 0 adopted, 0 failed" in shown
     assert str(tmp_path) not in shown
