@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from bench.report import Conditions, Row, Section
+from bench.report import Row, Section
 
 HEADINGS = ("what", "bao-backup", "peer", "ratio")
 METHOD = """\
@@ -15,7 +15,7 @@ The peer is a common tool that does the same work, or part of it. Both share the
 Their order alternates, and each output is deleted and the disk synced before the next start. A time is the
 median of the rounds, with their range in parentheses, and a ratio divides the row's two medians.
 Overlapping ranges show no clear difference. A time without a range comes from one run.
-Each run measured the `main` of its day, which carries the version number of the preceding release."""
+`bench/figures.json` has the command, date and version of each figure."""
 
 
 def document(sections: Mapping[str, Section]) -> str:
@@ -57,18 +57,16 @@ def _for_users(section: Section) -> str:
 
 
 def _conditions(sections: Sequence[Section]) -> Iterator[str]:
-    """When and where each section was measured."""
-    machines: dict[tuple[str, str], dict[Conditions, list[Section]]] = defaultdict(lambda: defaultdict(list))
+    """The machines that measured the sections."""
+    machines: dict[tuple[str, str], list[Section]] = defaultdict(list)
     for each in sections:
-        machines[each.conditions.machine, each.conditions.programs][each.conditions].append(each)
-    for (machine, programs), runs in machines.items():
-        yield f"- Machine: {machine}. {programs}."
-        for taken, own in runs.items():
-            which = "; ".join(section.title for section in own)
-            yield (
-                f"- `{taken.command}` on {taken.day}, version {taken.version} ({which}). "
-                f"Other programs used at most {max(each.busy for each in own):.1f} cores before a case."
-            )
+        machines[each.conditions.machine, each.conditions.programs].append(each)
+    for (machine, programs), own in machines.items():
+        which = f" ({'; '.join(section.title for section in own)})" if len(machines) > 1 else ""
+        yield (
+            f"- Machine{which}: {machine}. {programs}. "
+            f"Other programs used at most {max(each.busy for each in own):.1f} cores before a case."
+        )
 
 
 def _target(row: Row) -> str:
