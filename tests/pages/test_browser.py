@@ -162,3 +162,19 @@ def test_the_policy_stops_markup_that_got_through(tab: Tab) -> None:
         add = "document.body.append(Object.assign(document.createElement('{}'), {{text: 'window.ran = 1'}}))"
         tab.value(add.format("script"))
         assert tab.value("window.ran") is None
+
+
+def test_the_reason_of_an_event_stays_on_one_line(tab: Tab) -> None:
+    """Even a long one in bold, beside a long message."""
+    event = Event(NOW, "BackupManualTriggerAccepted", "a long message " * 30, warning=True)
+    count_lines = """{
+      const range = new Range();
+      range.selectNodeContents(document.querySelector('.reason'));
+      range.getClientRects().length;
+    }"""
+    with showing([cluster("a/b")], [event]) as (url, _):
+        tab.open(url)
+        link = tab.value("document.querySelector('tbody a').href")
+        for width in (DESKTOP, PHONE):
+            tab.open(link, width=width)
+            assert tab.value(count_lines) == 1
