@@ -128,6 +128,20 @@ def test_show_finds_a_backup_by(command: Command, world: World, name: str) -> No
     assert told["stored"] == "size and ETag compared at 2026-11-02 02:00:00Z"
 
 
+def test_show_says_whether_a_backup_was_verified(command: Command, world: World) -> None:
+    """It agrees with the report: a backup that was only stored is not verified."""
+
+    def checks():
+        rows = dict(line.split(None, 1) for line in command("show", "latest").out.splitlines() if " " in line)
+        return rows["verified"], rows["drilled"]
+
+    world.add(0, body=GENUINE.read_bytes())
+    assert checks() == ("no", "no")
+    assert command("verify", "latest").code == 0
+    verified, drilled = checks()
+    assert (verified.endswith("Z, passed"), drilled) == (True, "no")
+
+
 def test_show_as_json_is_the_receipt(command: Command, world: World) -> None:
     """JSON has every field of the stored receipt."""
     key = world.add(0)

@@ -1,4 +1,4 @@
-"""`bao-backup show`: prints the receipt of one backup, and its holds."""
+"""`bao-backup show`: prints the receipt of one backup, its last checks, and its holds."""
 
 from __future__ import annotations
 
@@ -15,12 +15,14 @@ from bao_backup.cli.selection.target import (
     SelectedBackups,
     select_backups,
 )
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.names import display_id, parse_attestation_keys
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_size, format_time, humanize_duration
+from bao_backup.core.report.formatting import format_check_result
 from bao_backup.core.retention.holds import (
     MARK_KINDS,
     MARKS_BY_RELEASE,
@@ -34,6 +36,7 @@ from bao_backup.core.verify.levels import Level
 from bao_backup.flows.attestations.key_proof import find_last_prove_result
 from bao_backup.flows.attestations.signatures import describe_previous, verify_receipt_signature
 from bao_backup.flows.catalog.find import LATEST
+from bao_backup.flows.report.examine import Examiner
 from bao_backup.flows.retention.holds import read_holds, read_release
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.terminal.output import (
@@ -46,7 +49,7 @@ from bao_backup.terminal.output import (
 
 #: What the run checked in the store after the upload, by verification level.
 _CHECK_DESCRIPTIONS = {VerifyLevel.HEAD: "size and ETag compared", VerifyLevel.FULL: "every byte read back"}
-_LEVELS = {VerifyLevel.HEAD: Level.STORED, VerifyLevel.FULL: Level.VERIFIED}
+_ALWAYS = datetime.min.replace(tzinfo=UTC)
 
 SHOW_EPILOG = """\b
 Examples:
@@ -61,7 +64,7 @@ Examples:
 @output_option
 @key_argument
 def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
-    """Show a backup's receipt, and what keeps it from being deleted.
+    """Show a backup's receipt, its last checks, and what protects it.
 
     BACKUP is an ID from `list`, a key, or "latest". The snapshot itself is not read: `inspect` does that.
     """
@@ -104,10 +107,8 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
             ("taken", format_time(receipt.taken)),
             ("duration", humanize_duration(duration) if duration is not None else "-"),
             ("trigger", receipt.trigger or "adopted"),
-            (
-                _LEVELS[verified.level],
-                f"{_CHECK_DESCRIPTIONS[verified.level]} at {format_time(verified.time)}",
-            ),
+            (Level.STORED, f"{_CHECK_DESCRIPTIONS[verified.level]} at {format_time(verified.time)}"),
+            *_check_rows(selected, backup),
             ("archived", archived),
             ("pinned until", _format_pin_expiry(backup)),
             *(_hold_row(hold, backup) for hold in holds),
@@ -124,6 +125,18 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
     )
     write_out("")
     print_contents(receipt.snapshot, receipt.inventory)
+
+
+def _check_rows(selected: SelectedBackups, backup: StoredBackup) -> Iterator[tuple[str, str]]:
+    """Yield rows for the last verification and the last drill, which count as they do in a report."""
+    examiner = Examiner(selected.store, selected.trusted, _ALWAYS, datetime.now(UTC), stored=True)
+    reported, rejected = examiner.examine(backup)
+    outcomes = {
+        check.kind: f"{format_time(check.time)}, {format_check_result(check)}" for check in reported.findings
+    }
+    for kind in (AttestationKind.VERIFIED, AttestationKind.DRILLED):
+        yield kind, outcomes.get(kind, "no")
+    yield "not counted", "; ".join(sorted({attestation.why for attestation in rejected}))
 
 
 def _collect_holds(
