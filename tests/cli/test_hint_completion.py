@@ -53,6 +53,18 @@ DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credential
             "bao-backup secrets list or bao-backup list",
             "bao-backup secrets list latest -c a.yaml --unseal-keys - or bao-backup list -c a.yaml",
         ),
+        # A quoted value stays whole, and options precede `--`.
+        (
+            "list -c a.yaml",
+            "bao-backup secrets history 'k/a b' finds",
+            "bao-backup secrets history 'k/a b' -c a.yaml finds",
+        ),
+        ("list -c a.yaml", r"run bao-backup accept $'a\073'.", r"run bao-backup accept $'a\073' -c a.yaml."),
+        (
+            "list -c a.yaml",
+            "bao-backup secrets history -- -k/a",
+            "bao-backup secrets history -c a.yaml -- -k/a",
+        ),
         # A required argument is the one that was typed, or a placeholder.
         (
             "secrets get 5c7ad90e kv/a",

@@ -15,6 +15,7 @@ import click
 from bao_backup.cli.printed_commands import CommandPart, find_command, options_by_name, split_arguments
 from bao_backup.cli.unquoted_secrets import reject_split_secret
 from bao_backup.cli.usage import is_foreign_option
+from bao_backup.core import shell
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: Option -> its alias, in every command that has the option. The help lists both.
@@ -165,7 +166,8 @@ def _as_restore_option(part: CommandPart) -> CommandPart:
 
         if is_id(word):
             why = f"{word} is a file in this folder, and may also be the ID of a stored backup"
-            hint = f"give --key {word} for the stored backup, or --from {word} for the file"
+            quoted = shell.quote(word)
+            hint = f"give --key {quoted} for the stored backup, or --from {quoted} for the file"
             raise ConfigurationError("choose the backup to restore", why, hint=hint)
         return CommandPart("file", ("--from", word))
     return CommandPart("key", ("--key", word)) if _BACKUP_NAME_PATTERN.fullmatch(word) else part

@@ -25,8 +25,11 @@ _MENTION_PATTERN = re.compile(rf"(?<![\w/`-])(?<!run: )(?<!^  ){PROGRAM}(?= [a-z
 _END_OF_CLAUSE = re.compile(rf"; |\n|{PROGRAM} ")
 #: The next word, without the punctuation of the sentence around it.
 _NEXT_WORD = re.compile(r" ((?:'[^']*'|[^\s,;()'])*(?:'[^']*'|[^\s,;()'.:]))")
-#: An argument in a hint is a placeholder, a path or a backup's name. Any other word belongs to the sentence.
-_ARGUMENT_PATTERN = re.compile(r"[A-Z]{3,}|ID|latest|(break-glass-)?[0-9a-f]{8}|\S*/\S*|\S+\.snap(\.age)?")
+#: An argument in a hint is a placeholder, a path, a backup's name or a quoted value. Any other word belongs
+#: to the sentence.
+_ARGUMENT_PATTERN = re.compile(
+    r"[A-Z]{3,}|ID|latest|(break-glass-)?[0-9a-f]{8}|\S*/\S*|\S+\.snap(\.age)?|\$?'.*'"
+)
 
 _DOCUMENT_PARAMETERS = frozenset({"config", "secrets", "target_name"})
 _URL_PARAMETERS = frozenset({"target", "credentials"})
@@ -114,6 +117,8 @@ class HintCompleter:
                 argument_count += 1
             else:
                 break
+        if words[length : length + 1] == ["--"]:  # all arguments follow it, and options must precede it
+            argument_count = len(_positional_arguments(command))
         end = matches[min(length, len(words)) - 1].end()
         return _Mention(path, command, parameters, argument_count, end)
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
@@ -11,6 +10,7 @@ from typing import NamedTuple
 import click
 
 from bao_backup.cli.invocation import Invocation
+from bao_backup.core import shell
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.server.nodes import StandbyHint
 from bao_backup.host.file_names import FILE_PLACEHOLDER, is_descriptor_path, may_be_secret
@@ -94,19 +94,19 @@ def standby_hint(address_option: str) -> StandbyHint:
     command = format_command([*words[:end], address_option])
     return StandbyHint(
         before=f"to use the leader's address, run: {command} ",
-        after=f" {shlex.join(words[end:])}".rstrip(),
+        after=f" {shell.join(words[end:])}".rstrip(),
     )
 
 
 def quote_arguments(words: Sequence[str]) -> str:
     """Quote arguments for a shell. A pipe's path becomes a placeholder, since it cannot be reused."""
     end = _end_of_options(words)
-    return shlex.join([*map(_replace_pipe, words[:end]), *words[end:]])
+    return shell.join([*map(_replace_pipe, words[:end]), *words[end:]])
 
 
 def has_pipe(words: Sequence[str]) -> bool:
     """Whether an argument is a pipe, which `quote_arguments` replaces with a placeholder."""
-    return quote_arguments(words) != shlex.join(words)
+    return quote_arguments(words) != shell.join(words)
 
 
 def options_by_name(command: click.Command) -> dict[str, click.Option]:

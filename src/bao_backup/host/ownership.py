@@ -11,13 +11,14 @@ import errno
 import grp
 import os
 import pwd
-import shlex
 import stat
 import warnings
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
+
+from bao_backup.core import shell
 
 #: Flags to open a folder only for traversal, which needs no read permission on Linux.
 _TRAVERSE_FLAGS = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY | os.O_CLOEXEC
@@ -165,8 +166,8 @@ class IntendedReader(NamedTuple):
         """Return the shell command that gives this reader access to the path, recursively."""
         if self.uid is not None:
             return _chown_command(_user_name(self.uid), path)
-        quoted = shlex.quote(str(path))
-        return f"chgrp -R {shlex.quote(_group_name(self.gid))} {quoted} && chmod -R g+rX {quoted}"
+        quoted = shell.operands(str(path))
+        return f"chgrp -R {shell.quote(_group_name(self.gid))} {quoted} && chmod -R g+rX {quoted}"
 
 
 def intended_reader(folder: int | Path) -> IntendedReader | None:
@@ -312,4 +313,4 @@ def _group_name(gid: int) -> str:
 
 
 def _chown_command(user: str, path: str | Path) -> str:
-    return shlex.join(("chown", "-R", user, str(path)))
+    return f"chown -R {shell.operands(user, str(path))}"

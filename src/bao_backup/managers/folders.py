@@ -9,6 +9,7 @@ import os
 import stat
 from pathlib import Path
 
+from bao_backup.core import shell
 from bao_backup.core.errors.configuration import ConfigurationError
 
 
@@ -32,12 +33,11 @@ def check_folders(*, config: Path, secrets: Path, state: Path) -> str:
     """
     for path in (config, secrets, state):
         if _has_permission_bits(path, stat.S_IWOTH):
-            hint = f"remove write permission: chmod o-w {path}"
+            hint = f"remove write permission: chmod o-w {shell.operands(str(path))}"
             raise ConfigurationError(f"use {path}", "the path is world-writable", hint=hint)
     if _has_permission_bits(secrets, stat.S_IROTH | stat.S_IXOTH):
-        return (
-            f"the Secrets folder {secrets} is world-readable; remove that permission: chmod o-rwx {secrets}"
-        )
+        command = f"chmod o-rwx {shell.operands(str(secrets))}"
+        return f"the Secrets folder {secrets} is world-readable; remove that permission: {command}"
     return ""
 
 

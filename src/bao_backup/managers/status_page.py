@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Sequence
@@ -14,6 +13,7 @@ from urllib.parse import parse_qsl
 
 from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.events import EventTable
+from bao_backup.core import shell
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.managers.http import Request, Response, is_loopback
@@ -103,7 +103,7 @@ class StatusPage:
         # The OpenBao operator's CRD of restores takes only a key.
         backup_options = ("--key", key) if key and "--kubernetes" in self._restore_options else ("--latest",)
         options = (*self._restore_options, "--cluster", f"{namespace}/{name}", *backup_options)
-        command = shlex.join(("bao-backup", "restore", *options))
+        command = shell.join(("bao-backup", "restore", *options))
         return HTTPStatus.OK, cluster_page(fleet, cluster, self._events(cluster), command)
 
 

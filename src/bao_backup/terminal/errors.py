@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import sys
 
+from bao_backup.core import shell
 from bao_backup.core.errors.base import ERROR_PREFIX, BaoBackupError
 
 _CAUSE_LABEL = "Cause: "
@@ -60,7 +60,7 @@ def rewrite_install_commands(hint: str) -> str:
 
 
 def _install_command(match: re.Match[str]) -> str:
-    requirement = _extras_requirement(match["extras"]) if match["extras"] else shlex.quote(match["library"])
+    requirement = _extras_requirement(match["extras"]) if match["extras"] else shell.quote(match["library"])
     return f"{_installer_command()} {requirement}"
 
 
@@ -69,7 +69,7 @@ def _installer_command() -> str:
     from importlib.util import find_spec
     from shutil import which
 
-    python = shlex.quote(sys.executable)
+    python = shell.quote(sys.executable)
     if find_spec("pip") is not None:
         return f"{python} -m pip install"
     if which("uv"):
@@ -100,6 +100,6 @@ def _extras_requirement(extras: str) -> str:
     if origin.get("subdirectory"):
         url += f"#subdirectory={origin['subdirectory']}"
     if not url.startswith("file:") or "#" in url:
-        return shlex.quote(f"{name}[{extras}] @ {url}")
+        return shell.quote(f"{name}[{extras}] @ {url}")
     path = unquote(urlsplit(url).path)
-    return shlex.quote(f"{path if os.path.exists(path) else 'PATH-OF-THE-WHEEL'}[{extras}]")
+    return shell.quote(f"{path if os.path.exists(path) else 'PATH-OF-THE-WHEEL'}[{extras}]")

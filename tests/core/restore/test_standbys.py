@@ -125,7 +125,7 @@ def test_an_absent_node_catches_up_first():
     node = Standby(name="b", address="https://b;reboot", available=False)
     _, commands = restart_steps(StaleStandbys(nodes=(node,)))
     assert commands.index("catch up") < commands.index("restart")
-    assert "-address='https://b;reboot'" in commands
+    assert r"-address=$'https://b\073reboot'" in commands
     assert "and any other" in restart_headline(
         StaleStandbys(nodes=(replace(node, available=True),), more=None)
     )

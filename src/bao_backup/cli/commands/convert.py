@@ -14,6 +14,7 @@ import yaml
 from bao_backup.adapters.documents import SCHEMA_COMMENT, find_node, read_documents
 from bao_backup.adapters.new_file import check_new_file, create_atomically
 from bao_backup.cli.selection.cluster import verbose_option
+from bao_backup.core import shell
 from bao_backup.core.convert.conversion import Conversion, SecretValue
 from bao_backup.core.convert.formats import convert
 from bao_backup.core.convert.settings import CONVERT_ACTION
@@ -88,7 +89,7 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
     for document in conversion.documents:
         with suppress(DocumentError):  # its problems are among the notes
             print_message(_describe_destination(parse_cluster(document, strict=True)))
-    print_message(f"next: bao-backup check --config {file}")
+    print_message(f"next: bao-backup check --config {shell.quote(str(file))}")
 
 
 def _describe_destination(cluster: OpenBaoCluster) -> str:

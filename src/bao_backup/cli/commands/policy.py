@@ -9,6 +9,7 @@ import click
 from msgspec.structs import replace
 
 from bao_backup.cli.selection.cluster import source_options
+from bao_backup.core import shell
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.policies.bundle import to_json_value, to_script
 from bao_backup.core.policies.registry import SUBJECTS
@@ -112,7 +113,7 @@ def _policy_request(
             if target:
                 return policy_request_for_target(document, target, purpose, accounts)
             for secondary in backup.secondary_targets if backup else ():
-                name = secondary.name
+                name = shell.quote(secondary.name)
                 print_message(f"the target {name} needs its own permissions: add --target-name {name}")
             return policy_request_for_document(document, purpose, accounts)
     if target:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 import functools
 import os
-import shlex
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
@@ -17,6 +16,7 @@ from msgspec.structs import replace
 
 from bao_backup.cli.invocation import read_cached
 from bao_backup.cli.selection.target_url import backup_folder_url, normalize_target_option
+from bao_backup.core import shell
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.errors.base import one_line
@@ -252,7 +252,7 @@ def _selection_hint() -> str:
     takes_target = context is None or any(option.name == "target" for option in context.command.params)
     target = ", or --target with a folder or a URL such as s3://BUCKET/PREFIX" if takes_target else ""
     if os.path.isfile(_INIT_DOCUMENT_NAME):
-        export = f"export BAO_BACKUP_CONFIG={shlex.quote(os.path.abspath(_INIT_DOCUMENT_NAME))}"
+        export = f"export BAO_BACKUP_CONFIG={shell.quote(os.path.abspath(_INIT_DOCUMENT_NAME))}"
         return f"give --config ./{_INIT_DOCUMENT_NAME}{target}; to use that file for every command: {export}"
     return f"give --config FILE{target}; bao-backup init writes a first configuration"
 

@@ -21,6 +21,7 @@ from bao_backup.cli.selection.server_options import (
 from bao_backup.cli.selection.stored_file import key_of_file
 from bao_backup.cli.selection.target import OpenTarget, open_target, readable_signing_file, select_backups
 from bao_backup.cli.selection.target_root import resolve_target_root
+from bao_backup.core import shell
 from bao_backup.core.catalog.name_matching import parse_backup_path, qualify_key
 from bao_backup.core.catalog.names import cluster_prefix, folder_of, parse_key
 from bao_backup.core.catalog.selection import parse_moment
@@ -227,7 +228,7 @@ def resolve_restore_key(typed: str, target: Target, prefix: str, spec: BackupSpe
         return qualify_key(prefix, typed)
     targets = {name: spec.for_target(name).target for name in spec.target_names} if spec else {}
     matching = [name for name, other in targets.items() if matches_target(typed, prefix, other)]
-    hint = f"give --target-name {matching[0]}" if matching else ""
+    hint = f"give --target-name {shell.quote(matching[0])}" if matching else ""
     raise other_store_error(typed, prefix, target, hint)
 
 

@@ -22,6 +22,7 @@ from bao_backup.cli.selection.lookup import open_document_lookup, open_lookup
 from bao_backup.cli.selection.prune_credentials import deleting_as_prune, prune_location
 from bao_backup.cli.selection.target_root import open_target_url, resolve_target_root, warn_of_nesting
 from bao_backup.cli.selection.without_document import cluster_name_for_target
+from bao_backup.core import shell
 from bao_backup.core.catalog.listing import ClusterBackups, build_cluster_catalogs
 from bao_backup.core.catalog.name_matching import find_backups
 from bao_backup.core.catalog.names import Task, is_object_name, parse_key
@@ -387,8 +388,8 @@ def _explain_missing_cluster(
     other = f"{namesakes[0].namespace}/{namesakes[0].cluster}"
     if urls := nested_target_urls(target, namesakes):
         why = f"the backups of {other} are below a longer prefix"
-        return why, f"give --target {urls[0]} --cluster {other}"
-    return _describe_available_clusters(target, clusters)[0], f"did you mean --cluster {other}?"
+        return why, f"give --target {shell.quote(urls[0])} --cluster {shell.quote(other)}"
+    return _describe_available_clusters(target, clusters)[0], f"did you mean --cluster {shell.quote(other)}?"
 
 
 def _describe_available_clusters(target: OpenTarget, clusters: Sequence[ClusterBackups]) -> tuple[str, str]:
@@ -396,13 +397,13 @@ def _describe_available_clusters(target: OpenTarget, clusters: Sequence[ClusterB
     names = [f"{cluster.namespace}/{cluster.cluster}" for cluster in _direct_clusters(target, clusters)]
     if names:
         if len(names) == 1:
-            return f"there is {names[0]}", f"select it with --cluster {names[0]}"
+            return f"there is {names[0]}", f"select it with --cluster {shell.quote(names[0])}"
         return f"there are {_format_names(names)}", "name one of them with --cluster"
     urls = nested_target_urls(target, clusters)
     if urls:
         return (
             "the target itself has no backups",
-            f"backups are below {_format_names(urls)}: give that as --target",
+            f"backups are below {_format_names([*map(shell.quote, urls)])}: give that as --target",
         )
     hint = foreign_snapshots_hint(target) or "check the bucket and the prefix"
     return "the target has no backups of any cluster", hint

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -11,6 +10,7 @@ import msgspec
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import read_secret_folder
+from bao_backup.core import shell
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -133,4 +133,4 @@ def _describe_folder(enclosing: EnclosingTarget) -> str:
 def _format_options(enclosing: EnclosingTarget, cluster: str = "") -> str:
     """Format the --target and --cluster options that select a cluster in the enclosing target."""
     name = cluster or (enclosing.clusters[0] if len(enclosing.clusters) == 1 else "NAMESPACE/NAME")
-    return shlex.join(("--target", enclosing.url, "--cluster", name))
+    return shell.join(("--target", enclosing.url, "--cluster", name))

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.listing import ClusterBackups
 from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.formatting import format_count, format_time
@@ -50,8 +51,8 @@ def describe_left_behind(former: ClusterBackups) -> UnmanagedBackups:
     return UnmanagedBackups(
         f"the same server has {format_count(len(former.backups), 'backup')} as {name}{suffix}, the last at "
         f"{format_time(former.backups[0].taken)}: if its document was renamed or moved, no run prunes them",
-        f"read them with --target and --cluster {name}; prune with these options deletes "
-        f"old ones, and bao-backup health --retired {name} clears the alert",
+        f"read them with --target and --cluster {shell.quote(name)}; prune with these options deletes "
+        f"old ones, and bao-backup health --retired {shell.quote(name)} clears the alert",
     )
 
 
@@ -68,8 +69,8 @@ def describe_mismatches(
             return UnmanagedBackups(
                 f"the folder has {amount} of another cluster ({', '.join(cluster_ids[:3])}), which retention "
                 "neither counts nor deletes",
-                f"if the servers were replaced, bao-backup prune --cluster-id {cluster_ids[0]} deletes old "
-                "ones; otherwise give each cluster its own name",
+                f"if the servers were replaced, bao-backup prune --cluster-id {shell.quote(cluster_ids[0])} "
+                "deletes old ones; otherwise give each cluster its own name",
             )
         case MismatchKind.UNTRUSTED:
             return UnmanagedBackups(
@@ -97,7 +98,7 @@ def retirement_hint(name: str, count: int, successor: str) -> str:
         )
     else:
         explanation = f"it has {count_text}; if it was renamed or shut down"
-    return f"{explanation}, --retired {name} clears this alert without deleting anything"
+    return f"{explanation}, --retired {shell.quote(name)} clears this alert without deleting anything"
 
 
 def is_backup_key(key: str) -> bool:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any, NamedTuple
 
 import msgspec
 
+from bao_backup.core import shell
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.documents.maintenance import Canary
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -33,7 +33,7 @@ class LocatedCanary(NamedTuple):
         if data is None and self.mount.version == 2 and self.name.startswith("data/"):
             hint = "use the same path as for bao kv get, without data/"
             raise CanaryError(doing, "there is no such secret", hint=hint)
-        command = shlex.join(("bao-backup", "secrets", "get", self.backup, self.canary.path))
+        command = f"bao-backup secrets get {shell.operands(self.backup, self.canary.path)}"
         hint = f"check the secret with {command}; correct the canary, or drill another backup"
         if data is None:
             raise CanaryError(doing, "there is no such secret", hint=hint)

@@ -6,11 +6,11 @@ Leases, Deployments and statuses that the user may read.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
+from bao_backup.core import shell
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError
 from bao_backup.core.formatting import format_count, format_time
@@ -285,7 +285,7 @@ def _missing_role_remedy(deployment: ObservedDeployment, helm_options: Sequence[
         return f"{first_step} apply the manifests of {deployment.full_name} again, or sync its chart"
     command = ["helm", "upgrade", deployment.release, "deploy/chart", "--namespace", deployment.namespace]
     source = f"a checkout of bao-backup {deployment.version}".rstrip()
-    return f"{first_step} run this in {source}: {shlex.join([*command, '--reuse-values', *helm_options])}"
+    return f"{first_step} run this in {source}: {shell.join([*command, '--reuse-values', *helm_options])}"
 
 
 def _absent_manager_findings(
@@ -309,7 +309,8 @@ def _absent_manager_findings(
         ):
             down = deployments[0]
             message = f"no backup can start: the Deployment {down.full_name} has no ready pod"
-            remedy = f"find out why: kubectl --namespace {down.namespace} describe deployment {down.name}"
+            command = ["kubectl", "--namespace", down.namespace, "describe", "deployment", down.name]
+            remedy = f"find out why: {shell.join(command)}"
             return (build_finding(Code.MANAGER_DOWN, down.unavailable_since or now, message, remedy=remedy),)
     return ()
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from zlib import crc32
 
+from bao_backup.core import shell
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.health.finding import CODES, Code, Finding, build_finding
 from bao_backup.core.reconcile.restore.final_status import RESTART_REQUIRED, summarize_restart
@@ -41,7 +42,8 @@ def restore_findings(namespace: str, name: str, status: RestoreStatus) -> Iterat
         return
 
     def restore_finding(code: Code, message: str, *, critical: bool = False) -> Finding:
-        remedy = f"{CODES[code].remedy}: kubectl -n {namespace} describe openbaorestore {name}"
+        command = shell.join(["kubectl", "-n", namespace, "describe", "openbaorestore", name])
+        remedy = f"{CODES[code].remedy}: {command}"
         return build_finding(
             code, completed_at, message, critical=critical, remedy=remedy, subject=name, reason=status.reason
         )

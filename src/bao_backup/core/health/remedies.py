@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.names import display_id, extract_backup_names, is_encrypted, parse_key
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
@@ -100,15 +101,15 @@ def damage_remedy(
         spec: used to find out which targets encrypt. None: unknown.
     """
     name = first_backup_name(message)
-    backup_id = display_id(name)
-    target_option = f" --target-name {target}" if target else ""
+    backup_id = shell.operands(display_id(name))
+    target_option = f" --target-name {shell.quote(target)}" if target else ""
     discard = f"remove it: bao-backup discard {backup_id}{target_option}"
     verify = (
         f"if another target has a copy, bao-backup verify {backup_id}{target_option} shows how to repair it"
     )
     sources = [other for other in others or () if other != target]
     if target:
-        repair = f"repair it in the target {target}: bao-backup copy --into {target}"
+        repair = f"repair it in the target {target}: bao-backup copy --into {shell.quote(target)}"
         # The original may be bad, too, while a third target has a good copy.
         if others is None:
             return f"{repair}; if that skips it: {verify}; otherwise {discard}"
@@ -134,7 +135,8 @@ def _format_copy_command(name: str, sources: Sequence[str], destination: str, sp
     # One slot only: `latest` trusts everything that a copy brings into the primary target.
     parsed = parse_key(name, "")
     slot = f"{parsed.taken:%Y-%m-%dT%H:%M:%SZ}" if parsed else "TIME"
-    command = f"bao-backup copy --target-name {sources[0]} --into {destination} --since {slot} --until {slot}"
+    options = ["--target-name", sources[0], "--into", destination, "--since", slot, "--until", slot]
+    command = f"bao-backup copy {shell.join(options)}"
     encrypting = _encrypting_targets(spec) if spec else set()
     # An encrypted copy of an unencrypted backup is decrypted when it is copied back.
     needs_identity = () if is_encrypted(name) or destination in encrypting else encrypting

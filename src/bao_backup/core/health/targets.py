@@ -11,6 +11,7 @@ from typing import NamedTuple, NoReturn
 
 from msgspec.structs import replace
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.names import plain_key
@@ -214,14 +215,16 @@ class _NewerBackup(NamedTuple):
 
     @property
     def description(self) -> str:
-        return f"the target {self.target} has {self.backup.key}: read it with --target-name {self.target}"
+        option = f"--target-name {shell.quote(self.target)}"
+        return f"the target {self.target} has {self.backup.key}: read it with {option}"
 
     @property
     def remedy(self) -> str:
         slot = f"{self.backup.taken:%Y-%m-%dT%H:%M:%SZ}"
+        options = ["--target-name", self.target, "--into", PRIMARY, "--since", slot, "--until", slot]
         return (
             "take a new backup, or, if you trust this one, copy it back using the cluster's document: "
-            f"bao-backup copy --target-name {self.target} --into {PRIMARY} --since {slot} --until {slot}"
+            f"bao-backup copy {shell.join(options)}"
         )
 
 
@@ -358,7 +361,8 @@ def _copy_overdue_finding(name: str, overdue: Sequence[OverdueCopy]) -> Finding:
     detail = names[0] if len(names) == 1 else f"the newest is {names[0]}"
     why = f"the target {name} has no good copy of {format_count(len(names), 'backup')}: {detail}"
     since = min(copy.since for copy in overdue)
-    remedy = f"run bao-backup copy --into {name} with the cluster's document, and check its output"
+    command = f"bao-backup copy --into {shell.quote(name)}"
+    remedy = f"run {command} with the cluster's document, and check its output"
     return build_finding(Code.COPY_OVERDUE, since, why, remedy=remedy, subject=name, causes=names)
 
 

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from bao_backup.core import shell
 from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
 from bao_backup.core.policies.request import (
     Operation,
@@ -200,7 +201,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     if request.target.kms_key:
         notes.append(
             "The KMS key is used by the Cloud Storage service agent, not by runs: gcloud storage "
-            f"service-agent --authorize-cmek {request.target.kms_key}"
+            f"service-agent --authorize-cmek {shell.quote(request.target.kms_key)}"
         )
     if request.may_replace:
         notes.append(

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Sequence
 from enum import Enum, auto
 from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
+from bao_backup.core import shell
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, one_line
 from bao_backup.core.errors.restore import (
     InitIncompleteError,
@@ -233,7 +233,7 @@ def _format_command(proposal: InitProposal, command: str, node: NodeStatus, *arg
     """Format a `bao` or `vault` command line for `node`, in backticks."""
     program = "vault" if proposal.leader.product == VAULT else "bao"
     words = [*_connection_flags(proposal, node), *arguments]
-    return f"`{program} {command} {shlex.join(words)}`"
+    return f"`{program} {command} {shell.join(words)}`"
 
 
 def _connection_flags(proposal: InitProposal, node: NodeStatus) -> list[str]:

@@ -6,11 +6,11 @@ Each command is one line for a POSIX shell, and waits until the next one can wor
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterable
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
+from bao_backup.core import shell
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.products import VAULT
 from bao_backup.core.server.client_tls import ClientTls
@@ -35,7 +35,7 @@ class Pod(NamedTuple):
     def kubectl(self) -> str:
         """The `kubectl` command prefix that selects the pod's namespace."""
         flags = ["-n", self.namespace] if self.namespace else []
-        return shlex.join(["kubectl", *flags])
+        return shell.join(["kubectl", *flags])
 
 
 def find_service_namespace(text: str) -> str:
@@ -61,10 +61,10 @@ def find_pod(address: str, *, node_id: str = "", namespace: str = "") -> Pod | N
 def unseal_pod_commands(pod: Pod, product: str) -> tuple[str, ...]:
     """Return commands that wait for the server, prompt for unseal keys, and wait until the pod is Ready."""
     program = _cli_name(product)
-    status = f"{pod.kubectl} exec {pod.name} -- {program} status"
+    status = f"{pod.kubectl} exec {shell.quote(pod.name)} -- {program} status"
     # Poll the server itself: a sealed server is never Ready, and a running container may not listen yet.
     wait_for_server = f"for i in $(seq 150); do {status} 2>/dev/null | grep Sealed && break; sleep 2; done"
-    unseal = f"{pod.kubectl} exec -ti {pod.name} -- {program} operator unseal"
+    unseal = f"{pod.kubectl} exec -ti {shell.quote(pod.name)} -- {program} operator unseal"
     return wait_for_server, _unseal_loop(status, unseal), _kubectl_wait(pod, "condition=Ready")
 
 
@@ -72,7 +72,7 @@ def restart_pod_commands(pod: Pod, product: str, *, needs_keys: bool) -> tuple[s
     """Return commands that replace the pod, and wait until its server counts for the quorum again."""
     wait_for_auto_unseal = (_kubectl_wait(pod, "create"), _kubectl_wait(pod, "condition=Ready"))
     start = unseal_pod_commands(pod, product) if needs_keys else wait_for_auto_unseal
-    return f"{pod.kubectl} delete pod {pod.name}", *start, _WAIT_FOR_REJOIN
+    return f"{pod.kubectl} delete pod {shell.quote(pod.name)}", *start, _WAIT_FOR_REJOIN
 
 
 def restart_unsealed_pods_command(pod: Pod, product: str) -> str:
@@ -81,7 +81,7 @@ def restart_unsealed_pods_command(pod: Pod, product: str) -> str:
     It does not wait for a quorum between pods. A pod that has joined but is still sealed has its Raft TLS key
     only in memory, so it must keep running.
     """
-    siblings = shlex.quote(f"pod/{pod.name.rpartition('-')[0]}-[0-9]*")
+    siblings = shell.quote(f"pod/{pod.name.rpartition('-')[0]}-[0-9]*")
     is_unsealed = f"{pod.kubectl} exec $pod -- {_cli_name(product)} status >/dev/null 2>&1"
     pods = f"$({pod.kubectl} get pods -o name | grep -x {siblings})"
     return f"for pod in {pods}; do if {is_unsealed}; then {pod.kubectl} delete $pod; fi; done"
@@ -95,8 +95,8 @@ def restart_service_commands(
     If the API `address` is empty, the commands use the address from the shell's environment.
     """
     program = _cli_name(product)
-    address_flag = f" -address={shlex.quote(address)}" if address else ""
-    flags = address_flag + "".join(f" {shlex.quote(flag)}" for flag in tls.flags)
+    address_flag = f" -address={shell.quote(address)}" if address else ""
+    flags = address_flag + "".join(f" {shell.quote(flag)}" for flag in tls.flags)
     status = f"{program} status{flags}"
     unseal = [_unseal_loop(status, f"{program} operator unseal{flags}")] if needs_keys else []
     return (
@@ -134,4 +134,4 @@ def _unseal_loop(status: str, unseal: str) -> str:
 
 
 def _kubectl_wait(pod: Pod, event: str) -> str:
-    return f"{pod.kubectl} wait --for={event} --timeout=5m pod/{pod.name}"
+    return f"{pod.kubectl} wait --for={event} --timeout=5m pod/{shell.quote(pod.name)}"

@@ -15,6 +15,7 @@ from typing import NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
+from bao_backup.core import shell
 from bao_backup.core.attestations.predicates import (
     ForkedBackup,
     ForkSide,
@@ -114,7 +115,7 @@ def loss_hint(loss: str) -> str:
     Messages from earlier releases name only the first backup.
     """
     names = extract_backup_names(loss.partition(";")[0]) or ["ID"]
-    shrunk_id, *other_ids = map(display_id, names)
+    shrunk_id, *other_ids = (shell.operands(display_id(name)) for name in names)
     accept = f"bao-backup accept {shrunk_id}"
     review = f"bao-backup diff {other_ids[0]} {shrunk_id}" if other_ids else f"bao-backup show {shrunk_id}"
     if RESTORE_CAUSE_PHRASE in loss:

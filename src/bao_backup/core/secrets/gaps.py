@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bao_backup.core import shell
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.record_forms import RecordForm, classify_record
 from bao_backup.core.formatting import format_count
@@ -45,7 +46,7 @@ class Gaps:
     def warnings(self) -> list[str]:
         """One warning for each kind of gap other than damage."""
         warnings = [
-            f"the sealed namespace {path} is skipped; to open it, pass --namespace-keys {path[:-1]}=FILE"
+            f"the sealed namespace {path} is skipped; to open it, {namespace_keys_hint(path)}"
             for path in sorted(self.closed)
         ]
         if self.wrapped:
@@ -54,3 +55,8 @@ class Gaps:
         if self.unknown:
             warnings.append(f"cannot read {format_count(self.unknown, 'record')} of unknown format")
         return warnings
+
+
+def namespace_keys_hint(namespace: str) -> str:
+    """Return the hint that names the option for a sealed namespace's keys."""
+    return f"pass --namespace-keys {shell.quote(namespace.rstrip('/'))}=FILE"

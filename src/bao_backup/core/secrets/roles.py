@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from bao_backup.core import shell
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.secrets.item import Item, same_value
@@ -110,7 +111,8 @@ def resolve_role_location(mount: Mount, role: str, into: str, namespace: str) ->
     prefix, separator, _ = f"/{location.folder}".partition(f"/{AUTH}")  # no namespace may have this name
     if not separator:
         why = f"a role can only be restored under {AUTH}"
-        raise ConfigurationError(f"restore into {into}", why, hint=f"use --into {AUTH}METHOD/{folder}")
+        hint = f"use --into {AUTH}METHOD/{shell.quote(folder)}"
+        raise ConfigurationError(f"restore into {into}", why, hint=hint)
     hint = f"enable an auth method of type {mount.type} at that path" if into else location.hint
     return location._replace(namespace=f"{prefix}/"[1:], name=location.name.lower(), hint=hint)
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
+from bao_backup.core import shell
 from bao_backup.core.server.client_tls import ClientTls
 from bao_backup.core.values import Value
 
@@ -40,7 +40,7 @@ class StandbyHint(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     def format(self, leader_address: str) -> str:
         """Return the hint. The address is quoted, since it comes from a server and may be in a command."""
-        return f"{self.before}{shlex.quote(leader_address)}{self.after}"
+        return f"{self.before}{shell.quote(leader_address)}{self.after}"
 
 
 DOCUMENT_STANDBY_HINT = StandbyHint(

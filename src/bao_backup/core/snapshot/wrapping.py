@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import binascii
 import re
-import shlex
 import zlib
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
+from bao_backup.core import shell
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.members import MEMBERS, STATE
 from bao_backup.core.snapshot.reader import GZIP_MAGIC, GZIP_WBITS
@@ -95,7 +95,7 @@ def unpacked_name(file: str) -> str:
 
 
 def _quote_file(file: str) -> str:
-    return shlex.quote(f"./{file}" if file.startswith("-") else file)
+    return shell.quote(f"./{file}" if file.startswith("-") else file)
 
 
 def _detect(data: bytes, depth: int) -> Wrapping | None:
@@ -159,10 +159,10 @@ def _detect_in_tar(members: list[Member], depth: int, *, is_complete: bool) -> W
     for name, body in members:
         folder, _, basename = name.rpartition("/")
         if basename in MEMBERS:
-            pack = f'tar -czf - -C "$d"/{shlex.quote(folder)} {" ".join(MEMBERS)}'
+            pack = f'tar -czf - -C "$d"/{shell.quote(folder)} {" ".join(MEMBERS)}'
             command = f'(d=$(mktemp -d) && tar -xf - -C "$d" && {pack} && rm -r "$d")'
             return Wrapping((Layer("tar, with the snapshot's files in another order", command),))
-        layer = Layer("tar", f"tar -xOf - -- {shlex.quote(name)}")
+        layer = Layer("tar", f"tar -xOf - -- {shell.quote(name)}")
         inside = _add_outer_layer(layer, _detect(body, depth - 1))
         if inside and not inside.unrelated:
             return inside
@@ -213,5 +213,5 @@ def _find_zip_member(data: bytes) -> str:
     for entry in _ZIP_ENTRY.finditer(data):
         name = data[entry.end() : entry.end() + int.from_bytes(entry[1], "little")].decode(errors="replace")
         if not SIDECAR_PATTERN.search(name):
-            return shlex.quote(name)
+            return shell.quote(re.sub("^-", "[-]", name))  # as a pattern, it is not an option
     return ""

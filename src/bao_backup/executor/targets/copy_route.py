@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import chain
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import plain_key
@@ -184,7 +185,8 @@ def _describe_broken_plain_copies(route: Route, copied: Sequence[str]) -> Iterat
             name = broken.key.rpartition("/")[2]
             yield (
                 f"{route.destination.location} received an encrypted copy of {name}, but still "
-                f"has the damaged unencrypted one; remove it from that target with bao-backup discard {name}"
+                "has the damaged unencrypted one; remove it from that target with "
+                f"bao-backup discard {shell.operands(name)}"
             )
 
 

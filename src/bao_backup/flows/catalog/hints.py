@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 
 
@@ -39,7 +40,7 @@ class DocumentLookupHints:
 
     def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:  # noqa: ARG002
         """See `LookupHints.repair`."""
-        options = f"--target-name {source} --into {into}"
+        options = f"--target-name {shell.quote(source)} --into {shell.quote(into)}"
         if decrypts:
             options += " --identity FILE"
         return f"bao-backup copy repairs it, with {options}"

@@ -20,6 +20,7 @@ from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveErro
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count
+from bao_backup.core.secrets.gaps import namespace_keys_hint
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.flows.drill.resealed_copy import DrillKeys, SnapshotCopy, prepare_copy, translate_file_errors
 from bao_backup.flows.drill.scratch_server import ScratchServer
@@ -296,7 +297,7 @@ def _locate_canary(canary: Canary, survey: Survey, backup: str) -> LocatedCanary
     path = canary.path.strip("/")
     namespace = max((prefix for prefix in survey.tables.namespaces if path.startswith(prefix)), key=len)
     if namespace in survey.sealed_namespaces:
-        hint = f"pass --namespace-keys {namespace.rstrip('/')}=FILE"
+        hint = namespace_keys_hint(namespace)
         raise SecretNotInBackupError(
             doing, f"the keys of the namespace {namespace} were not provided", hint=hint
         )

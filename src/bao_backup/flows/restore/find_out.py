@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import cache
 
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND
@@ -53,7 +54,6 @@ _SAFETY_BACKUP_HINT = (
 _MANUAL_CHECK_HINT = (
     "check the server's data yourself; its origin is unclear after another restore or many changes"
 )
-_OTHER_BACKUP_HINT = "run this again with --key {key}, or check the server's data yourself"
 
 
 class FindOutResult(Value, frozen=True, kw_only=True):
@@ -261,7 +261,10 @@ def _raise_unless_restored(
     counts = comparison.describe()
     if better_match is not None:
         why = f"{describe_similarity(*better_match)}; it holds {counts}"
-        raise RestoreUnknownError(doing, why, hint=_OTHER_BACKUP_HINT.format(key=better_match.key))
+        hint = (
+            f"run this again with --key {shell.quote(better_match.key)}, or check the server's data yourself"
+        )
+        raise RestoreUnknownError(doing, why, hint=hint)
     if comparison.origin is DataOrigin.BEFORE:
         raise RestoreNotAppliedError(doing, f"it still holds the data from before the restore: {counts}")
     if comparison.origin is DataOrigin.UNKNOWN:

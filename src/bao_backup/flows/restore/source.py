@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterator, Sequence
 
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.receipt import Receipt
@@ -193,7 +194,7 @@ class BackupSource:
                     f"the backup is from the cluster {selected_id}, but {candidate.key} is from this"
                     f" server's cluster {cluster_id}",
                     hint="restore that one by its key, or accept this one with"
-                    f" --expect-cluster-id {selected_id}",
+                    f" --expect-cluster-id {shell.quote(selected_id)}",
                 )
             if candidate_id not in {"", selected_id} and not warning:
                 warning = f"the folder also has backups of the cluster {candidate_id}, as {candidate.key}"
@@ -426,10 +427,10 @@ class BackupSource:
             except ReceiptVersionError:
                 raise
             except ObjectArchivedError as error:  # do not fall back to an older backup
-                tip = "" if self._trusted else f" (--key {backup.key} needs no receipt)"
+                tip = "" if self._trusted else f" (--key {shell.quote(backup.key)} needs no receipt)"
                 raise ObjectArchivedError(error.doing, f"{error.why}{tip}", hint=error.hint) from error
             except (ObjectNotFoundError, VerificationError) as error:
-                tip = "" if self._trusted else f"; --key {backup.key} restores it"
+                tip = "" if self._trusted else f"; --key {shell.quote(backup.key)} restores it"
                 self._warnings.append(f"{backup.key} is newer, but was skipped: {error.why}{tip}")
                 receipt_errors.append(error)
                 continue

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
-from shlex import join
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from bao_backup import __version__
+from bao_backup.core import shell
 from bao_backup.core.attestations.predicates import ForkedBackup, PastRestore, ShrunkBackup, UndoneBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
@@ -302,11 +302,10 @@ class InventoryWatch:
             f"{settings.namespace}/{settings.name}",
             *(["--credentials", credentials] if credentials else []),
         ]
-        command = (
-            f"bao-backup secrets list {join(options)} {display_id(self.previous_key)} --raw --unseal-keys -"
-        )
+        previous_id = shell.quote(display_id(self.previous_key))
+        command = f"bao-backup secrets list {shell.join(options)} {previous_id} --raw --unseal-keys -"
         losses = (area.loss_description for area in self.lost_areas)
-        accept = f"bao-backup accept {display_id(key)}"
+        accept = f"bao-backup accept {shell.operands(display_id(key))}"
         hold = f"retention keeps all older backups until you accept this loss with {accept}"
         if self.restore is not None:
             # The cause comes first: a result keeps only a few warnings.

@@ -12,6 +12,7 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
+from bao_backup.core import shell
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey, encode_attestation
 from bao_backup.core.catalog.backups import StoredBackup
@@ -44,11 +45,11 @@ def check_not_held(
     """
     doing = f"discard {backup.key}"
     if backup.pinned_until is not None and backup.pinned_until > now:
-        hint = f"run bao-backup unpin {display_id(backup.key)} first"
+        hint = f"run bao-backup unpin {shell.operands(display_id(backup.key))} first"
         raise ConfigurationError(doing, "the backup is pinned", hint=hint)
     for marked in marked_backups(backups, now):
         if is_held_by(marked, backup):
-            name = display_id(marked.key)
+            name = shell.operands(display_id(marked.key))
             hint = f"the backup may contain the missing data; run bao-backup accept {name} first"
             raise ConfigurationError(
                 doing, f"the backup is on hold because {describe_mark(marked)}", hint=hint

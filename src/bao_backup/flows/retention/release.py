@@ -15,6 +15,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup import __version__
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import (
     MAX_ATTESTATION_BYTES,
     AttestationKind,
@@ -199,7 +200,7 @@ def propagate_acceptances(
 
 
 def _propagation_warning(key: str, kind: AttestationKind, destination: Store, why: str) -> str:
-    command = f"bao-backup {_COMMANDS[kind]} {key.rpartition('/')[2]}"
+    command = shell.join(["bao-backup", _COMMANDS[kind], key.rpartition("/")[2]])
     return f"{key} is not {kind} in {destination.location}: {why}; run `{command}` there"
 
 

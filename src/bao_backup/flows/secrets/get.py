@@ -16,7 +16,7 @@ from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT, namespace_prefix
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
 from bao_backup.core.secrets.api_paths import has_named_items
-from bao_backup.core.secrets.gaps import Gaps
+from bao_backup.core.secrets.gaps import Gaps, namespace_keys_hint
 from bao_backup.core.secrets.kv import (
     METADATA,
     SALT,
@@ -333,7 +333,7 @@ def locate_mount(
         full_path = f"{namespace}{path.lstrip('/')}/"
         if closed := next((sealed for sealed in gaps.closed if full_path.startswith(sealed)), None):
             why = f"the namespace {closed} is sealed, and its keys were not provided"
-            hint = f"pass --namespace-keys {closed[:-1]}=FILE"
+            hint = namespace_keys_hint(closed)
             raise SecretNotInBackupError(error.doing, why, hint=hint) from None
         gaps.closed.clear()
         for warning in gaps.warnings:

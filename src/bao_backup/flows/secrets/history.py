@@ -27,6 +27,7 @@ from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.api_paths import has_named_items
 from bao_backup.core.secrets.changes import BackupTimes, SecretChange, UnopenedBackup
+from bao_backup.core.secrets.gaps import namespace_keys_hint
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.barrier.unseal import Unsealed
@@ -287,7 +288,7 @@ def _wrong_key_warnings(checks: set[KeyCheck]) -> Iterator[str]:
 def _skipped_warnings(mounts: MountCollector, closed: Iterable[str], path: str) -> Iterator[str]:
     """Yield a warning for each sealed namespace, and each mount below `path` that has no history."""
     for name in closed:
-        yield f"the sealed namespace {name} is skipped; to open it, pass --namespace-keys {name[:-1]}=FILE"
+        yield f"the sealed namespace {name} is skipped; to open it, {namespace_keys_hint(name)}"
     for mount in (*mounts.mounts, *mounts.auth_mounts):
         if has_named_items(mount) or not is_below(mount.full_path, path):
             continue

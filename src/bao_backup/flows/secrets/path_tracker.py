@@ -16,7 +16,7 @@ from bao_backup.core.barrier.mounts import Mount, MountCollector
 from bao_backup.core.barrier.sealed import namespace_prefix
 from bao_backup.core.errors.keys import KeysUnusableError, SealUnsupportedError
 from bao_backup.core.secrets.api_paths import has_named_items
-from bao_backup.core.secrets.gaps import Gaps
+from bao_backup.core.secrets.gaps import Gaps, namespace_keys_hint
 from bao_backup.core.snapshot.entries import Entry
 from bao_backup.flows.barrier.entries import raise_if_damaged, read_matching_batches
 from bao_backup.flows.secrets.get import collect_mounts, is_below, read_mounts
@@ -138,7 +138,7 @@ class PathTracker:
         for name in sorted(gaps.closed):
             if any(path.startswith(name) for path in paths):
                 why = f"the namespace {name} is sealed, and its keys were not provided"
-                hint = f"pass --namespace-keys {name[:-1]}=FILE"
+                hint = namespace_keys_hint(name)
                 raise KeysUnusableError(f"read {source.name}", why, hint=hint)
         if not any(self._path.startswith(mount.full_path[:-1]) for mount in engines.values()):
             _raise_if_unreadable(source, gaps)

@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import TypeVar, cast
 
 from bao_backup import __version__
+from bao_backup.core import shell
 from bao_backup.core.attestations.predicates import DamagedBackup
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey
 from bao_backup.core.catalog.listing import MTIME_TOLERANCE, build_catalog
@@ -124,10 +125,10 @@ def _repair_hint(source: SnapshotSource) -> str:
     name = display_id(source.stored.key)
     if source.recorder and (repair := source.recorder.describe_repair(source.stored.key)):
         return repair
-    discard = f"bao-backup discard {name}"
+    discard = f"bao-backup discard {shell.operands(name)}"
     # A command may read all targets, but `discard` defaults to the primary one.
     if source.recorder and source.recorder.target_name != PRIMARY:
-        discard += f" --target-name {source.recorder.target_name}"
+        discard += f" --target-name {shell.quote(source.recorder.target_name)}"
     return f"repair it with bao-backup copy from a secondary target, or else run {discard}"
 
 

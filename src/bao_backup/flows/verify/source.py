@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.unmanaged import is_backup_key
@@ -69,7 +69,7 @@ class SnapshotSource:
             options = ("--target", format_target_url(target))
         if self.recorder and self.recorder.credentials:
             options += ("--credentials", self.recorder.credentials)
-        return shlex.join(("bao-backup", name, *options, *arguments))
+        return shell.join(("bao-backup", name, *options, *arguments))
 
 
 def find_object(store: Readable, key: str, recorder: DamageRecorder) -> Stored:

@@ -25,6 +25,7 @@ from bao_backup.adapters.kubernetes.cache.state_lease import (
     with_lease_state,
 )
 from bao_backup.adapters.kubernetes.job_outcome.reasons import sanitize_message
+from bao_backup.core import shell
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
 from bao_backup.core.reconcile.backup.conditions import STORE_VERIFIED
 
@@ -130,7 +131,7 @@ async def describe_run(api: KubernetesApi, namespace: str, job: str) -> str:
     except KubernetesError:
         return (
             "it is running, or waiting for a leader (for example, at a sealed server); to see which, run "
-            f"kubectl -n {namespace} logs job/{job}"
+            f"kubectl -n {shell.quote(namespace)} logs job/{shell.quote(job)}"
         )
 
 

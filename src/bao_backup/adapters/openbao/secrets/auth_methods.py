@@ -14,6 +14,7 @@ from bao_backup.adapters.openbao.secrets.engine_parts import AcceptedFields
 from bao_backup.adapters.openbao.secrets.folder import ServerFolder
 from bao_backup.adapters.openbao.secrets.session import UNEXPECTED_RESPONSE, Session
 from bao_backup.adapters.openbao.secrets.write_errors import KnownError
+from bao_backup.core import shell
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.item import Item
@@ -129,7 +130,9 @@ def find_auth_method(session: Session, location: RestoreLocation, auth_type: str
     directly_in_method = location.folder == engine and f"{location.path}/" != roles.path("")
     if not (in_role_folder or directly_in_method):
         raise SecretNotWrittenError(
-            doing, "this method does not keep its roles at that path", hint=f"use {roles.path('')}"
+            doing,
+            "this method does not keep its roles at that path",
+            hint=f"use {shell.quote(roles.path(''))}",
         )
     return Engine(engine, actual_type, config=mount.get("config") or {})
 

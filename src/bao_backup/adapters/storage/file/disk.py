@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import os
-import shlex
 import stat
 import threading
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,6 +11,7 @@ from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import NamedTuple
 
+from bao_backup.core import shell
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageError, StorageQuotaError
 from bao_backup.host.ownership import describe_foreign_owner, make_folder
@@ -139,7 +139,7 @@ class Disk:
                 "the folder does not exist",
                 hint=(
                     "check the path, and that its disk is mounted; create the folder only if it never held "
-                    f"backups: mkdir -p {shlex.quote(str(self.path))}"
+                    f"backups: mkdir -p {shell.operands(str(self.path))}"
                 ),
             ) from None
         if self._require_mount and not _is_mount_point(folder):

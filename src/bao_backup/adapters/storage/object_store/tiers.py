@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Protocol
 from xml.etree import ElementTree as ET
 
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX, parse_attestation_key, receipt_key, stored_key
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageError
@@ -53,7 +53,7 @@ def with_thaw_command(tiers: Tiers, key: str, error: ObjectArchivedError) -> Obj
         thaw_commands = [tiers.thaw_command(archived_key) for archived_key in sorted(keys)]
     except StorageError:
         return error
-    commands = [shlex.join(command) for command in thaw_commands if command]
+    commands = [shell.join(command) for command in thaw_commands if command]
     hint = "the object is being restored from the archive tier, which takes hours: try again later"
     if commands:
         hint = (

@@ -8,6 +8,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import SnapshotResolver
+from bao_backup.core import shell
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
@@ -68,7 +69,7 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
     unread_ids = dict.fromkeys(display_id(snapshot.stored.key) for snapshot in sources if snapshot.receipt)
     if unread_ids:
         template = "receipt of {} was" if len(unread_ids) == 1 else "receipts of {} were"
-        verify = f"to read a backup itself, run bao-backup verify {next(iter(unread_ids))}"
+        verify = f"to read a backup itself, run bao-backup verify {shell.operands(next(iter(unread_ids)))}"
         print_message(f"only the {template.format(' and '.join(unread_ids))} read; {verify}")
     changes = area_changes(before.inventory, after.inventory)
     parts = part_changes(before.inventory, after.inventory)
@@ -105,7 +106,7 @@ def _read_side(source: SnapshotSource) -> _Side:
         if receipt.size != source.stored.size:
             print_message(
                 f"warning: the size of {receipt.key} differs from its receipt: "
-                f"run bao-backup verify {display_id(receipt.key)}"
+                f"run bao-backup verify {shell.operands(display_id(receipt.key))}"
             )
         return _Side(name=receipt.key, snapshot=receipt.snapshot, inventory=receipt.inventory)
     contents = read_contents(source)

@@ -6,7 +6,6 @@ With `--others`, it lists the snapshots that other tools stored in the target in
 from __future__ import annotations
 
 import dataclasses
-import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from itertools import islice
@@ -32,6 +31,7 @@ from bao_backup.cli.selection.target import (
     select_backups,
 )
 from bao_backup.cli.selection.target_root import resolve_target_root
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key, build_cluster_catalogs
@@ -192,7 +192,7 @@ def _list_cluster(source: ClusterSelection, selection: Selection, output: str) -
         return
     rows = _table_rows(backups, signed_only=bool(selected.trusted))
     print_table(COLUMNS, rows, right=("SIZE",), optional=OPTIONAL_COLUMNS)
-    _print_total(backups, shlex.quote(location_url(selected.target.target, selected.prefix)))
+    _print_total(backups, shell.quote(location_url(selected.target.target, selected.prefix)))
     _print_excluded_count(len(all_backups) - len(backups))
     _print_restore_note(selected.store, all_backups)
     if count := sum(backup.archived for backup in backups):
@@ -332,7 +332,7 @@ def _list_all_clusters(source: ClusterSelection, selection: Selection, output: s
         ]
         print_table(("NAMESPACE", "CLUSTER", *COLUMNS), rows, right=("SIZE",), optional=OPTIONAL_COLUMNS)
         cluster_count = format_count(len({(entry.namespace, entry.cluster) for entry in listed}), "cluster")
-        _print_total(backups, shlex.quote(format_target_url(target.target)), f" of {cluster_count}")
+        _print_total(backups, shell.quote(format_target_url(target.target)), f" of {cluster_count}")
         total = sum(len(cluster.backups) for cluster in clusters if cluster.path_prefix == target.path_prefix)
         _print_excluded_count(total - len(backups))
     if not clusters and (hint := foreign_snapshots_hint(target)):

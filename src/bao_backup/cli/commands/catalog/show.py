@@ -15,6 +15,7 @@ from bao_backup.cli.selection.target import (
     SelectedBackups,
     select_backups,
 )
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.names import display_id, parse_attestation_keys
@@ -77,7 +78,8 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
         else:
             why = "the backup has no receipt"
             default_hint = (
-                f"bao-backup verify {display_id(backup.key)} verifies the backup and writes its receipt"
+                f"bao-backup verify {shell.operands(display_id(backup.key))} verifies the backup "
+                "and writes its receipt"
             )
         hint = selected.describe_other_location(backup.key) or default_hint
         raise ObjectNotFoundError(f"read the receipt of {backup.key}", why, hint=hint)

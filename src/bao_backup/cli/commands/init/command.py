@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shlex
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +28,7 @@ from bao_backup.cli.commands.init.prompts import (
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.server_options import ServerOptions, select_connection, server_options
 from bao_backup.cli.selection.target_url import target_url_from_input
+from bao_backup.core import shell
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -173,9 +173,8 @@ def init_command(
     document = parse_cluster(yaml.safe_load(text), strict=True)
     if receivers := prompt_receivers(notify, interactive=prompter.interactive):
         files.add_secret(secrets / RECEIVERS_SECRET, receivers)
-        print_message(
-            f"serve will send notifications; for cron jobs, add --notify-file {secrets / RECEIVERS_SECRET}"
-        )
+        option = f"--notify-file {shell.quote(str(secrets / RECEIVERS_SECRET))}"
+        print_message(f"serve will send notifications; for cron jobs, add {option}")
     if not secrets.exists():
         files.add(secrets / ".gitignore", "*\n")
     files.add(file, text, 0o644)
@@ -268,10 +267,10 @@ def _print_next_steps(document: OpenBaoCluster, file: Path) -> None:
     print_message("the login needs only this policy:")
     for line in ("", *policy.splitlines(), ""):
         print_message(f"  {line}".rstrip())
-    config = f"--config {shlex.quote(str(file))}"
+    config = f"--config {shell.quote(str(file))}"
     print_message(f"next: bao-backup policy {config}   # print the setup for the server and the store")
     print_message(f"      bao-backup check {config}    # test everything, without storing a backup")
     print_message(f"      bao-backup backup {config}   # take the first backup")
     print_message(f"      bao-backup serve {config}    # run the schedule")
     print_message("to omit --config in this shell:")
-    print_message(f"      export BAO_BACKUP_CONFIG={shlex.quote(str(file.absolute()))}")
+    print_message(f"      export BAO_BACKUP_CONFIG={shell.quote(str(file.absolute()))}")

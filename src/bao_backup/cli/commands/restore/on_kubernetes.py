@@ -31,6 +31,7 @@ from bao_backup.cli.selection.restore import (
     parse_restore_deadline,
     resolve_restore_key,
 )
+from bao_backup.core import shell
 from bao_backup.core.catalog.name_matching import is_id
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.selection import parse_moment
@@ -293,7 +294,8 @@ async def _create_and_wait(api: KubernetesApi, document: Json, stop: Cancellatio
     try:
         return await _poll_until_final(api, kind, namespace, name, stop)
     except (InterruptedRunError, KubernetesError) as error:
-        print_message(f"To follow it, run: kubectl -n {namespace} get obrestore {name} -o wide --watch")
+        watch = shell.join(["kubectl", "-n", namespace, "get", "obrestore", name, "-o", "wide", "--watch"])
+        print_message(f"To follow it, run: {watch}")
         hint = "the restore continues without this command: do not run it again"
         error_class = InterruptedRunError if isinstance(error, InterruptedRunError) else RestoreUnknownError
         raise error_class(f"follow the restore {namespace}/{name}", error.why, hint=hint) from error

@@ -7,9 +7,9 @@ one Service stands for all of them.
 
 from __future__ import annotations
 
-import shlex
 from datetime import UTC
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import RestoreStatus, safety_target, source_target
@@ -169,7 +169,7 @@ def _pin_steps(observed: ObservedRestore, result: Result) -> list[str]:
     command = ["bao-backup", "pin", *_target_options(observed, target)]
     return [
         f"before these steps, keep the backup {name} from retention; run with write access to the target: "
-        + shlex.join([*command, name, "--until", PIN_DURATION])
+        + shell.join([*command, name, "--until", PIN_DURATION])
         for name in result.to_pin
     ]
 
@@ -197,7 +197,7 @@ def find_out_command(observed: ObservedRestore) -> str:
         keys.append(status.safety_backup_key)
     if document.spec.identity_secret or any(map(is_encrypted, keys)):
         options += ["--identity", "FILE"]
-    return f"{FIND_OUT_COMMAND} {shlex.join([*_target_options(observed, target), *options])}"
+    return f"{FIND_OUT_COMMAND} {shell.join([*_target_options(observed, target), *options])}"
 
 
 def list_safety_backups_command(observed: ObservedRestore) -> str:
@@ -206,7 +206,7 @@ def list_safety_backups_command(observed: ObservedRestore) -> str:
     cluster = observed.cluster_document
     target = safety_target(document, cluster) if document and cluster else None
     options = _target_options(observed, target) if target else []
-    return shlex.join(["bao-backup", "list", "--class", "pre-restore", *options])
+    return shell.join(["bao-backup", "list", "--class", "pre-restore", *options])
 
 
 def _target_options(observed: ObservedRestore, target: Target) -> list[str]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.status import Condition, RunWarnings
@@ -28,7 +29,8 @@ def warning_condition(observed: ObservedRestore, result: Result) -> Condition | 
         return None
     lines = [options_to_fields(warning) for warning in result.warnings]
     if any(map(_TRUNCATED_PATTERN.search, lines)):
-        logs = f"kubectl -n {observed.namespace} logs job/{restore_run_name(observed.name)}"
+        job = f"job/{restore_run_name(observed.name)}"
+        logs = shell.join(["kubectl", "-n", observed.namespace, "logs", job])
         lines.append(f"the Job's log has all warnings in full: {logs}")
     return Condition(
         type=RUN_WARNING,

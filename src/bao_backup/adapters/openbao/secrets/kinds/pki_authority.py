@@ -7,7 +7,6 @@ signature, and never relies on the name alone.
 
 from __future__ import annotations
 
-import shlex
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -20,6 +19,7 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.secrets.engine_parts import StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
+from bao_backup.core import shell
 from bao_backup.core.secrets.fields import UnknownFieldsError, unknown_format_item
 from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv import parse_json_object
@@ -137,7 +137,7 @@ class Authority:
         self.lost_revocations_warning = (
             f"certificates and issuers of {engine} that were revoked after the backup are valid again, "
             "unless the engine still has those revocations. Find them in the audit log or the last CRL, and "
-            f"revoke each one again: bao write {shlex.quote(engine + 'revoke')} certificate=@FILE"
+            f"revoke each one again: bao write {shell.operands(engine + 'revoke')} certificate=@FILE"
         )
         self._records: dict[str, dict[str, dict[str, Any]]] = {}
         self._unreadable: dict[str, list[Item]] = {}

@@ -7,7 +7,6 @@ Only the number of the key's type may need a translation.
 from __future__ import annotations
 
 import hmac
-import shlex
 from base64 import b64encode
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
@@ -20,6 +19,7 @@ from msgspec.structs import replace
 from bao_backup.adapters.openbao.secrets.engine_parts import ConfigPart, EngineKind, EnginePart, StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.adapters.openbao.secrets.temporary_settings import TemporaryFlag
+from bao_backup.core import shell
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.secrets.fields import UPGRADE_HINT, unknown_format_item
 from bao_backup.core.secrets.item import Item, Stage
@@ -130,7 +130,7 @@ class Keys(EnginePart):
 
     def _keep_server_key(self, item: Item, why: str, *, displaced: bool = True) -> Comparison:
         """Return the result for a key that differs, with a hint to restore it under another name."""
-        options = shlex.join([item.settings["source"], "--into", f"{self.path(item.name)}-restored"])
+        options = shell.join([item.settings["source"], "--into", f"{self.path(item.name)}-restored"])
         hint = f"a key is never replaced; to get the backup's key under another name, restore {options}"
         return Comparison(Presence.KEPT, note=f"{why}; {hint}", displaced=displaced)
 
@@ -153,8 +153,8 @@ class Keys(EnginePart):
             )
         oldest = max(1, item.settings["min_decryption_version"])
         if key.get("min_decryption_version", 0) > oldest:
-            path = self.path(item.name)
-            command = shlex.join(["bao", "write", f"{path}/config", f"min_decryption_version={oldest}"])
+            arguments = (f"{self.path(item.name)}/config", f"min_decryption_version={oldest}")
+            command = f"bao write {shell.operands(*arguments)}"
             notes.append(f"the key rejects data from older versions; to allow them again, run: {command}")
             return Comparison(Presence.KEPT, note="; ".join(notes))
         return Comparison(Presence.SAME if verified else Presence.NOT_COMPARED, note="; ".join(notes))
