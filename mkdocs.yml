@@ -36,20 +36,29 @@ markdown_extensions:
 nav:
   - Home: README.md
   - All pages: docs/README.md
-  - "Emergency: the cluster is gone": docs/how-to/disaster-recovery.md
+  - "Emergency: the cluster is gone":
+      - Disaster recovery: docs/how-to/disaster-recovery.md
+      - On Kubernetes: docs/how-to/disaster-on-kubernetes.md
+      - Other cases: docs/how-to/disaster-other-cases.md
   - "Emergency: most servers are gone": docs/how-to/lost-quorum.md
   - "Emergency: much data is wrong": docs/how-to/roll-back.md
   - "Emergency: a secret is lost": docs/how-to/restore-secrets.md
   - Start:
       - The first backup: docs/start/first-backup.md
+      - Production in ten minutes: docs/start/production.md
       - On Kubernetes: docs/start/kubernetes.md
       - As a service: docs/start/embedded.md
   - How to:
       - Everyday work: docs/how-to/everyday.md
+      - The document: docs/how-to/document.md
+      - Without a document: docs/how-to/without-a-document.md
+      - Run from cron: docs/how-to/cron.md
+      - Monitoring: docs/how-to/monitoring.md
       - Notifications: docs/how-to/notifications.md
       - Retention: docs/how-to/retention.md
       - Several targets: docs/how-to/targets.md
       - Archive tiers: docs/how-to/archive-tiers.md
+      - Verify stored backups: docs/how-to/verify.md
       - Drills: docs/how-to/drills.md
       - Open a backup with its keys: docs/how-to/opening-a-backup.md
       - Browse a backup: docs/how-to/browse.md
@@ -73,6 +82,8 @@ nav:
       - Retention in detail: docs/reference/retention-rules.md
       - Several targets in detail: docs/reference/several-targets.md
       - Stores: docs/reference/stores.md
+      - Load balancers: docs/reference/load-balancers.md
+      - The service serve: docs/reference/serve.md
       - Kubernetes: docs/reference/kubernetes-reference.md
       - What the author of a document gets: docs/reference/document-authors.md
       - Errors and exit codes: docs/reference/errors.md

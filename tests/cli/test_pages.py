@@ -86,7 +86,7 @@ def not_accepted(words: Sequence[str]) -> Sequence[str]:
 @pytest.mark.parametrize(("page", "line"), sorted(set(shown_commands())), ids=name_of)
 def test_a_command_is_taken_as_it_stands(page: Path, line: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The program knows all options, arguments and values on the pages."""
-    if "$ export BAO_BACKUP_CONFIG=" in page.read_text(encoding="utf-8"):
+    if "export BAO_BACKUP_CONFIG=" in page.read_text(encoding="utf-8"):
         monkeypatch.setenv("BAO_BACKUP_CONFIG", "clusters.yaml")
     _, *words = shlex.split(line)
     assert not_accepted(expand_aliases(program, words)) == [], page
@@ -107,8 +107,8 @@ def test_one_way_to_install() -> None:
 
 
 def test_the_first_commands_of_the_readme(tmp_path: Path) -> None:
-    """Where `bao status` works, they make a backup and list it, as they are pasted."""
-    _, first, *_ = blocks_of(README.read_text(encoding="utf-8"))
+    """Where `bao status` works, they make a backup, list it and restore it, as they are pasted."""
+    _, first, restore, *_ = blocks_of(README.read_text(encoding="utf-8"))
     with DevelopmentServer(DevelopmentCluster()) as server:
         environment = plain_environment(
             HOME=str(tmp_path),
@@ -118,7 +118,8 @@ def test_the_first_commands_of_the_readme(tmp_path: Path) -> None:
         )
         with Terminal(tmp_path / "work", environment) as terminal:
             pasted = terminal.paste(first.text)
-    assert pasted.failed == "", pasted.printed
+            restored = terminal.paste(restore.text, [("to continue", "default/openbao")])
+    assert (pasted.failed, restored.failed) == ("", ""), pasted.printed + restored.printed
     assert f"1 backup in file://{tmp_path}/backups/default/openbao" in pasted.printed
 
 

@@ -1,4 +1,4 @@
-"""The part of docs/how-to/disaster-recovery.md about Kubernetes, pasted after the namespace was deleted.
+"""docs/how-to/disaster-on-kubernetes.md, pasted after the namespace was deleted.
 
 The manager is a Helm release with a Role in that namespace, and the servers are pods. The primary target is
 lost, too: only an encrypted copy in a secondary target is left.
@@ -29,7 +29,7 @@ from tests.servers.program import TOKENS
 
 pytestmark = pytest.mark.servers
 
-PAGE = (ROOT / "docs/how-to/disaster-recovery.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/how-to/disaster-on-kubernetes.md").read_text(encoding="utf-8")
 NAMESPACE, RELEASE = "disaster", "disaster-manager"
 PRIMARY, OFFSITE = "disaster-primary", "disaster-offsite"
 KNOWN = {"value": "of the backup"}
@@ -183,7 +183,7 @@ def test_a_deleted_namespace_comes_back(control_plane, pods, store, terminal, ol
     pods.install(replicas=3)
     control_plane.apply(old.objects)
     assert control_plane.objects("roles", NAMESPACE) == []
-    blocks = [block for block in blocks_of(PAGE) if block.heading == "On Kubernetes"]
+    blocks = blocks_of(PAGE)
     fill_in, upgrade, prepare, restore, store_keys, choose_pod, join, unseal, until_ready, back_up = blocks
     values = {"NAMESPACE": NAMESPACE, "RELEASE": RELEASE, "RELEASE_NAMESPACE": RELEASE, "CHART": str(CHART)}
     paste(

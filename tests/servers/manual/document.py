@@ -27,8 +27,7 @@ def with_fragment(document, fragment):
     if "spec" not in fragment:
         fragment = {"spec": {"backup": fragment}}
     changed = _merged(document, fragment)
-    connection, backup = changed["spec"]["connection"], changed["spec"]["backup"]
-    connection["addresses"] = list(dict.fromkeys(connection["addresses"]))
+    backup = changed["spec"]["backup"]
     for secondary in backup.get("secondaryTargets", ()):
         secondary["target"].setdefault("endpoint", backup["target"]["endpoint"])
     return changed

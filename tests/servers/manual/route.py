@@ -6,7 +6,7 @@ A part of a page is named by words, as for `Step.matches`: a heading, a piece of
 from tests.project.tree import ROOT
 from tests.servers.manual.pages import steps_of
 
-README, HOW_TO = "README.md", "docs/how-to"
+README, PRODUCTION, HOW_TO = "README.md", "docs/start/production.md", "docs/how-to"
 
 
 def how_to(name):
@@ -17,19 +17,23 @@ def how_to(name):
 #: A page and the words for a part of it, or a page alone for all its other parts. The pages that set
 #: something up come first, so that the others are followed with all of it in place.
 ORDER = [
+    PRODUCTION,
     (README, "Every day"),
-    (how_to("everyday"), "The document"),
+    how_to("document"),
     how_to("s3"),
     how_to("policies"),
     how_to("notifications"),
+    how_to("cron"),
     how_to("targets"),
     # These write backups without the document, so they can be neither signed nor encrypted by it.
-    (how_to("everyday"), "Without a document"),
+    how_to("without-a-document"),
     (how_to("encryption"), "age-keygen"),
     how_to("python"),
     how_to("encryption"),
     how_to("signing"),
     how_to("everyday"),
+    how_to("monitoring"),
+    how_to("verify"),
     how_to("retention"),
     how_to("archive-tiers"),
     how_to("restore-secrets"),
@@ -58,8 +62,11 @@ LEFT_OUT = {
     how_to("azure"): CLOUD,
     how_to("gcs"): CLOUD,
     how_to("disaster-recovery"): DISASTER,
+    how_to("disaster-other-cases"): DISASTER,
+    how_to("disaster-on-kubernetes"): "needs Kubernetes: cluster/node/test_disaster pastes it",
     how_to("lost-quorum"): DISASTER,
     "bao-backup root-token": DISASTER,
+    (PRODUCTION, "With systemd"): "needs systemd: deploy/test_deb starts the service, and a cue runs `serve`",
     "MINIO_IDENTITY_OPENID": "configures MinIO for the tokens of Kubernetes: servers/policies/test_store",
     "From Vault Enterprise": "needs Vault Enterprise",
     "SFTP and WebDAV": "needs such servers: servers/commands/test_targets_page pastes it",

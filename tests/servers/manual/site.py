@@ -21,10 +21,11 @@ PASSWORD = "the-right-one"
 
 
 class ManualSite:
-    """An OpenBao and a MinIO with TLS, a webhook, and the folder with `clusters.yaml` and `secrets`."""
+    """An OpenBao and a MinIO with TLS, a webhook, a dead man's switch, and the folder with the document."""
 
-    def __init__(self, home, cluster, minio, hook):
-        self.home, self.cluster, self.minio, self.hook = home, cluster, minio, hook
+    def __init__(self, home, cluster, minio, hook, pings):
+        self.home, self.cluster, self.minio = home, cluster, minio
+        self.hook, self.pings = hook, pings
         self.folder = home / "work"
         self.document = self.folder / "clusters.yaml"
         self.target = f"s3://{BUCKET}/{PREFIX}?endpoint={minio.url}"
@@ -35,6 +36,7 @@ class ManualSite:
         #: What stands here for the pages' examples, as a pattern and its replacement.
         self.examples = {
             r"https://s3\.example": minio.url,
+            r", https://vault-[12]\.example:8200": "",  # the site has one node
             r"https://(vault-\d|new)\.example:8200": cluster.addresses[0],
             r"BUCKET/PREFIX": f"{BUCKET}/{PREFIX}",
             r"(/etc/[\w-]+/|(?<= ))ca\.crt": str(cluster.ca_file),

@@ -24,7 +24,8 @@ def reader(tmp_path, server_binary, authority, witness):
         RaftCluster(tmp_path / "server", server_binary, authority=authority, without_token=True) as cluster,
         Minio(tmp_path / "minio", build.binary("minio"), authority) as minio,
         Hook() as hook,
-        Reader(ManualSite(tmp_path, cluster, minio, hook), witness) as reader,
+        Hook() as pings,
+        Reader(ManualSite(tmp_path, cluster, minio, hook, pings), witness) as reader,
     ):
         yield reader
 

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 from tests.harness.page import Block, blocks_of
 
 DOCS = Path(__file__).parents[3] / "docs"
-PAGE, ROLL_BACK_PAGE, SURVIVOR_PAGE = (
+STEPS, OTHER_CASES, ROLL_BACK_PAGE, SURVIVOR_PAGE = (
     (DOCS / "how-to" / name).read_text(encoding="utf-8")
-    for name in ("disaster-recovery.md", "roll-back.md", "lost-quorum.md")
+    for name in ("disaster-recovery.md", "disaster-other-cases.md", "roll-back.md", "lost-quorum.md")
 )
-#: The part about Kubernetes is run by `cluster/node/test_disaster`.
-FOR_MACHINES = re.sub(r"^## On Kubernetes\n.*?(?=^## )", "", PAGE, flags=re.DOTALL | re.MULTILINE)
+#: The page for Kubernetes is run by `cluster/node/test_disaster`.
+FOR_MACHINES = STEPS + OTHER_CASES
 BLOCKS = [block for page in (FOR_MACHINES, ROLL_BACK_PAGE, SURVIVOR_PAGE) for block in blocks_of(page)]
 FILL_IN = "1. Fill this in"
 SURVIVOR = "Most servers are gone"

@@ -28,7 +28,6 @@ from tests.servers.restore.disaster_pages import (
     FILL_IN,
     FOR_MACHINES,
     KEY_ASKED,
-    PAGE,
     ROLL_BACK_PAGE,
     SURVIVOR,
     SURVIVOR_PAGE,
@@ -201,7 +200,7 @@ def test_without_bao_backup(disaster: Disaster) -> None:
     person = disaster(OPENBAO, off_site=True)
     old, nodes = person.old, person.cluster.nodes
     decrypt = 'age --decrypt --identity "$BAO_BACKUP_IDENTITY" --output vault.snap FILE'
-    assert f"`{decrypt}`" in PAGE
+    assert f"`{decrypt}`" in FOR_MACHINES
     (person.folder / "FILE").write_bytes(old.place.read(old.key))
     person.run(decrypt)
     for number in (1, 2, 3):
@@ -309,8 +308,8 @@ def adopt_unproven(person: Person) -> None:
 def change_keys(person: Person, command: str) -> None:
     """As the page tells those whose keys were seen."""
     rotate = f"bao operator {command}"
-    assert "`bao operator rotate-keys -init -key-shares=3" in PAGE
-    assert f"`{rotate}`" in PAGE
+    assert "`bao operator rotate-keys -init -key-shares=3" in FOR_MACHINES
+    assert f"`{rotate}`" in FOR_MACHINES
     person.run(f"{rotate} -init -key-shares=3 -key-threshold=2")
     for key in person.old.keys:
         printed = person.run(rotate, [(KEY_ASKED, key)])

@@ -1,11 +1,11 @@
 """All cues, by subject."""
 
-from tests.servers.manual.cues import everyday, protection, recovery, start
+from tests.servers.manual.cues import everyday, production, protection, recovery, start
 from tests.servers.manual.cues.cue import Cue
 
 CUES = [
     each
-    for module in (start, protection, everyday, recovery)
+    for module in (production, start, protection, everyday, recovery)
     for each in vars(module).values()
     if isinstance(each, Cue)
 ]

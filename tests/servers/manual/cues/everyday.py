@@ -86,14 +86,14 @@ def a_safety_backup_is_not_needed(reader):
     yield
 
 
-@cue("Commands with a document", "bao-backup download")
+@cue(how_to("everyday"), "bao-backup download")
 def no_downloaded_file(reader):
     """An earlier page has left one of this name."""
     (reader.site.folder / "vault.snap").unlink()
     yield
 
 
-@cue("restoreTest:")
+@cue(how_to("drills"), "restoreTest:")
 def secrets_for_scheduled_drills(reader):
     """The unseal keys, and the identities, which the page on encryption adds to drills."""
     site = reader.site

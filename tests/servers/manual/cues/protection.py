@@ -15,7 +15,7 @@ def an_identity(reader):
     yield
 
 
-@cue("age-keygen")
+@cue(how_to("encryption"), "age-keygen")
 def two_recipients(reader):
     """The page's new key, and an SSH key from the safe. The site's primary target gets them."""
     yield

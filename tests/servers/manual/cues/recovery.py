@@ -27,15 +27,6 @@ def a_secret_is_overwritten(reader):
     assert reader.site.password("db") == PASSWORD
 
 
-@cue("--before 2026", "--token-file token")
-def a_token_for_restores(reader):
-    """It is in the backup, so it still works when the restore is undone."""
-    reader.site.write("token", grants.restore_token(reader))
-    reader.back_up()
-    reader.site.examples[A_TIME] = a_second_later()
-    yield
-
-
 @cue(how_to("restore-secrets"))
 def secrets_and_an_engine_are_lost(reader):
     """From here on, the shell has the keys of people who read backups."""

@@ -83,7 +83,7 @@ def a_token_for_backups(reader):
     reader.log_in()
 
 
-@cue("--notify-file")
+@cue("--notify-file", "/receivers")
 def receivers_for_cron(reader):
     """The webhook gets what cron's jobs report, too."""
     reader.site.write("receivers", f"ops={reader.site.hook.address}\n")
