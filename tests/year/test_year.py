@@ -13,7 +13,7 @@ from tests.year.simulation import Year
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.errors.drill import DrillFailedError
 from bao_backup.core.health.objectives import evaluate_report
-from bao_backup.executor.discard import discard_backup
+from bao_backup.executor.discard import DiscardRequest, discard_backups
 from bao_backup.executor.tasks import drill
 from bao_backup.flows.retention.release import release_hold
 from bao_backup.flows.verify.verify import VerifyFlow
@@ -139,15 +139,8 @@ def failed_drill(year, day):
     def order_of(source):
         return drill.DrillRequest(lambda _: source, year.selected)
 
-    discard_backup(
-        year.selected,
-        key,
-        year.context,
-        drill_request_for=order_of,
-        confirm=lambda *_: None,
-        by="bo",
-        reason="bad",
-    )
+    request = DiscardRequest([year.selected], [key], by="bo", reason="bad", drill_request_for=order_of)
+    assert discard_backups(request, year.context, lambda _: None).errors == []
     year.drills.append((key, year.now(), False))
     year.bad.add(key)
     assert year.drill(year.selected.find("latest").key).succeeded

@@ -40,6 +40,7 @@ RECORDED_PARAMETERS = frozenset(
     {
         "cluster",
         "key",
+        "more_keys",
         "what",
         "old",
         "new",
@@ -58,6 +59,10 @@ RECORDED_PARAMETERS = frozenset(
         "yes",
         "dry_run",
         "cluster_id",
+        "good",
+        "moved",
+        "untrusted",
+        "kind",
         "until",
         "reason",
         "kubernetes",

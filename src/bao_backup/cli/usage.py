@@ -30,7 +30,7 @@ COMMAND_HINTS = {
     "summarises one, and bao-backup restore restores one",
     ("save", "create", "run"): "bao-backup backup takes a backup now, and bao-backup serve runs the schedule",
     ("forget", "delete", "rm", "remove"): "bao-backup prune deletes backups by retention rules, and "
-    "bao-backup discard deletes a damaged one",
+    "bao-backup discard deletes those that you name",
     ("kv", "read", "dump"): "to print a secret from a backup, run bao-backup secrets get",
     ("find",): "to find the backups that have a secret, run bao-backup secrets history",
     ("mount",): "to explore a backup with bao or vault, run bao-backup browse",

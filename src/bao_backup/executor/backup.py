@@ -22,7 +22,7 @@ from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import build_backup_result, build_failure_result
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.credential_expiry import sort_expiries
-from bao_backup.core.targets.emptied import summarize_holdings
+from bao_backup.core.targets.emptied import has_recorded_deletion, summarize_holdings
 from bao_backup.executor.retention import apply_retention
 from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.flows.attestations.last_checks import PassedDrill, find_last_drill, find_last_verification
@@ -163,6 +163,9 @@ def _finish_backup(
     holdings = summarize_holdings(
         store.location, settings.prefix, backups, was_empty=len(backups) == 1, by_slot=True
     )
+    holdings = replace(
+        holdings, pruned=has_recorded_deletion(completed.listed or (), settings.prefix, backups)
+    )
     damaged = None if fault else count_damaged(backups)
     if forked := describe_fork(store, backups):
         name = display_id(next(backup.key for backup in backups if backup.forked))
@@ -170,7 +173,7 @@ def _finish_backup(
     if sharing := describe_shared_folder(store, find_slot_duplicates(backups)):
         warnings += (sharing,)
     else:
-        warnings += _describe_unmanaged(receipt, store, backups, context.reporter, trusted)
+        warnings += _describe_unmanaged(settings, receipt, store, backups, context, trusted)
     has_stopped_encrypting = find_encryption_stop(backups) is not None
     if has_stopped_encrypting:
         warnings += (ENCRYPTION_STOPPED,)
@@ -252,20 +255,30 @@ def _list_backups(
 
 
 def _describe_unmanaged(
+    settings: RunSettings,
     receipt: Receipt,
     store: Store,
     backups: Sequence[StoredBackup],
-    reporter: Reporter,
+    context: RunContext,
     trusted: Sequence[PublicKey],
 ) -> tuple[str, ...]:
     """Return warnings about earlier backups that no longer match the document. Errors are only logged."""
     try:
-        return tuple(
-            unmanaged.message for unmanaged in find_unmanaged_after_change(store, receipt, backups, trusted)
+        found = find_unmanaged_after_change(
+            store,
+            receipt,
+            backups,
+            trusted,
+            target=settings.target,
+            credentials=credentials_for_commands(settings.credentials),
+            now=context.clock.now(),
         )
     except BaoBackupError as error:
-        reporter.report(f"cannot check whether earlier backups still match the document: {error.message}")
+        context.reporter.report(
+            f"cannot check whether earlier backups still match the document: {error.message}"
+        )
         return ()
+    return tuple(unmanaged.message for unmanaged in found)
 
 
 def _find_keys_proof(

@@ -1,30 +1,51 @@
-"""Deletes one backup, for `discard`. A "damaged" mark is not proof, so the failed check is repeated.
+"""Deletes the backups that a user names or selects, for `discard`.
 
-Safety backups and break-glass copies need not be damaged: retention never deletes them, so this is the only
-way to remove them.
+A "damaged" mark is not proof, so the failed check is repeated, unless the user allows good backups. Safety
+backups and break-glass copies need not be damaged: retention never deletes them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import replace
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from bao_backup import __version__
 from bao_backup.core.attestations.predicates import DiscardedBackup
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix
-from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, display_id, is_encrypted
+from bao_backup.core.catalog.names import (
+    BREAK_GLASS_KIND,
+    PRE_RESTORE_KIND,
+    display_id,
+    is_encrypted,
+    plain_key,
+    stored_key,
+)
+from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError, NotASnapshotError
 from bao_backup.core.errors.drill import DrillFailedError
 from bao_backup.core.errors.keys import ArchiveForgedError, RecordsUnreadableError
-from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
+    ObjectChangedError,
+    ObjectLockedError,
+    ObjectNotFoundError,
+)
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.formatting import format_count
 from bao_backup.core.retention.policy import EVIDENCE_DAYS
 from bao_backup.core.snapshot.reader import GZIP_MAGIC
+from bao_backup.core.storage.objects import Stored
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks import drill
 from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
-from bao_backup.flows.retention.discard import check_not_held, check_not_last_good, discard, head_snapshot
+from bao_backup.flows.catalog.discard_filter import DiscardFilter, select_by_filter
+from bao_backup.flows.catalog.last_good import find_last_good, last_good_error
+from bao_backup.flows.retention.discard import check_not_held, discard, head_snapshot
+from bao_backup.flows.retention.prune import BATCH_SIZE
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import read_small
 from bao_backup.flows.transfer.age import AGE_MAGIC
@@ -32,6 +53,14 @@ from bao_backup.flows.verify.damage import CORRUPTION_ERRORS, find_content_damag
 from bao_backup.flows.verify.reader import check_backup, read_contents
 from bao_backup.flows.verify.source import SnapshotSource, find_receipt
 
+#: The errors that concern one backup only. It stays, and the others are still deleted.
+_REFUSALS = (
+    ConfigurationError,
+    ObjectLockedError,
+    ObjectChangedError,
+    ObjectArchivedError,
+    VerificationError,
+)
 _ERRORS_NEEDING_KEYS = (ArchiveForgedError, RecordsUnreadableError)
 #: The errors that show the backup itself to be damaged. Any other error means that it was not checked.
 _DAMAGE_ERRORS = (*CORRUPTION_ERRORS, *_ERRORS_NEEDING_KEYS, DrillFailedError)
@@ -51,70 +80,187 @@ class DiscardCause(NamedTuple):
     why: str
 
 
-def discard_backup(
-    selected: SelectedBackups,
-    name: str,
-    context: RunContext,
-    *,
-    drill_request_for: Callable[[SnapshotSource], drill.DrillRequest],
-    confirm: Callable[[str, DiscardCause], None],
-    by: str,
-    reason: str,
-) -> tuple[str, DiscardedBackup]:
-    """Delete a backup that is damaged, lost or exempt from retention. Return its key and the discard record.
+@dataclass(frozen=True)
+class DiscardRequest:
+    """Which backups to delete, and who asks for it."""
 
-    Args:
-        selected: the cluster's backups.
-        name: the backup's key, or a part of it.
-        context: the run's context.
-        drill_request_for: provides unseal keys and a drill server, if confirming the damage needs them.
-        confirm: receives the key and the cause, and raises to prevent the deletion.
-        by: the user who discards the backup.
-        reason: the user's reason.
+    #: The cluster's backups in each target to delete from, the primary target first.
+    targets: Sequence[SelectedBackups]
+    #: The backups' keys, or parts of them. Without any, `filter` selects the backups.
+    names: Sequence[str]
+    by: str
+    reason: str
+    #: Provides unseal keys and a drill server, if confirming the damage needs them.
+    drill_request_for: Callable[[SnapshotSource], drill.DrillRequest]
+    filter: DiscardFilter = field(default_factory=DiscardFilter)
+    #: Whether backups are deleted without proof of damage.
+    allow_good: bool = False
+
+
+class Deletion(NamedTuple):
+    """A backup that may be deleted from one target, as it was when it was checked."""
+
+    target: SelectedBackups
+    backup: StoredBackup
+    #: None if the snapshot is missing.
+    snapshot: Stored | None
+    receipt: Receipt | None
+    cause: DiscardCause
+
+
+class DiscardOutcome(NamedTuple):
+    """What `discard` deleted, and why it left the rest."""
+
+    deleted: list[Deletion]
+    errors: list[BaoBackupError]
+
+
+def discard_backups(
+    request: DiscardRequest, context: RunContext, confirm: Callable[[Sequence[Deletion]], None]
+) -> DiscardOutcome:
+    """Delete the requested backups, except those that are protected. Each of these has an error.
+
+    `confirm` receives all deletions before the first one, and raises to prevent them. A name that matches no
+    backup raises before that. A failure of a store ends the deletions.
     """
-    store = selected.store
-    backup = selected.find(name)
-    signing_key = selected.signing_key
-    if is_id_prefix(name) and (lookup := selected.lookup()):
+    deletions, errors = _plan(request, context)
+    outcome = DiscardOutcome([], errors)
+    if not deletions:
+        return outcome
+    for why, count in Counter(error.why for error in errors).items():
+        context.reporter.report(f"warning: keeping {format_count(count, 'backup')}: {why}")
+    confirm(deletions)
+    try:
+        for target in request.targets:
+            # Oldest first, so that an interrupted command keeps the newest backups.
+            in_target = [deletion for deletion in reversed(deletions) if deletion.target is target]
+            for start in range(0, len(in_target), BATCH_SIZE):
+                _delete_batch(request, in_target[start : start + BATCH_SIZE], outcome, context)
+    except BaoBackupError as error:
+        errors.insert(0, error)
+    return outcome
+
+
+def _plan(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion], list[BaoBackupError]]:
+    """Check the requested backups in each target. Return the deletions, and the errors of the others."""
+    named_keys = {key for name in request.names for key in _resolve_name(request, name)}
+    deletions: list[Deletion] = []
+    errors: list[BaoBackupError] = []
+    # The next copy would replace the copies of a backup that stays in the primary target.
+    kept_in_primary: set[str] = set()
+    for target in request.targets:
+        backups = target.backups(context.reporter)
+        requested = (
+            [backup for backup in backups if backup.key in named_keys]
+            if request.names
+            else select_by_filter(target.store, backups, request.filter, target.trusted, context)
+        )
+        checked: dict[str, Deletion] = {}
+        for backup in requested:
+            context.cancellation.raise_if_cancelled()
+            try:
+                if plain_key(backup.key) not in kept_in_primary:
+                    checked[backup.key] = _check_backup(request, target, backup, backups, context)
+            except _REFUSALS as error:
+                errors.append(error)
+        if last_good := _find_last_good(target, backups, list(checked.values()), context):
+            errors.append(last_good_error(target.store, last_good))
+            del checked[last_good]
+        deletions += checked.values()
+        if target is request.targets[0]:
+            kept_in_primary = {plain_key(backup.key) for backup in requested if backup.key not in checked}
+    return deletions, errors
+
+
+def _resolve_name(request: DiscardRequest, name: str) -> Iterator[str]:
+    """Yield the keys that a name stands for. Raises unless it matches exactly one backup."""
+    first = request.targets[0]
+    target = next((target for target in request.targets if find_backups(target.backups(), name)), first)
+    backup = target.find(name)
+    if is_id_prefix(name) and (lookup := first.lookup()):
         lookup.find_by_name(name, failover=False)  # raises if a backup in another target has the same prefix
-    backups = selected.backups()
-    # The plain and the encrypted form share an ID. If one of them is broken, that one is meant.
-    backup = next((form for form in find_backups(backups, name) if form.damaged or form.lost), backup)
-    key = backup.key
-    receipt = find_receipt(store, key)
-    check_not_held(backup, backups, receipt, context.clock.now())
-    snapshot_object = head_snapshot(store, key)
-    fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "the snapshot is missing")
-    if snapshot_object is not None and backup.kind in _NEVER_PRUNED_CLASSES:
-        check_not_last_good(backup, backups)
-        cause = DiscardCause(NOT_NEEDED, _NEVER_PRUNED_CLASSES[backup.kind])
+    if request.allow_good:
+        yield from (stored_key(backup.key, encrypted=encrypted) for encrypted in (False, True))
     else:
-        if snapshot_object is not None:
-            fault = _confirm_damage(
-                SnapshotSource(store, snapshot_object, context, receipt, selected.recorder), drill_request_for
-            )
+        # The plain and the encrypted form share an ID. If one of them is broken, that one is meant.
+        yield next(
+            (form for form in find_backups(target.backups(), name) if form.damaged or form.lost), backup
+        ).key
+
+
+def _check_backup(
+    request: DiscardRequest,
+    target: SelectedBackups,
+    backup: StoredBackup,
+    backups: Sequence[StoredBackup],
+    context: RunContext,
+) -> Deletion:
+    """Find out why the backup may be deleted. Raises if it may not."""
+    receipt = find_receipt(target.store, backup.key)
+    check_not_held(backup, backups, receipt, context.clock.now())
+    snapshot = head_snapshot(target.store, backup.key)
+    if snapshot is None:
+        cause = DiscardCause(ObjectNotFoundError.reason, "the snapshot is missing")
+    elif request.allow_good or backup.kind in _NEVER_PRUNED_CLASSES:
+        cause = DiscardCause(NOT_NEEDED, _NEVER_PRUNED_CLASSES.get(backup.kind, "no longer needed"))
+    else:
+        source = SnapshotSource(target.store, snapshot, context, receipt, target.recorder)
+        fault = _confirm_damage(source, request.drill_request_for)
         cause = DiscardCause(fault.reason, fault.why)
-    confirm(key, cause)
-    context.cancellation.raise_if_cancelled()
-    record = DiscardedBackup(
-        time=context.clock.now(),
-        by=by,
-        reason=reason,
-        damage=cause.reason,
-        message=cause.why,
-        tool=f"bao-backup {__version__}",
-    )
-    discard(
-        store,
-        key,
-        snapshot_object,
-        receipt,
-        record,
-        signing_key=signing_key,
-        evidence_days=selected.retention.evidence_days if selected.retention else EVIDENCE_DAYS,
-        warn=lambda text: context.reporter.report(f"warning: {text}"),
-    )
-    return key, record
+    return Deletion(target, backup, snapshot, receipt, cause)
+
+
+def _find_last_good(
+    target: SelectedBackups,
+    backups: Sequence[StoredBackup],
+    deletions: Sequence[Deletion],
+    context: RunContext,
+) -> str | None:
+    """Return the key of the deletion that would leave the target without a good backup, if there is one."""
+    damaged = {deletion.backup.key for deletion in deletions if deletion.cause.reason != NOT_NEEDED}
+    unwanted = {deletion.backup.key for deletion in deletions} - damaged
+    intact = [backup for backup in backups if backup.key not in damaged]
+    return find_last_good(target.store, intact, unwanted, target.trusted, context.clock.now())
+
+
+def _delete_batch(
+    request: DiscardRequest, batch: Sequence[Deletion], outcome: DiscardOutcome, context: RunContext
+) -> None:
+    """Delete backups from one target, and add them to `outcome`.
+
+    The target is listed again, since the user may have taken long to confirm.
+    """
+    target = batch[0].target
+    backups = replace(target, listed=None).backups()
+    if last_good := _find_last_good(target, backups, batch, context):
+        raise last_good_error(target.store, last_good)
+    for deletion in batch:
+        context.cancellation.raise_if_cancelled()
+        record = DiscardedBackup(
+            time=context.clock.now(),
+            by=request.by,
+            reason=request.reason,
+            damage=deletion.cause.reason,
+            message=deletion.cause.why,
+            tool=f"bao-backup {__version__}",
+        )
+        try:
+            discard(
+                target.store,
+                deletion.backup.key,
+                deletion.snapshot,
+                deletion.receipt,
+                record,
+                backups=backups,
+                signing_key=target.signing_key,
+                evidence_days=target.retention.evidence_days if target.retention else EVIDENCE_DAYS,
+                warn=lambda text: context.reporter.report(f"warning: {text}"),
+            )
+        except _REFUSALS as error:
+            outcome.errors.append(error)
+        else:
+            outcome.deleted.append(deletion)
+            context.reporter.report(f"deleted {target.store.location}/{deletion.backup.key}")
 
 
 def _confirm_damage(
@@ -130,7 +276,7 @@ def _confirm_damage(
     magic = AGE_MAGIC if is_encrypted(key) else GZIP_MAGIC
     if source.receipt is None and not read_small(source.store, key, len(magic)).startswith(magic):
         why = "not checked: the backup has no receipt, and another program may have packed or encrypted it"
-        raise NotASnapshotError(doing, why, hint="delete it with the store's own tool, if you are sure")
+        raise NotASnapshotError(doing, why, hint="to delete it anyway, add --good")
     try:
         context.reporter.report(f"reading {source.name}")
         decrypted = check_backup(source) is not None
@@ -152,5 +298,5 @@ def _confirm_damage(
         why = f"no check here confirms the damage ({remaining_mark.reason})"
         raise ConfigurationError(doing, why, hint="give all its keys, and the server that failed with it")
     verify_command = source.command("verify", display_id(key))
-    hint = f'only retention deletes good backups; to clear a false "damaged" flag, run {verify_command}'
+    hint = f'to delete it anyway, add --good; to clear a false "damaged" flag, run {verify_command}'
     raise ConfigurationError(doing, "the backup is good: it passed verification", hint=hint)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -36,6 +37,13 @@ def unmanaged(command):
     lines = [each for each in command("check", "-o", "json").json["lines"] if each["name"] == "unmanaged"]
     assert {each["state"] for each in lines} <= {"Warning"}
     return "".join(f"{each['words']}; {each['remedy']}" for each in lines)
+
+
+def paste_discard(command, text):
+    """Run the one `discard` that the text prints, as it is but for the confirmation."""
+    (printed,) = set(re.findall(r"bao-backup (discard [^;\n]*)", text))
+    answer = command(*shlex.split(printed), "--yes", config=None)
+    assert answer.code == 0, answer.err
 
 
 def signing(world, *names):
@@ -72,15 +80,15 @@ def change(world, server, what):
     [
         ("name", "2 backups as default/prod.*--retired default/prod"),
         ("namespace", "2 backups as default/prod.*--retired default/prod"),
-        ("pathPrefix", "2 backups as default/prod.*prune"),
-        ("cluster", "2 earlier backups of another cluster.*prune --cluster-id"),
+        ("pathPrefix", "2 backups as default/prod.*discard"),
+        ("cluster", "2 earlier backups of another cluster.*discard --good --cluster-id"),
         ("key", "trustedKeys signed 2 earlier backups.*former public key"),
         ("added key", ""),
         ("schedule", ""),
     ],
 )
 def test_check_and_the_next_run_say_it(command, world, server, back_up, what, said):
-    """With the count and the remedy. Later runs are quiet, `check` is not, and nothing is deleted."""
+    """With the count and the remedy. Later runs are quiet, `check` is not, until the printed command ran."""
     world.configure(world.document(**signing(world, "old")))
     assert (back_up(), back_up(), unmanaged(command)) == ([], [], "")
     before = world.files()
@@ -90,6 +98,34 @@ def test_check_and_the_next_run_say_it(command, world, server, back_up, what, sa
     told.append(unmanaged(command))
     assert all(re.search(said, each) if said else not each for each in told), told
     assert before < world.files()
+    if said:
+        paste_discard(command, told[1])
+        assert (unmanaged(command), back_up()) == ("", [])
+        assert command("report", "-o", "json").json["rejected"] == []
+
+
+def test_after_a_rebuild_accept_prints_what_deletes_the_former_backups(command, world, server, back_up):
+    """From every target, but not while the hold protects them."""
+    far = world.folder / "far"
+    far.mkdir()
+    secondary = {"name": "far", "target": {"provider": "file", "path": str(far)}}
+    world.configure(world.document(secondaryTargets=[secondary]))
+    former_id = server.cluster.id
+    for number in range(40):
+        server.cluster.write(f"team/{number}", {"a": "b"})
+    assert (back_up(), back_up()) == ([], [])
+    server.cluster.id = "another"
+    server.cluster.secrets.clear()
+    back_up()
+    held = command("discard", "--good", "--cluster-id", former_id, "--yes")
+    assert (held.code, len(list(world.folder.rglob("*.snap")))) == (1, 6)
+    accepted = command("accept", "latest")
+    assert (accepted.code, "warning" in accepted.err, "continues" in accepted.out) == (0, False, False)
+    paste_discard(command, accepted.err)
+    assert len(list(world.folder.rglob("*.snap"))) == 2
+    result = command("backup", "-o", "json").json
+    assert (result["warnings"], result["holdings"]["pruned"]) == ([], True)
+    assert (unmanaged(command), command("health", "--max-age", "2h").code) == ("", 0)
 
 
 def test_a_key_that_is_dropped_after_a_rotation(world, back_up):

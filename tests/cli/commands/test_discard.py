@@ -1,8 +1,10 @@
-"""`discard`: only a backup that is bad now, or lost, is removed, and the report remembers it."""
+"""`discard`: a good backup is removed only with --good, the last one never, and the report remembers it."""
 
 from __future__ import annotations
 
 import json
+import re
+import shlex
 from datetime import UTC, datetime
 
 import pytest
@@ -22,9 +24,10 @@ from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectLockedError, StorageFullError, StorageUnavailableError
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.executor.discard import discard_backup
+from bao_backup.executor.discard import DiscardRequest, discard_backups
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.retention.prune import BATCH_SIZE
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
 
@@ -55,15 +58,15 @@ def plant(world, key, reason):
     (world.target / attestation_key(key, "damaged", time)).write_bytes(body)
 
 
-def discard(world, key, *faults, meanwhile=lambda: None):
+def discard(world, key, *faults, meanwhile=lambda: None, good=False):
     """Discard through a store with these faults. `meanwhile` runs while the person is asked."""
     target = parse_target_url(f"file://{world.target}")
     store = FaultyStore(open_store(target, {}), faults)
     selected = SelectedBackups(OpenTarget(store, target, CredentialFiles()), "default", "prod")
     context = RunContext(SystemClock(), Cancellation(SystemClock()), LogReporter())
-    discard_backup(
-        selected, key, context, drill_request_for=None, confirm=lambda *_: meanwhile(), by="a", reason="r"
-    )
+    request = DiscardRequest([selected], [key], by="a", reason="r", drill_request_for=None, allow_good=good)
+    for error in discard_backups(request, context, lambda _: meanwhile()).errors:
+        raise error
 
 
 @pytest.mark.parametrize("state", ["damaged", "lost", "without a receipt"])
@@ -155,7 +158,8 @@ def test_a_held_backup_stays(command, world, bad, hold):
     }[hold]
     (world.target / name).write_text(json.dumps(content))
     before = world.files()
-    assert hold in command("discard", bad, "--yes").complaint
+    for options in ((), ("--good",)):
+        assert hold in command("discard", bad, "--yes", *options).complaint
     assert world.files() == before
 
 
@@ -191,3 +195,86 @@ def test_a_full_disk_does_not_stop_it(world, bad, capsys):
     discard(world, bad, Fault("create", StorageFullError("write", "no space left"), times=9))
     assert world.files() == set()
     assert "reports will not show" in capsys.readouterr().err
+
+
+def test_several_good_backups_go_only_with_the_option_and_a_confirmation(command, world):
+    """The report knows of them, and sees no gap."""
+    *old, newest = (world.add(day) for day in range(3))
+    before = world.files()
+    refused = command("discard", *old, "--yes")
+    unconfirmed = command("discard", *old, "--good")
+    mistyped = command("discard", *old, "00000000", "--good", "--yes")
+    assert (refused.code, unconfirmed.code, mistyped.code, world.files()) == (1, 1, 5, before)
+    assert all(key in unconfirmed.err for key in old)
+    answer = command("discard", *map(display_id, old), "--good", "--yes", "--reason", "tests", "-o", "json")
+    assert (answer.code, [each["key"] for each in answer.json["discarded"]]) == (0, old)
+    assert (world.files(), sorted(traces(command))) == (both(newest), [(key, "tests") for key in old])
+    report = command("report", "--since", "2020-01-01", "-o", "json").json
+    assert (report["totals"]["good"], report["rejected"], command("scrub").code) == (3, [], 0)
+
+
+@pytest.mark.parametrize("words", ["--good", "--until 1d", "--good --until 1d latest"])
+def test_it_needs_either_backups_or_filters(command, world, words):
+    """Nothing means all backups by mistake."""
+    keys = [world.add(day) for day in range(2)]
+    assert (command("discard", *words.split(), "--yes").code, world.files()) == (1, both(*keys))
+
+
+@pytest.mark.parametrize("other", ["none", "safety backup", "invalid receipt", "another cluster"])
+def test_the_last_good_backup_stays_when_all_are_named(command, world, other):
+    """Only a backup that `latest` would mean for the same cluster stands in for it."""
+    if other != "none":
+        key = world.add(0)
+        file = world.target / receipt_key(key)
+        if other == "invalid receipt":
+            file.write_text("{}")
+        elif other == "another cluster":
+            receipt = json.loads(file.read_text())
+            file.write_text(json.dumps(receipt | {"cluster": receipt["cluster"] | {"id": "former"}}))
+        else:
+            for path in (file, world.target / key):
+                path.rename(path.with_name(f"pre-restore-{path.name}"))
+    others = world.files()
+    keys = [world.add(day) for day in (1, 2, 3)]
+    answer = command("discard", *keys, "--good", "--yes")
+    assert (answer.code, world.files()) == (1, others | both(keys[-1]))
+
+
+def test_the_last_good_backup_stays_if_the_others_go_while_the_person_is_asked(world):
+    """Two people discard at once."""
+    first, second = world.add(0), world.add(1)
+    with pytest.raises(BaoBackupError, match="last good"):
+        discard(world, first, good=True, meanwhile=lambda: discard(world, second, good=True))
+    assert world.files() == both(first)
+
+
+def test_a_filter_takes_more_than_a_batch_and_skips_a_pinned_backup(command, world):
+    """That is no failure."""
+    pinned, *_, newest = (world.add(day - 100) for day in range(BATCH_SIZE + 3))
+    (world.target / pin_key(pinned, LATER)).write_text("{}")
+    until = f"{FIRST + (BATCH_SIZE - 99) * DAY:%Y-%m-%d}"
+    assert command("discard", "--good", "--until", until, "--yes").code == 0
+    assert world.files() == both(pinned, newest) | {pin_key(pinned, LATER)}
+
+
+def test_a_good_backup_goes_from_every_target(command, world):
+    """Unless one is named, or the primary target keeps the backup. No copy brings it back."""
+    far = world.folder / "far"
+    world.configure(
+        world.document(secondaryTargets=[{"name": "far", "target": {"provider": "file", "path": str(far)}}])
+    )
+    far.mkdir()
+    keys = [world.add(day) for day in range(4)]
+    assert command("copy").code == 0
+    (world.target / pin_key(keys[2], LATER)).write_text("{}")
+
+    def holders(key):
+        return [(folder / key).exists() for folder in (world.target, far)]
+
+    answer = command("discard", keys[0], "--good", "--yes", "--target-name", "primary")
+    assert (answer.code, holders(keys[0])) == (0, [False, True])
+    _, *pasted = shlex.split(re.search(r"run: (.*)", answer.err)[1])
+    assert command(*pasted, config=None).code == 0
+    assert command("discard", *keys[1:3], "--good", "--yes").code == 1
+    assert command("copy").code == 0
+    assert list(map(holders, keys)) == [[False, False]] * 2 + [[True, True]] * 2

@@ -31,6 +31,7 @@ CASES = {
     "moved": (known(9), seen(10, 10, "b", was_empty=True), True, known(10, folder="b")),
     "replaced by other runs' retention": (known(5), seen(8, 10), False, known(10)),
     "created, and filled by hand": (known(5), seen(8, 10), True, known(5, 10)),
+    "filled by hand, and the rest discarded": (known(5), seen(8, 10, pruned=True), True, known(10)),
     "still gone": (known(3, 4), seen(4, 10), False, known(3, 4)),
     "gone for a week": (known(2, 3), seen(3, 10), False, known(10)),
     "back": (known(3, 4), seen(3, 10), False, known(10)),

@@ -160,7 +160,7 @@ class ResealedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class DiscardedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`discarded`: a user deleted the backup because it was bad."""
+    """`discarded`: a user deleted the backup because it was bad, or no longer needed."""
 
     time: Moment
     by: str

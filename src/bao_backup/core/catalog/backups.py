@@ -116,3 +116,7 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     def good(self) -> bool:
         """Whether the backup may count, based on the listing alone: it is proven and not misdated."""
         return self.proven and not self.misdated
+
+    def is_pinned(self, now: datetime) -> bool:
+        """Whether the backup has a pin that has not expired."""
+        return self.pinned_until is not None and self.pinned_until > now

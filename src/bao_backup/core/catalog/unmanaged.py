@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from datetime import timedelta
 from enum import Enum, auto
 from typing import NamedTuple
 
 from bao_backup.core import shell
 from bao_backup.core.catalog.listing import ClusterBackups
 from bao_backup.core.catalog.names import parse_key
+from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.snapshot.wrapping import SIDECAR_PATTERN
 from bao_backup.core.storage.objects import Stored
@@ -44,15 +46,26 @@ class MismatchKind(Enum):
     DENIED = auto()
 
 
-def describe_left_behind(former: ClusterBackups) -> UnmanagedBackups:
-    """Describe the same server's backups in another folder, left by a change of name or path prefix."""
+def format_discard_command(arguments: Iterable[str]) -> str:
+    """Format the command that deletes the good backups that these arguments select."""
+    return f"bao-backup discard --good {shell.join(arguments)}"
+
+
+def describe_left_behind(former: ClusterBackups, target_options: Sequence[str]) -> UnmanagedBackups:
+    """Describe the same server's backups in another folder, left by a change of name or path prefix.
+
+    `target_options` select the target that has this folder.
+    """
     name = f"{former.namespace}/{former.cluster}"
     suffix = f" (path prefix {former.path_prefix})" if former.path_prefix else ""
+    newest = next(good_backups(former.backups), former.backups[0])
+    until = f"{newest.taken - timedelta(seconds=1):%Y-%m-%dT%H:%M:%SZ}"
+    discard = format_discard_command((*target_options, "--cluster", name, "--until", until))
     return UnmanagedBackups(
         f"the same server has {format_count(len(former.backups), 'backup')} as {name}{suffix}, the last at "
         f"{format_time(former.backups[0].taken)}: if its document was renamed or moved, no run prunes them",
-        f"read them with --target and --cluster {shell.quote(name)}; prune with these options deletes "
-        f"old ones, and bao-backup health --retired {shell.quote(name)} clears the alert",
+        f"bao-backup health --retired {shell.quote(name)} clears the alert; "
+        f"to delete all but the newest, run {discard}",
     )
 
 
@@ -66,18 +79,20 @@ def describe_mismatches(
     amount = f"{'at least ' if is_lower_bound else ''}{format_count(count, 'earlier backup')}"
     match kind:
         case MismatchKind.OTHER_CLUSTER:
+            discard = format_discard_command(word for each in cluster_ids for word in ("--cluster-id", each))
             return UnmanagedBackups(
                 f"the folder has {amount} of another cluster ({', '.join(cluster_ids[:3])}), which retention "
                 "neither counts nor deletes",
-                f"if the servers were replaced, bao-backup prune --cluster-id {shell.quote(cluster_ids[0])} "
-                "deletes old ones; otherwise give each cluster its own name",
+                "if that cluster still exists, give it its own name; if it is gone and you will not restore "
+                f"it, run {discard}",
             )
         case MismatchKind.UNTRUSTED:
             return UnmanagedBackups(
                 f"no key in trustedKeys signed {amount}: latest and restore refuse them, and only maxAge "
                 "deletes them",
                 "add the former public key to trustedKeys; restore an unsigned one with --target and without "
-                "--trusted-key",
+                "--trusted-key; to delete all backups without a trusted signature, run "
+                f"{format_discard_command(['--untrusted'])}",
             )
         case MismatchKind.DENIED:
             return UnmanagedBackups(

@@ -70,6 +70,11 @@ def parse_target_url(text: str) -> Target:
     )
 
 
+def target_options(target: Target, credentials: str) -> list[str]:
+    """Return the options that select a target in a printed command. `credentials` is a path, or empty."""
+    return ["--target", format_target_url(target), *(("--credentials", credentials) if credentials else ())]
+
+
 def format_target_url(target: Target) -> str:
     """Return the URL of a target. Options that a URL cannot express are omitted."""
     document = msgspec.to_builtins(target)

@@ -6,14 +6,16 @@ ledger.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from zlib import crc32
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.backups import FOREVER, StoredBackup
+from bao_backup.core.catalog.names import parse_history_key
 from bao_backup.core.formatting import format_time
+from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Moment, Value
 
 #: A deliberate deletion looks the same as an accident, so a loss is forgotten after this time.
@@ -30,6 +32,8 @@ class Holdings(Value, frozen=True, kw_only=True):
     #: When the oldest and the newest backup were stored. None if there is no backup.
     oldest: Moment | None = None
     newest: Moment | None = None
+    #: Whether a prune or `discard` deleted backups after the oldest remaining one was stored.
+    pruned: bool = False
 
 
 class KnownHoldings(Value, frozen=True, kw_only=True):
@@ -74,6 +78,14 @@ def summarize_holdings(
     )
 
 
+def has_recorded_deletion(objects: Iterable[Stored], prefix: str, backups: Sequence[StoredBackup]) -> bool:
+    """Whether the history among a folder's `objects` has a record that is newer than one of its `backups`."""
+    first_stored = min((backup.modified for backup in backups), default=FOREVER)
+    return any(
+        stored.modified >= first_stored and parse_history_key(stored.key, prefix) for stored in objects
+    )
+
+
 def update_known_holdings(
     saved: Sequence[KnownHoldings],
     target: str,
@@ -88,7 +100,8 @@ def update_known_holdings(
     stays so until an earlier backup is back, or `LOSS_ALERT_PERIOD` has passed.
 
     If the previous run failed (`after_failure`), the target need not be empty for that: a user may have
-    recreated the folder and taken a manual backup in the meantime.
+    recreated the folder and taken a manual backup in the meantime. That does not apply if the history
+    shows that the earlier backups were deleted on purpose.
     """
     if observed is None:
         return tuple(saved)
@@ -101,7 +114,8 @@ def update_known_holdings(
     if previous is not None and (
         observed.was_empty or observed.oldest is None or observed.oldest > previous.newest
     ):
-        if previous.lost_at is None and (observed.was_empty or after_failure):
+        was_recreated = after_failure and not observed.pruned
+        if previous.lost_at is None and (observed.was_empty or was_recreated):
             updated = replace(previous, lost_at=now.replace(microsecond=0))
         elif previous.lost_at is not None and abs(now - previous.lost_at) < LOSS_ALERT_PERIOD:
             updated = previous

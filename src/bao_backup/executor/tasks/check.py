@@ -26,6 +26,7 @@ from bao_backup.flows.check.run import CheckFlow, CheckRequest
 from bao_backup.flows.run_context import RunContext
 from bao_backup.wiring import (
     connect,
+    credentials_for_commands,
     describe_store_login,
     load_identities,
     load_run_keys,
@@ -124,6 +125,8 @@ def prepare_check(
         method=bao.auth.method if bao is not None else None,
         expiries=expiries,
         recipients=target.recipients,
+        target=target,
+        credentials=credentials_for_commands(location.credentials),
     )
     if run is None:
         return PreparedCheck(request, location, bao)

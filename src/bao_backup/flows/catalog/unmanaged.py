@@ -8,7 +8,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from datetime import datetime
 from itertools import islice
+
+from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup, Trigger
@@ -22,6 +25,8 @@ from bao_backup.core.catalog.unmanaged import (
     describe_mismatches,
 )
 from bao_backup.core.catalog.unsigned import unsigned_keys
+from bao_backup.core.documents.target import Target
+from bao_backup.core.documents.target_url import target_options
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
@@ -56,22 +61,39 @@ def find_unmanaged(
     backups: Sequence[StoredBackup],
     cluster_id: str,
     trusted: Sequence[PublicKey],
+    *,
+    target: Target,
+    credentials: str,
+    now: datetime,
 ) -> list[UnmanagedBackups]:
     """Describe the backups that the cluster's current document no longer manages. Raises StorageError.
 
-    In the cluster's folder `prefix`, these are the `backups` that belong to another cluster, are untrusted,
-    or may not be read. In other folders, they are the same server's backups under a former name or path
-    prefix.
+    In the cluster's folder, these are the `backups` that belong to another cluster, are untrusted, or may not
+    be read. In other folders, they are the same server's backups under a former name or path prefix. A
+    folder's last good backup is no cause for a warning, since nothing deletes it.
+
+    `target` and the path `credentials` are for the printed commands.
     """
     cluster_id = cluster_id or read_cluster_id(store, backups)
     return [
-        *_find_mismatches(store, backups, cluster_id, trusted),
-        *_find_left_behind(store, prefix, backups, cluster_id),
+        *find_mismatches(store, backups, cluster_id, trusted, now),
+        *(
+            _describe_left_behind(former, target, credentials)
+            for former in _find_left_behind(store, prefix, backups, cluster_id)
+            if any(not backup.is_pinned(now) for backup in islice(good_backups(former.backups), 1, None))
+        ),
     ]
 
 
 def find_unmanaged_after_change(
-    store: Readable, receipt: Receipt, backups: Sequence[StoredBackup], trusted: Sequence[PublicKey]
+    store: Readable,
+    receipt: Receipt,
+    backups: Sequence[StoredBackup],
+    trusted: Sequence[PublicKey],
+    *,
+    target: Target,
+    credentials: str,
+    now: datetime,
 ) -> list[UnmanagedBackups]:
     """Find unmanaged backups after a run, if the run's `receipt` suggests that the document changed.
 
@@ -82,7 +104,8 @@ def find_unmanaged_after_change(
     if receipt.previous is None:
         return []
     if not receipt.previous:
-        return list(_find_left_behind(store, receipt.key.rpartition("/")[0], backups, receipt.cluster.id))
+        folders = _find_left_behind(store, receipt.key.rpartition("/")[0], backups, receipt.cluster.id)
+        return [_describe_left_behind(former, target, credentials) for former in folders]
     try:
         previous = read_receipt(store, receipt.previous)
     except _ACCESS_ERRORS:
@@ -92,14 +115,21 @@ def find_unmanaged_after_change(
     else:
         if previous.cluster.id in {"", receipt.cluster.id} and previous.trust == receipt.trust:
             return []
-    return list(_find_mismatches(store, backups, receipt.cluster.id, trusted))
+    return list(find_mismatches(store, backups, receipt.cluster.id, trusted, now))
 
 
-def _find_mismatches(
-    store: Readable, backups: Sequence[StoredBackup], cluster_id: str, trusted: Sequence[PublicKey]
+def find_mismatches(
+    store: Readable,
+    backups: Sequence[StoredBackup],
+    cluster_id: str,
+    trusted: Sequence[PublicKey],
+    now: datetime,
 ) -> Iterator[UnmanagedBackups]:
-    """Describe the good backups that belong to another cluster, are untrusted, or may not be read."""
-    good_keys = [backup.key for backup in backups if backup.good]
+    """Describe the good backups that belong to another cluster, are untrusted, or may not be read.
+
+    Pinned backups, safety backups and break-glass copies are meant to stay. Raises StorageError.
+    """
+    good_keys = [backup.key for backup in good_backups(backups) if not backup.is_pinned(now)]
     # Whoever turns signing on has such backups, and there is nothing to do about them.
     known_unsigned = unsigned_keys(backups)
     other_cluster_ids: set[str] = set()
@@ -135,8 +165,8 @@ def _find_mismatches(
 
 def _find_left_behind(
     store: Readable, prefix: str, backups: Sequence[StoredBackup], cluster_id: str
-) -> Iterator[UnmanagedBackups]:
-    """Describe the other folders in which this cluster's backups were stored before it moved to `prefix`.
+) -> Iterator[ClusterBackups]:
+    """Yield the other folders in which this cluster's backups were stored before it moved to `prefix`.
 
     Such a folder has the same cluster id, and got no new backup after the first of `backups` was stored.
     """
@@ -151,7 +181,12 @@ def _find_left_behind(
     inactive.sort(key=lambda cluster: cluster.backups[0].taken, reverse=True)
     for cluster in inactive[:_MAX_INSPECTED_FOLDERS]:
         if read_cluster_id(store, cluster.backups) == cluster_id:
-            yield describe_left_behind(cluster)
+            yield cluster
+
+
+def _describe_left_behind(former: ClusterBackups, target: Target, credentials: str) -> UnmanagedBackups:
+    former_target = replace(target, path_prefix=former.path_prefix)
+    return describe_left_behind(former, target_options(former_target, credentials))
 
 
 def _list_other_clusters(store: Readable, prefix: str) -> list[ClusterBackups]:

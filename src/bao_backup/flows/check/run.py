@@ -20,6 +20,7 @@ from bao_backup.core.check.report import (
     warning_line,
 )
 from bao_backup.core.check.storage_checks import StoreExpectations
+from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.schedule.credential_expiry import Expiry, sort_expiries
@@ -63,6 +64,9 @@ class CheckRequest(Value, frozen=True, kw_only=True):
     other_recipients: Mapping[str, tuple[str, ...]] = {}
     #: The server is checked with the primary target. Drills read it, so only it calls for an identity.
     is_primary: bool = True
+    #: The target and the path of its credentials, for printed commands.
+    target: Target = Target()
+    credentials: str = ""
 
 
 class CheckFlow:
@@ -147,9 +151,18 @@ class CheckFlow:
             return
         self._context.cancellation.raise_if_cancelled()
         store, backups = self._store.listing
-        prefix = self._request.expected.prefix
+        request = self._request
         try:
-            problems = find_unmanaged(store, prefix, backups, self._server.cluster_id, self._trusted)
+            problems = find_unmanaged(
+                store,
+                request.expected.prefix,
+                backups,
+                self._server.cluster_id,
+                self._trusted,
+                target=request.target,
+                credentials=request.credentials,
+                now=self._context.clock.now(),
+            )
         except StorageError as error:
             self._lines.skip(("unmanaged",), f"earlier backups were not checked: {error.why}")
             return

@@ -237,7 +237,7 @@ class StoreCheck:
             raise backups_missing_error(store, prefix, self._expected.known_backup)
         largest = max((backup.size for backup in backups), default=0)
         now = self._clock.now()
-        pinned = tuple(backup for backup in backups if backup.pinned_until and backup.pinned_until > now)
+        pinned = tuple(backup for backup in backups if backup.is_pinned(now))
         self._expected = replace(self._expected, largest_size=largest, pinned=pinned)
         self._check_missing_object(store)
         deleted = self._delete_stale_probes(store, objects)

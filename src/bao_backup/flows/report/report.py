@@ -177,13 +177,14 @@ class ReportFlow:
                 # It only adds checks to what the store, or another record, says about the backup.
                 if reported.findings:
                     history.backups.append(replace(reported, good=False, why=_NO_RECORD, sha256=""))
-            elif self._trusted and not entry.objects:
-                continue  # the leftover of a killed run: it has no attestation to reject
-            elif self._trusted and not reported.signed_by:
+            elif not self._trusted or reported.signed_by:
+                history.backups.append(reported)
+            # The leftover of a killed run has no attestation to reject. A discarded backup is listed as such.
+            elif entry.objects and not parse_attestation_keys(
+                backup.attestations, {AttestationKind.DISCARDED}
+            ):
                 why = f"{backup.key.rpartition('/')[2]} in it: {reported.why}"
                 history.rejected.append(RejectedAttestation(key=history_key(record), why=why))
-            else:
-                history.backups.append(reported)
             self._add_discards(history, objects, backup)
 
     def _add_discards(self, history: _History, objects: Readable, backup: StoredBackup) -> None:

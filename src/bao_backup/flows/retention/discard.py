@@ -1,4 +1,4 @@
-"""Deletes one bad backup from a target, and records that in the history.
+"""Deletes one backup from a target, and records that in the history.
 
 The snapshot is deleted first, so that a lock fails the command before anything has changed, and a full disk
 has room for the record. After a crash the backup counts as lost, and the next `discard` finishes the work.
@@ -16,7 +16,6 @@ from bao_backup.core import shell
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.attestations.statement import AttestationKind, SigningKey, encode_attestation
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import attestation_key, display_id, parse_attestation_keys, receipt_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -33,6 +32,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.attestations.history import collect_history_entry, write_history_entries
 from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.retention.plan import check_deleted
+from bao_backup.flows.retention.prune import find_pinned
 from bao_backup.ports import Store
 
 
@@ -44,7 +44,7 @@ def check_not_held(
     Raises ObjectLockedError for an object lock, and ConfigurationError for the rest.
     """
     doing = f"discard {backup.key}"
-    if backup.pinned_until is not None and backup.pinned_until > now:
+    if backup.is_pinned(now):
         hint = f"run bao-backup unpin {shell.operands(display_id(backup.key))} first"
         raise ConfigurationError(doing, "the backup is pinned", hint=hint)
     for marked in marked_backups(backups, now):
@@ -64,13 +64,6 @@ def check_not_held(
         )
 
 
-def check_not_last_good(backup: StoredBackup, backups: Sequence[StoredBackup]) -> None:
-    """Raise ConfigurationError if the backup is good, and the target has no other good one."""
-    if backup.good and not any(other.good and other.key != backup.key for other in backups):
-        why = "this is the last good backup in the target"
-        raise ConfigurationError(f"discard {backup.key}", why, hint="make a new backup first")
-
-
 def head_snapshot(store: Store, key: str) -> Stored | None:
     """Return the metadata of the backup's snapshot object, or None if it is gone. Raises StorageError."""
     try:
@@ -79,13 +72,14 @@ def head_snapshot(store: Store, key: str) -> Stored | None:
         return None
 
 
-def discard(
+def discard(  # noqa: PLR0913 - what the caller has read already
     store: Store,
     key: str,
     checked: Stored | None,
     receipt: Receipt | None,
     predicate: DiscardedBackup,
     *,
+    backups: Sequence[StoredBackup],
     signing_key: SigningKey | None,
     evidence_days: int,
     warn: Callable[[str], None],
@@ -93,18 +87,18 @@ def discard(
     """Delete the backup `key` with its receipt and attestations, and record that in the history.
 
     `checked` is the snapshot's metadata from when the caller checked it, or None if it was missing.
-    `predicate` says who discards the backup, and why.
+    `predicate` says who discards the backup, and why. `backups` are the cluster's, from a recent listing.
 
     Raises ObjectChangedError if the snapshot has changed since, and like `check_not_held` if the backup has a
     hold. After any other StorageError, the remaining objects still show the damage.
     """
     doing = f"discard {store.location}/{key}"
-    folder = key.rpartition("/")[0]
-    backups = build_catalog(store.list(folder), folder)
     backup = next((candidate for candidate in backups if candidate.key == key), None)
     if backup is None or head_snapshot(store, key) != checked:
         raise ObjectChangedError(doing, "the backup was replaced or deleted after it was checked")
     check_not_held(backup, backups, receipt, predicate.time)
+    if find_pinned(store, [key], predicate.time):
+        raise ObjectChangedError(doing, "the backup was just pinned")
     entry, errors = collect_history_entry(store, backup)
     if errors:
         raise errors[0]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 
 import click
@@ -13,14 +13,18 @@ from bao_backup.cli.commands.retention.pin import reason_option
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.target import select_backups
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import one_line
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
+from bao_backup.flows.catalog.unmanaged import find_mismatches, read_cluster_id
 from bao_backup.flows.retention.release import accept_everywhere, unique_backup_names
 from bao_backup.ports import Store
 from bao_backup.terminal.output import output_option, print_message, print_result
 from bao_backup.terminal.progress import LogReporter
+from bao_backup.terminal.warnings import muted_warnings
 
 EPILOG = """\b
 Examples:
@@ -41,15 +45,18 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
 
     BACKUP is an ID from `list`, a key, or "latest". Review it first with `show` and `diff`.
     """
-    selected = select_backups(source, key=key, allow_foreign=False, failover=False)
-    backup = selected.find(key)
+    with muted_warnings():  # "latest" warns of the very loss that is being accepted
+        selected = select_backups(source, key=key, allow_foreign=False, failover=False)
+        backup = selected.find(key)
+    listings = _list_targets(source)
+    now = datetime.now(UTC)
     result = accept_everywhere(
-        _list_targets(source),
+        listings,
         backup.key,
         selected.settings.inventory_drop_percent if selected.settings else DEFAULT_DROP_PERCENT,
         by=current_user(),
         reason=one_line(reason),
-        now=datetime.now(UTC),
+        now=now,
         signing_key=selected.signing_key,
     )
     for warning in result.warnings:
@@ -58,6 +65,9 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
     in_targets = "" if targets == [source.target_name or PRIMARY] else f" in {', '.join(targets)}"
     if result.remaining:
         status = f"retention still waits for {', '.join(unique_backup_names(result.remaining))}"
+    elif leftovers := _describe_leftovers(listings.values(), selected.trusted, now):
+        print_message(leftovers)
+        status = "the hold has ended"
     else:
         status = "retention continues"
     fields = {
@@ -71,6 +81,20 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
         ),
     }
     print_result(output, f"{backup.key}\naccepted{in_targets}: {status}", fields)
+
+
+def _describe_leftovers(
+    listings: Iterable[tuple[Store, Sequence[StoredBackup]]], trusted: Sequence[PublicKey], now: datetime
+) -> str:
+    """Describe the backups that retention keeps even without a hold, such as a rebuilt cluster's old ones."""
+    lines: list[str] = []
+    for store, backups in listings:
+        try:
+            found = find_mismatches(store, backups, read_cluster_id(store, backups), trusted, now)
+            lines += (unmanaged.message for unmanaged in found)
+        except StorageError as error:
+            lines.append(f"warning: the earlier backups in {store.location} were not checked: {error.why}")
+    return "\n".join(dict.fromkeys(map(one_line, lines)))
 
 
 def _list_targets(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:

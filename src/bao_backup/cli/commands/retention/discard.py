@@ -1,8 +1,10 @@
-"""`bao-backup discard`: removes a damaged or lost backup."""
+"""`bao-backup discard`: deletes damaged or lost backups, and good ones that retention never would."""
 
 from __future__ import annotations
 
 import functools
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -10,37 +12,62 @@ import click
 
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.commands.catalog.list import key_argument
 from bao_backup.cli.commands.retention.pin import reason_option
+from bao_backup.cli.printed_commands import CommandLine, format_command
+from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.drill import DrillOptions, server_binary_option
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
+from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.snapshot import SelectedSnapshot
-from bao_backup.cli.selection.target import select_backups
-from bao_backup.core.errors.base import one_line
+from bao_backup.cli.selection.target import SelectedBackups, select_backups, select_in_target
+from bao_backup.core.catalog.names import plain_key
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.executor.discard import NOT_NEEDED, DiscardCause, discard_backup
+from bao_backup.core.formatting import format_count
+from bao_backup.executor.discard import NOT_NEEDED, Deletion, DiscardRequest, discard_backups
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.discard_filter import DiscardFilter
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
-from bao_backup.terminal.output import output_option, print_result, quiet_option
+from bao_backup.terminal.output import output_option, print_message, print_result, quiet_option
 from bao_backup.terminal.progress import create_reporter
 from bao_backup.wiring import cancel_on_signals, load_identities
 
 EPILOG = """\b
 Examples:
   bao-backup discard --config clusters.yaml 5c7ad90e --reason "bad disk"
+  bao-backup discard --config clusters.yaml --good 5c7ad90e 3879de12
+  bao-backup discard --config clusters.yaml --good --moved --until 90d
   bao-backup discard --target s3://backups --cluster default/vault \\
     5c7ad90e --unseal-keys keys.txt --yes
 If a secondary target has a good copy, repair it with bao-backup copy instead.
+In place of BACKUP, --good takes filters, and a backup must match them all.
+They skip pinned backups, and safety backups and break-glass copies unless
+--class names them. A refused backup makes the command fail, after it has
+deleted the others.
 """
 
 
 @click.command("discard", epilog=EPILOG)
 @selection_options
 @identity_option
-@key_argument
+@click.argument("key", metavar="[BACKUP]", required=False)
+@click.argument("more_keys", metavar="[BACKUP]...", nargs=-1)
 @reason_option
+@click.option("--good", is_flag=True, help="Delete good backups too, and from every target.")
+@click.option(
+    "--cluster-id",
+    multiple=True,
+    metavar="ID",
+    help="Only backups of the cluster with this ID, as after a rebuild. Repeatable.",
+)
+@click.option("--moved", is_flag=True, help="Only backups that were moved here from another path prefix.")
+@click.option("--untrusted", is_flag=True, help="Only backups that no trusted key signed.")
+@time_options
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @functools.partial(keys_options, required=False)
 @server_binary_option
@@ -49,8 +76,14 @@ If a secondary target has a good copy, repair it with bao-backup copy instead.
 def discard_command(  # noqa: PLR0913 - one for each option
     *,
     source: ClusterSelection,
-    key: str,
+    key: str | None,
+    more_keys: tuple[str, ...],
     reason: str,
+    good: bool,
+    cluster_id: tuple[str, ...],
+    moved: bool,
+    untrusted: bool,
+    selection: Selection,
     yes: bool,
     keys: KeySource | None,
     server_binary: Path | None,
@@ -58,46 +91,114 @@ def discard_command(  # noqa: PLR0913 - one for each option
     quiet: bool,
     key_details: dict[str, Any] | None = None,
 ) -> None:
-    """Delete a damaged or lost backup, or a safety backup, from one target.
+    """Delete damaged or lost backups, or with --good any that you do not need.
 
-    For a damaged backup, the failed check is repeated first: verify, prove (give the keys), or a drill. Good
-    backups are refused, except safety backups and break-glass copies, which retention never deletes. Pinned,
-    held and locked backups are always refused. report shows who discarded a backup, and why.
+    Without --good, it deletes from one target, and first repeats the failed check: verify, prove (give the
+    keys), or a drill. Safety backups and break-glass copies need no check. Pinned, held and locked backups
+    and a target's last good one are always refused. report shows who discarded a backup, and why.
     """
-    selected = select_backups(source, key=key if source.target else "", allow_foreign=False)
+    names = () if key is None else (key, *more_keys)
+    wanted = DiscardFilter(selection=selection, cluster_ids=cluster_id, moved=moved, untrusted=untrusted)
+    _check_arguments(names, wanted, good=good)
+    selected = select_backups(source, key=key if key and source.target else "", allow_foreign=False)
     options = DrillOptions(server_binary, keys, key_details=key_details or {})
     with cancel_on_signals() as stop, create_reporter(quiet=quiet) as reporter:
-
-        def confirm(backup_key: str, cause: DiscardCause) -> None:
-            doing = f"discard {backup_key}"
-            if cause.reason != NOT_NEEDED and (repair := selected.describe_repair(backup_key)):
-                reporter.report(f"warning: {backup_key} need not be discarded: {repair}")
-            if yes:
-                return
-            if not is_terminal():
-                why = f"there is no terminal to ask for confirmation ({cause.why})"
-                raise ConfigurationError(doing, why, hint="confirm with --yes")
-            question = (
-                f"{backup_key}: {cause.why}\nDelete it from {selected.target.location} permanently? (yes/no)"
-            )
-            with reporter.hide_progress():
-                if not prompt_confirmation(question, {"yes", "y"}, stop):
-                    raise ConfigurationError(
-                        doing, "the deletion was not confirmed", hint="nothing was deleted"
-                    )
-
-        discarded_key, record = discard_backup(
-            selected,
-            key,
-            RunContext(SystemClock(), stop, reporter, load_identities(source.identity_files)),
+        context = RunContext(SystemClock(), stop, reporter, load_identities(source.identity_files))
+        targets, listing_errors = _list_targets(source, selected, context, everywhere=good)
+        request = DiscardRequest(
+            targets,
+            names,
+            by=current_user(),
+            reason=one_line(reason),
             drill_request_for=lambda snapshot: options.build_request(
                 SelectedSnapshot(snapshot.store, snapshot.stored, selected), reporter
             ),
-            confirm=confirm,
-            by=current_user(),
-            reason=one_line(reason),
+            filter=wanted,
+            allow_good=good,
         )
-    text = f"{discarded_key}\ndiscarded"
-    if record.damage != NOT_NEEDED:
-        text += f" ({record.message}); its finding ends after the next backup or scrub"
-    print_result(output, text, {"key": discarded_key, "damage": record.damage, "message": record.message})
+
+        def confirm(deletions: Sequence[Deletion]) -> None:
+            with reporter.hide_progress():
+                if source.target_name or not good:
+                    for message in _describe_other_copies(selected, deletions):
+                        print_message(message)
+                if not yes:
+                    _ask(deletions, stop)
+
+        deleted, errors = discard_backups(request, context, confirm)
+    errors += listing_errors
+    if deleted or not errors:
+        _print_deleted(deleted, output, single=len(names) == 1)
+    if errors:
+        raise errors[0]
+
+
+def _check_arguments(names: Sequence[str], wanted: DiscardFilter, *, good: bool) -> None:
+    """Require either backups or filters, and --good with filters."""
+    has_filter = wanted != DiscardFilter()
+    if bool(names) == has_filter:
+        hint = "give the IDs that bao-backup list shows, or --good with a filter such as --cluster-id"
+        raise ConfigurationError("select backups", "expected either backups or filters", hint=hint)
+    if has_filter and not good:
+        raise ConfigurationError("select backups", "filters select good backups, too", hint="add --good")
+
+
+def _list_targets(
+    source: ClusterSelection, selected: SelectedBackups, context: RunContext, *, everywhere: bool
+) -> tuple[list[SelectedBackups], list[BaoBackupError]]:
+    """List the targets to delete from. Also return the errors of unavailable secondary targets."""
+    lookup = open_lookup(source, selected, context) if everywhere else None
+    if lookup is None:
+        return [replace(selected, listed=selected.backups(context.reporter))], []
+    available = lookup.targets.wait_for(lookup.targets.names)
+    if PRIMARY in lookup.targets.errors:
+        raise lookup.targets.errors[PRIMARY]
+    targets = [select_in_target(source, selected, target) for target in available]
+    return targets, list(lookup.targets.errors.values())
+
+
+def _describe_other_copies(selected: SelectedBackups, deletions: Sequence[Deletion]) -> Iterator[str]:
+    """Yield messages about other targets that can repair a damaged backup, or that keep an unwanted one."""
+    unwanted = set()
+    for deletion in deletions:
+        key = deletion.backup.key
+        if deletion.cause.reason == NOT_NEEDED:
+            unwanted.add(plain_key(key))
+        elif repair := selected.describe_repair(key):
+            yield f"warning: {key} need not be discarded: {repair}"
+    if not unwanted or (lookup := selected.lookup()) is None:
+        return
+    command = format_command(CommandLine.current().without("target_name", "good").with_options("--good"))
+    for target in lookup.targets.wait_for(lookup.targets.names):
+        count = len(unwanted.intersection(plain_key(backup.key) for backup in target.backups))
+        if count and target.name != selected.target_name:
+            yield (
+                f"the target {target.name} keeps {count} of these backups, and a copy may bring them back; "
+                f"to delete them from every target, run: {command}"
+            )
+
+
+def _ask(deletions: Sequence[Deletion], stop: Cancellation) -> None:
+    """List the deletions, and raise ConfigurationError unless the user confirms them."""
+    for target, backup, _, _, cause in deletions:
+        print_message(one_line(f"{target.store.location}/{backup.key}: {cause.why}"))
+    count = format_count(len({plain_key(deletion.backup.key) for deletion in deletions}), "backup")
+    doing = f"discard {count}"
+    if not is_terminal():
+        why = f"there is no terminal to ask for confirmation ({deletions[0].cause.why})"
+        raise ConfigurationError(doing, why, hint="confirm with --yes")
+    if not prompt_confirmation(f"Delete {count} permanently? (yes/no)", {"yes", "y"}, stop):
+        raise ConfigurationError(doing, "the deletion was not confirmed", hint="nothing was deleted")
+
+
+def _print_deleted(deleted: Sequence[Deletion], output: str, *, single: bool) -> None:
+    """Print the result. For a `single` name, the fields of its first deletion are at the top level, too."""
+    entries = [
+        {"target": target.target_name, "key": backup.key, "damage": cause.reason, "message": cause.why}
+        for target, backup, _, _, cause in deleted
+    ]
+    keys = dict.fromkeys(deletion.backup.key for deletion in deleted)
+    text = "\n".join((*keys, "discarded" if deleted else "no backup matches"))
+    if damage := next((deletion.cause for deletion in deleted if deletion.cause.reason != NOT_NEEDED), None):
+        text += f" ({damage.why}); its finding ends after the next backup or scrub"
+    print_result(output, text, {**(entries[0] if single else {}), "discarded": entries})

@@ -1,0 +1,82 @@
+"""Selects backups for `discard` by their time, their class, and what their receipts say."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bao_backup.core.attestations.statement import PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
+from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
+from bao_backup.core.formatting import format_count
+from bao_backup.core.values import Value
+from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.catalog.unmanaged import read_cluster_id
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import Readable, map_concurrently, read_receipt
+from bao_backup.flows.storage.real_times import with_real_times
+
+
+class DiscardFilter(Value, frozen=True, kw_only=True):
+    """The conditions that a backup must all meet."""
+
+    selection: Selection = Selection()
+    #: It belongs to one of these clusters.
+    cluster_ids: tuple[str, ...] = ()
+    #: It was moved here from another path prefix.
+    moved: bool = False
+    #: It belongs to the newest backup's cluster, and no trusted key signed it.
+    untrusted: bool = False
+
+
+def select_by_filter(
+    store: Readable,
+    backups: Sequence[StoredBackup],
+    wanted: DiscardFilter,
+    trusted: Sequence[PublicKey],
+    context: RunContext,
+) -> list[StoredBackup]:
+    """Return the backups that match, except pinned ones. Raises a transient StorageError.
+
+    Safety backups and break-glass copies match only if the filter names their class.
+    """
+    own_cluster_ids = {"", read_cluster_id(store, backups)}
+
+    def receipt_matches(key: str) -> bool:
+        receipt = read_receipt(store, key)
+        if wanted.cluster_ids and receipt.cluster.id not in wanted.cluster_ids:
+            return False
+        if wanted.moved and not receipt.moved:
+            return False
+        if not wanted.untrusted:
+            return True
+        try:
+            verify_receipt_signature(store, receipt, trusted)
+        except UntrustedBackupError:
+            # A cluster that shares the folder has its own keys.
+            return bool(trusted) and receipt.cluster.id in own_cluster_ids
+        return False
+
+    def matches(key: str) -> bool:
+        context.cancellation.raise_if_cancelled()
+        try:
+            return wanted == DiscardFilter(selection=wanted.selection) or receipt_matches(key)
+        except ObjectNotFoundError:
+            return False
+        except (StorageError, VerificationError) as error:
+            if error.transient:
+                raise
+            context.reporter.report(f"warning: skipped {key}: {error.why}")
+            return False
+
+    skipped_classes = EXPLICIT_ONLY_KINDS - {wanted.selection.kind}
+    candidates = wanted.selection.apply(with_real_times(store, backups, wanted.selection))
+    keys = [backup.key for backup in candidates if backup.kind not in skipped_classes]
+    results = map_concurrently(matches, keys)
+    matching = [backup for backup in candidates if results.get(backup.key)]
+    unpinned = [backup for backup in matching if not backup.is_pinned(context.clock.now())]
+    if pinned_count := len(matching) - len(unpinned):
+        context.reporter.report(f"keeping {format_count(pinned_count, 'pinned backup')} in {store.location}")
+    return unpinned
