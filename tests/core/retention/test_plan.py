@@ -48,6 +48,23 @@ TABLE = """
 - 3h                   : not among the newest 2
 - 4h                   : not among the newest 2
 
+## A lost backup stays while the policy asks for it, and displaces only lost ones | max_count=2
++ 1h                   : newest good backup, within the newest 2
++ 2h lost              : lost; if it were good: within the newest 2
+- 3h lost              : lost; if it were good: not among the newest 2
++ 4h                   : within the newest 2
+
+## Keep rules ask for lost backups, too | keep_monthly=2
++ 1h                   : newest good backup, monthly for 2026-11
+- 2h lost              : lost; if it were good: no rule keeps it
++ 2026-10-30 lost      : lost; if it were good: monthly for 2026-10
++ 2026-10-29           : monthly for 2026-10
+- 2026-09-30 lost      : lost; if it were good: no rule keeps it
+
+## maxAge drops a lost backup in any case | max_age=48h keep_monthly=2
++ 1h                   : newest good backup, not older than 48h, monthly for 2026-11
+- 2026-10-30 lost      : lost, and older than 48h
+
 ## By age | max_age=48h
 + 1h                   : newest good backup, not older than 48h
 + 48h                  : not older than 48h
@@ -240,8 +257,8 @@ def read_backup(text: str, number: int) -> StoredBackup:
     """A backup from the words of a line."""
     when, *words = text.split()
     taken = read_time(when)
-    proven = "unproven" not in words
-    stored = words[words.index("unproven") + 1 :] if not proven else []
+    proven = not {"unproven", "lost"} & set(words)
+    stored = words[words.index("unproven") + 1 :] if "unproven" in words else []
     kind = next((word for word in words if word in {"pre-upgrade", "pre-restore", "by-hand"}), "")
     return StoredBackup(
         key=backup_key("ns/c", taken, f"{number:08x}", kind),
@@ -251,6 +268,7 @@ def read_backup(text: str, number: int) -> StoredBackup:
         proven=proven,
         kind=kind,
         relayed="relayed" in words,
+        lost="lost" in words,
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
@@ -12,8 +13,9 @@ from msgspec.structs import replace
 from tests.fakes.store import Fault, FaultyStore, Method
 from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
 
+from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.listing import build_catalog
-from bao_backup.core.catalog.names import receipt_key
+from bao_backup.core.catalog.names import parse_history_key, receipt_key
 from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageUnavailableError
@@ -316,10 +318,10 @@ def test_a_receipt_that_is_none_ends_nothing(junk: bytes) -> None:
 
 
 def test_receipts_of_backups_that_are_gone_go_by_age() -> None:
-    """Only if an age is configured; until then they stay as an alarm."""
+    """They stay as an alarm while the policy asks for them."""
     site = crowded()
     site.store.delete(EARLIER)
-    assert EARLIER not in pruned(site, NEWEST_ONLY).dropped
+    assert EARLIER not in pruned(site, RetentionPolicy(max_count=6)).dropped
     assert receipt_key(EARLIER) in site.visible()
     assert EARLIER in pruned(site, RetentionPolicy(max_age=timedelta(days=1))).dropped
     assert receipt_key(EARLIER) not in site.visible()
@@ -442,3 +444,68 @@ def test_foreign_objects_are_never_touched() -> None:
 
 class _Killed(BaseException):
     """The end of the process."""
+
+
+def with_a_lost_backup():
+    """The snapshot of the oldest backup was deleted by hand."""
+    site = crowded()
+    site.store.delete(EARLIER)
+    return site
+
+
+FIVE = RetentionPolicy(max_count=5)
+
+
+def test_the_receipt_of_a_lost_backup_moves_into_the_history():
+    """Only once the policy would not keep the backup."""
+    site = with_a_lost_backup()
+    assert pruned(site, RetentionPolicy(max_count=6)).dropped == ()
+    assert pruned(site, FIVE).dropped == (EARLIER,)
+    assert not any(backup.lost for backup in site.catalogue())
+    (record,) = (stored.key for stored in site.store.list(PREFIX) if parse_history_key(stored.key, PREFIX))
+    (entry,) = json.loads(site.body(record))["backups"]
+    assert (entry["key"], entry["lost"], list(entry["objects"])) == (EARLIER, True, [".json"])
+
+
+@pytest.mark.parametrize("state", [{"pinned_until": FOREVER}, {"shrunk": True}])
+def test_a_lost_backup_that_is_pinned_or_held_stays(state):
+    """Somebody still counts on it."""
+    site = with_a_lost_backup()
+    backups = [replace(backup, **state) if backup.lost else backup for backup in site.catalogue()]
+    assert build_justified_plan(site.store, backups, FIVE, site.clock.now()).plan.dropped == ()
+
+
+def test_a_lost_backup_of_another_cluster_stays():
+    """This cluster's backups do not replace it."""
+    site = with_a_lost_backup()
+    receipt = json.loads(site.body(receipt_key(EARLIER)))
+    receipt["cluster"]["id"] = "another"
+    site.store.delete(receipt_key(EARLIER))
+    site.store.create(receipt_key(EARLIER), json.dumps(receipt).encode())
+    assert pruned(site, FIVE).dropped == ()
+
+
+def test_a_snapshot_that_a_listing_omits_is_not_lost():
+    """Its receipt stays."""
+    site = crowded()
+    backups = build_catalog((stored for stored in site.store.list(PREFIX) if stored.key != EARLIER), PREFIX)
+    assert build_justified_plan(site.store, backups, FIVE, site.clock.now()).plan.dropped == ()
+
+
+def test_a_lost_snapshot_that_returns_during_the_prune_stays():
+    """With its receipt."""
+    site = crowded()
+    snapshot = site.body(EARLIER)
+    site.store.delete(EARLIER)
+    plan = plan_of(site.store, FIVE, site.clock.now())
+    site.store.create(EARLIER, snapshot)
+    assert prune.execute_plan(site.store, plan).dropped == ()
+    assert EARLIER in site.proven()
+
+
+def test_a_lost_backup_whose_receipt_cannot_be_deleted_is_a_failure():
+    """The absence of its snapshot proves no deletion."""
+    site = with_a_lost_backup()
+    denied = Fault("delete", StorageDeniedError("delete", "no"), key=receipt_key(EARLIER))
+    outcome = pruned(site, FIVE, FaultyStore(site.store, [denied]))
+    assert (outcome.dropped, outcome.failed_count) == ((), 1)

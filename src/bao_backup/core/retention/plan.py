@@ -11,7 +11,8 @@ The rules, in this order, separately for each class of backups (ordinary and `pr
 3. Any other backup (unproven or doubtful) is dropped only by `max_age`, never under 24 hours old (by its slot
    and by its modification time), and never while fewer than `min_keep` good ones exist. It also stays if a
    keep rule needs a backup of its hour, day, ..., and there is no good one: receipts get lost, or are not
-   copied.
+   copied. The receipt of a lost backup is also dropped once rule 2 would drop the backup if no backup were
+   lost. A lost backup never displaces one that has a snapshot.
 4. A backup dated in the future is kept and not counted: a clock that was wrong once must not displace current
    backups. The same goes for a doubt with `keep`, and for a damaged backup: anyone with write access to the
    bucket can mark a backup as damaged, and that must not make retention drop it.
@@ -100,7 +101,7 @@ class Plan(Value, frozen=True, kw_only=True):
         return tuple(
             decision.backup.key
             for decision in self.decisions
-            if decision.counted and (decision.justifies or not decision.keep)
+            if decision.justifies or (not decision.keep and (decision.counted or decision.backup.lost))
         )
 
 
@@ -221,15 +222,11 @@ def _plan_class(
         return [_keep(backup, _no_rule_reason(backup)) for backup in backups]
     if not policy.has_limit and not policy.keep_rules:
         return [_keep(backup, "the policy has no rule") for backup in backups]
-    countable = [
-        backup for backup in backups if backup.good and backup.taken <= now and backup.key not in doubts
-    ]
+    candidates = [backup for backup in backups if backup.taken <= now and backup.key not in doubts]
+    countable = [backup for backup in candidates if backup.good]
     good = [backup for backup in countable if not backup.relayed]
     countable_keys = {backup.key for backup in countable}
-    rule_reasons = _keep_rule_reasons(good, policy)
-    decisions = [
-        _decide_good(backup, rank, rule_reasons[backup.key], policy, now) for rank, backup in enumerate(good)
-    ]
+    decisions = _decide_all_good(good, policy, now)
     decisions += [_decide_relayed(backup, good, policy, now) for backup in countable if backup.relayed]
     uncounted = [
         _decide_uncounted(backup, doubts.get(backup.key), policy, now, len(good))
@@ -239,10 +236,44 @@ def _plan_class(
     # The good backups go first, so that an uncounted one fills only a bucket that has no good one.
     too_old = [decision.backup for decision in uncounted if not decision.keep and not decision.backup.lost]
     substitute_reasons = _keep_rule_reasons([*good, *too_old], policy)
+    lost_decisions = _decide_lost(
+        [backup for backup in candidates if backup.lost and not backup.misdated], good, policy, now
+    )
     for decision in uncounted:
-        reasons = ", ".join(substitute_reasons.get(decision.backup.key, ()))
-        decisions.append(_keep(decision.backup, f"{reasons}, though {decision.why}") if reasons else decision)
+        if reasons := ", ".join(substitute_reasons.get(decision.backup.key, ())):
+            decisions.append(_keep(decision.backup, f"{reasons}, though {decision.why}"))
+        else:
+            decisions.append(lost_decisions.get(decision.backup.key, decision) if decision.keep else decision)
     return decisions
+
+
+def _decide_lost(
+    lost: Sequence[StoredBackup], good: Sequence[StoredBackup], policy: ClassPolicy, now: datetime
+) -> dict[str, RetentionDecision]:
+    """Decide about the `lost` backups as if they were good. Returns the decisions by key.
+
+    The receipt stays, and raises an alarm, only while the policy asks for the backup.
+    """
+    if not lost:
+        return {}
+    ranked = sorted((*good, *lost), key=age_sort_key, reverse=True)
+    return {
+        decision.backup.key: RetentionDecision(
+            backup=decision.backup, keep=decision.keep, why=f"lost; if it were good: {decision.why}"
+        )
+        for decision in _decide_all_good(ranked, policy, now)
+        if decision.backup.lost
+    }
+
+
+def _decide_all_good(
+    good: Sequence[StoredBackup], policy: ClassPolicy, now: datetime
+) -> list[RetentionDecision]:
+    """Decide about the good backups of one class, which are newest first."""
+    rule_reasons = _keep_rule_reasons(good, policy)
+    return [
+        _decide_good(backup, rank, rule_reasons[backup.key], policy, now) for rank, backup in enumerate(good)
+    ]
 
 
 def _keep_rule_reasons(backups: Sequence[StoredBackup], policy: ClassPolicy) -> dict[str, list[str]]:

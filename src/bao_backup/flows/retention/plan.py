@@ -88,10 +88,14 @@ def build_justified_plan(
             cached_receipts, {key: body for key, body in bodies.items() if body and key in dropped}
         )
         receipts: list[Receipt] = []
+        lost_receipts: list[Receipt] = []
         for key in keys:
             decoded = _decode_or_doubt(key, bodies.get(key), errors.get(key))
             if isinstance(decoded, Doubt):
                 doubts[key] = decoded
+                continue
+            if by_key[key].lost:
+                lost_receipts.append(decoded)
                 continue
             if not cluster_id and not decoded.moved:
                 cluster_id = decoded.cluster.id
@@ -102,6 +106,7 @@ def build_justified_plan(
                 receipts.append(decoded)
             else:
                 doubts[key] = doubt
+        doubts |= _loss_doubts(store, lost_receipts, cluster_id)
         if trusted:
             doubts |= _signature_doubts(store, receipts, trusted)
         if not doubts.keys().isdisjoint(keys):
@@ -147,6 +152,24 @@ def _signature_doubts(
         return None
 
     results = map_concurrently(check_signature, list(by_key))
+    return {key: doubt for key, doubt in results.items() if doubt is not None}
+
+
+def _loss_doubts(store: Store, receipts: Sequence[Receipt], cluster_id: str) -> dict[str, Doubt]:
+    """Return a doubt for each lost backup that is another cluster's, or whose snapshot may exist, by key.
+
+    A listing may be stale or incomplete, so each snapshot is also requested directly.
+    """
+    by_key = {receipt.key: receipt for receipt in receipts}
+
+    def check_loss(key: str) -> Doubt | None:
+        try:
+            check_deleted(store, key)
+        except StorageError:
+            return Doubt(why="its snapshot is not listed, but may exist", keep=True)
+        return None if by_key[key].cluster.id in {"", cluster_id} else Doubt(why="lost, of another cluster")
+
+    results = map_concurrently(check_loss, list(by_key))
     return {key: doubt for key, doubt in results.items() if doubt is not None}
 
 

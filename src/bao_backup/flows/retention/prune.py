@@ -169,9 +169,10 @@ def _delete_batch(
     still valid. Then the receipts are deleted, newly pinned backups are set aside, the history is written,
     and the remaining objects are deleted. Finally, each backup that is left gets its receipt back.
     """
-    proven = [backup.key for backup in backups if backup.proven]
-    receipts, read_errors = read_receipts(store, [key for key in proven if key not in cached_receipts], stop)
-    receipts |= {key: cached_receipts[key] for key in proven if key in cached_receipts}
+    lost = {backup.key for backup in backups if backup.lost}
+    keys = [backup.key for backup in backups if backup.proven or backup.lost]
+    receipts, read_errors = read_receipts(store, [key for key in keys if key not in cached_receipts], stop)
+    receipts |= {key: cached_receipts[key] for key in keys if key in cached_receipts}
     locked = _find_locked(store, receipts, plan.made)
     deletable = [backup for backup in backups if backup.key not in read_errors and backup.key not in locked]
     entries, evidence_errors = history.collect_entries(
@@ -200,7 +201,7 @@ def _delete_batch(
         history.write_after_deletion(unwritten)
     except Exception as error:  # noqa: BLE001 - the receipts must be written back after any error
         delete_errors = dict.fromkeys((backup.key for backup in deletable), _wrap_error(error))
-    undeleted = _write_back_receipts(store, receipts, delete_errors, stop)
+    undeleted = _write_back_receipts(store, receipts, delete_errors, lost, stop)
     timed_locks = {
         key: error
         for key, error in delete_errors.items()
@@ -242,9 +243,10 @@ def _delete_snapshots_and_attestations(
         if receipt_key(backup.key) in receipt_errors
     }
     errors |= _delete_attestations(store, [backup for backup in backups if backup.key not in errors])
-    keys = [backup.key for backup in backups if backup.key not in errors]
-    errors |= _delete_snapshots(store, keys)
-    errors |= _find_undeleted(store, [key for key in keys if key not in errors])
+    remaining = [backup for backup in backups if backup.key not in errors]
+    # If the snapshot of a lost backup has come back, it stays, and gets its receipt back.
+    errors |= _delete_snapshots(store, [backup.key for backup in remaining if not backup.lost])
+    errors |= _find_undeleted(store, [backup.key for backup in remaining if backup.key not in errors])
     return errors
 
 
@@ -315,6 +317,7 @@ def _write_back_receipts(
     store: Store,
     receipts: Mapping[str, bytes | None],
     delete_errors: Mapping[str, BaoBackupError],
+    lost: AbstractSet[str],
     stop: Cancellation | None,
 ) -> dict[str, BaoBackupError]:
     """Write back the receipts of backups that could not be deleted. Returns the reason for each.
@@ -328,7 +331,8 @@ def _write_back_receipts(
         if failures and _cancellation_error(stop) is not None:
             return _write_back_error(delete_errors[key], failures[0])
         try:
-            return delete_errors[key] if _write_back_receipt(store, key, receipts.get(key)) else None
+            remains = _write_back_receipt(store, key, receipts.get(key), is_lost=key in lost)
+            return delete_errors[key] if remains else None
         except BaoBackupError as write_error:
             failures.append(write_error)
             return _write_back_error(delete_errors[key], write_error)
@@ -337,13 +341,15 @@ def _write_back_receipts(
     return {key: error for key, error in results.items() if error is not None}
 
 
-def _write_back_receipt(store: Store, key: str, receipt: bytes | None) -> bool:
+def _write_back_receipt(store: Store, key: str, receipt: bytes | None, *, is_lost: bool) -> bool:
     """Restore the receipt of a backup whose deletion failed, and return whether the backup still exists.
 
     If it does not, the deletion succeeded and only the store's response was lost. Nothing is written then.
+    A lost backup consists of its receipt alone.
     """
     try:
-        store.head(key)
+        if not is_lost:
+            store.head(key)
         if receipt is not None:
             store.create(receipt_key(key), receipt)
     except ObjectNotFoundError:
