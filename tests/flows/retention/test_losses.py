@@ -113,7 +113,8 @@ SERIES = {
     "KV 1 with the folders of PKI": ([pki(40, sign="config/ca"), pki(1, sign="config/ca")], [KV]),
     "KV 1 with the folder of SSH": ([[f"{KV}/otp/{n:064}" for n in range(count)] for count in (30, 2)], [KV]),
     "all secret ids expire": ([approle(3, 40), approle(3, 0)], []),
-    "a role is deleted with its secret ids": ([approle(3, 40), approle(2, 0)], [LOGIN]),
+    "one role is deleted, and secret ids expire": ([approle(2, 40), approle(1, 0)], []),
+    "most roles are deleted with their secret ids": ([approle(3, 40), approle(1, 0)], [LOGIN]),
     "a new mount pushes one beyond the limit": (
         [MANY + kv2(50, 50), [f"logical/{uuid(0)}/a", *MANY, *kv2(50, 50)]],
         [],

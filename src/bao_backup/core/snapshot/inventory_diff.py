@@ -106,8 +106,8 @@ def lost_areas(before: Inventory, after: Inventory, percent: int) -> tuple[AreaC
     """Return the mounts, namespaces, policies and KV 2 values that lost too many entries.
 
     `percent` is the percentage of its entries in `before` that an area may lose. Transient entries, which
-    expire by themselves, count only if they disappeared with their mount or role. The result is empty if
-    either inventory is incomplete.
+    expire by themselves, count only if they disappeared with their mount, or with more than `percent` of its
+    AppRoles. The result is empty if either inventory is incomplete.
     """
     if not (before.complete and after.complete):
         return ()
@@ -123,8 +123,9 @@ def lost_areas(before: Inventory, after: Inventory, percent: int) -> tuple[AreaC
         if name not in new_totals:
             include_transient = not _is_empty_cubbyhole(name, before, after)
         else:
-            fewer_roles = (after.kinds or {}).get(name) == APPROLE and new_areas[name].entries < area.entries
-            include_transient = fewer_roles or after.kinds is None
+            # Storage keys do not show which role a secret id belongs to, or whether it has expired.
+            has_shrunk = (area.entries - new_areas[name].entries) * 100 > area.entries * percent
+            include_transient = after.kinds is None or (after.kinds.get(name) == APPROLE and has_shrunk)
         if include_transient and not _is_namespace(name):  # a namespace's total includes tokens and leases
             old_areas[name] = old_totals[name]
             if name in new_totals:
