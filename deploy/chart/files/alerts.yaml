@@ -89,7 +89,7 @@ groups:
         annotations:
           summary: "Too many or too few backups of {{ $labels.namespace }}/{{ $labels.name }} are kept."
           description: >-
-            With `RetentionFailed`, set `spec.backup.prune`; without it, backup runs need delete permission. With
+            With `RetentionFailed`, `bao-backup status` names the cause, such as a wrong clock or a denied deletion. With
             `BackupsMissing`, a target has lost its backups: check that its disk is mounted, and the bucket's
             lifecycle rules.
       - alert: BaoBackupHoldsLess

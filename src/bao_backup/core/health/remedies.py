@@ -31,7 +31,7 @@ _REMEDIES = {
     "BackupRunning": "find out why the last run is slow, or back up less often",
     "TooManyRuns": "raise --max-runs, or spread the schedules with jitterSeconds",
     "RunLost": "find out who deleted the run, then run bao-backup trigger",
-    "SlotMissed": "find out why the manager was down or could not write, then run bao-backup trigger",
+    "SlotMissed": "run bao-backup trigger; the message says whether the server or the manager was at fault",
     "ScheduleChanged": "run bao-backup trigger, or wait for the next slot",
     "NoResult": "read the run's log: it was killed, or its machine went down",
 }
@@ -54,7 +54,7 @@ _CAUSES = {
     "DeadlineExceeded": "the run timed out",
     "InvalidDocument": "its document is not valid",
     "InvalidConfiguration": "its configuration is not valid",
-    "SlotMissed": "no manager started it",
+    "SlotMissed": "it did not start in time",
     "SecretNotFound": "a Secret is missing",
     "ServiceAccountNotFound": "its ServiceAccount is missing",
 }
