@@ -236,59 +236,70 @@ def test_a_lock_that_runs_do_not_know(expected, remedy):
     assert (line.state is P, remedy in line.remedy) == (not remedy, True)
 
 
-KEPT: list[tuple[ClassPolicy | None, float | None]] = [
-    (None, None),
-    (RetentionPolicy(), None),
-    (DROPS, None),
-    (RetentionPolicy(max_age=timedelta(days=7)), 7),
-    (RetentionPolicy(max_age=timedelta(days=7), max_count=3), 7),
-    (RetentionPolicy(keep_daily=7), 7),
-    (RetentionPolicy(keep_daily=7, keep_weekly=4), 28),
-    (RetentionPolicy(keep_monthly=12, max_age=timedelta(days=30)), 372),
-    (RetentionPolicy(keep_yearly=2), 732),
-    (RetentionPolicy(keep_daily=7, max_count=3), None),
-]
-
-
-@pytest.mark.parametrize(("policy", "days"), KEPT)
-def test_how_long_a_policy_keeps(policy: ClassPolicy | None, days: float | None) -> None:
-    """By age, or by the longest keep rule; without either it is unknown."""
-    assert max_retention_days(policy) == days
-
-
-WEEK = RetentionPolicy(max_age=timedelta(days=7))
+DAY = timedelta(days=1)
+WEEK = RetentionPolicy(max_age=7 * DAY)
 
 
 @pytest.mark.parametrize(
-    ("rule", "retention", "words", "remedy"),
+    ("policy", "interval_days", "days"),
     [
-        (ExpiryRule(prefix="other/", days=1), WEEK, "no lifecycle rule", False),
-        (ExpiryRule(prefix="team/default/prod-2", days=1), WEEK, "no lifecycle rule", False),
-        (ExpiryRule(days=7), WEEK, "after 7 days: no earlier than", False),
-        (
-            ExpiryRule(id="r", days=6),
-            WEEK,
-            "the rule r removes objects after 6 days, but retention keeps backups",
-            True,
-        ),
-        (ExpiryRule(prefix="team/", days=6), WEEK, "retention keeps backups for 7 days", True),
-        (ExpiryRule(prefix=f"{PREFIX}/20", days=6), WEEK, "retention keeps backups for 7 days", True),
-        (ExpiryRule(prefix=f"{PREFIX}/pre-upgrade-", days=6), WEEK, "no earlier than", False),
-        (
-            ExpiryRule(prefix=f"{PREFIX}/pre-upgrade-", days=6),
-            replace(WEEK, pre_upgrade=ClassPolicy(max_age=timedelta(days=30))),
-            "retention keeps backups of the class pre-upgrade for 30 days",
-            True,
-        ),
-        (ExpiryRule(days=400, conditional=True), None, "removes some objects after 400 days", True),
-        (ExpiryRule(days=400), DROPS, "with no age limit", True),
+        (None, 1, 0),
+        (RetentionPolicy(), 1, 0),
+        (RetentionPolicy(max_count=90), 1, 90),
+        (RetentionPolicy(max_count=90), 0, 0),
+        (WEEK, 1, 7),
+        (replace(WEEK, max_count=3), 1, 3),
+        (replace(WEEK, max_count=3), 0, 7),
+        (RetentionPolicy(keep_hourly=48), 1 / 24, 2),
+        (RetentionPolicy(keep_daily=7), 1, 7),
+        (RetentionPolicy(keep_daily=7), 7, 49),
+        (RetentionPolicy(keep_daily=7, min_keep=40), 1, 40),
+        (RetentionPolicy(keep_daily=7, keep_weekly=4), 1, 22),
+        (replace(WEEK, keep_monthly=12), 1, 336),
+        (RetentionPolicy(keep_monthly=12, max_count=3), 0, 335),
+        (RetentionPolicy(keep_yearly=2), 1, 366),
     ],
 )
-def test_lifecycle(rule: ExpiryRule, retention: RetentionPolicy | None, words: str, remedy: bool) -> None:
-    """A rule of the store that deletes what the policy keeps is reported, with what to do."""
-    line = line_of("lifecycle", StoreFacts(lifecycle=(rule,)), retention=retention)
-    assert (line.state, bool(line.remedy)) == (P, remedy)
-    assert words in line.words
+def test_how_long_a_policy_keeps(policy, interval_days, days):
+    """By its longest rule. A count says nothing without a schedule."""
+    assert max_retention_days(policy, interval_days * DAY) == days
+
+
+@pytest.mark.parametrize(
+    ("rule", "retention", "warns"),
+    [
+        (ExpiryRule(prefix="other/", days=1), WEEK, False),
+        (ExpiryRule(prefix="team/default/prod-2", days=1), WEEK, False),
+        (ExpiryRule(days=7), WEEK, False),
+        (ExpiryRule(days=6), WEEK, True),
+        (ExpiryRule(prefix="team/", days=6), WEEK, True),
+        (ExpiryRule(prefix=f"{PREFIX}/20", days=6), WEEK, True),
+        (ExpiryRule(prefix=f"{PREFIX}/pre-upgrade-", days=6), WEEK, False),
+        (
+            ExpiryRule(prefix=f"{PREFIX}/pre-upgrade-", days=6),
+            replace(WEEK, pre_upgrade=ClassPolicy(max_age=30 * DAY)),
+            True,
+        ),
+        (ExpiryRule(days=30), RetentionPolicy(keep_monthly=12), True),
+        (ExpiryRule(days=365), RetentionPolicy(keep_monthly=12), False),
+        (ExpiryRule(days=30, archive="GLACIER"), RetentionPolicy(keep_monthly=12), False),
+        (ExpiryRule(days=30), RetentionPolicy(max_count=90), True),
+        (ExpiryRule(days=30), RetentionPolicy(max_count=30), False),
+        (ExpiryRule(days=400, conditional=True), None, False),
+        # As `policy lifecycle` prints them.
+        (ExpiryRule(prefix=f"{PREFIX}/20", days=7), replace(WEEK, max_count=90, min_keep=30), False),
+        (
+            ExpiryRule(prefix=f"{PREFIX}/20", days=2),
+            RetentionPolicy(max_age=1.5 * DAY, pre_upgrade=ClassPolicy(keep_monthly=12)),
+            False,
+        ),
+    ],
+)
+def test_lifecycle(rule, retention, warns):
+    """A rule of the store that deletes what the policy keeps is a warning, with what to do."""
+    line = line_of("lifecycle", StoreFacts(lifecycle=(rule,)), retention=retention, backup_interval=DAY)
+    assert (line.state, line.exit_code) == (LineState.WARNING if warns else P, 0)
+    assert line.remedy or not warns
 
 
 @pytest.mark.parametrize(

@@ -100,9 +100,9 @@ def test_a_bucket_with_rules(world: World) -> None:
     ended = check(world, retention={"keepDaily": 7})
     assert ended.code == 0
     versions, rule = lines(ended)["versioning"], lines(ended)["lifecycle"]
-    assert (versions["state"], rule["state"]) == ("Passed", "Passed")
+    assert (versions["state"], rule["state"]) == ("Passed", "Warning")
     assert "remain as old versions" in versions["words"]
-    assert "the rule short removes objects after 3 days, but retention keeps backups for 7" in rule["words"]
+    assert "the rule short removes objects after 3 days" in rule["words"]
     assert versions["remedy"]
     assert rule["remedy"]
 

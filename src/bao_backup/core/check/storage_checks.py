@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
-from itertools import chain
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
@@ -30,8 +29,8 @@ FACT_LINE_NAMES = ("versioning", "lock", "lifecycle", "uploads", "encryption", "
 _SECONDS_PER_DAY = 24 * 3600
 #: Backups up to this age should be readable immediately.
 _RECENT_DAYS = 7
-#: The maximum number of days for each unit of a keep rule.
-_DAYS_PER_PERIOD = {"hourly": 1 / 24, "daily": 1, "weekly": 7, "monthly": 31, "yearly": 366}
+#: The average number of days for each unit of a keep rule.
+_DAYS_PER_PERIOD = {"hourly": 1 / 24, "daily": 1, "weekly": 7, "monthly": 30.44, "yearly": 365.25}
 
 
 class StoreExpectations(Value, frozen=True, kw_only=True):
@@ -40,6 +39,8 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     #: The folder of the backups.
     prefix: str
     retention: RetentionPolicy | None = None
+    #: The average time between two backups. Zero: unknown.
+    backup_interval: timedelta = timedelta()
     #: Whether other credentials apply the retention.
     has_prune_secret: bool = False
     #: The days for which each object is locked. 0: no lock.
@@ -159,24 +160,20 @@ def _evaluate_lifecycle(facts: StoreFacts, expected: StoreExpectations) -> Check
     if risk := next(_lifecycle_risks(rules, expected), None):
         problem, remedy = risk
         return warning_line(name, f"{summary}: {problem}", remedy)
-    conflicts_by_rule = {rule: _retention_conflicts(rule, expected) for rule in rules}
-    early_rules = [rule for rule in rules if conflicts_by_rule[rule]]
-    if not early_rules:
-        return passed_line(name, f"{summary}: no earlier than retention would")
-    remedy = (
-        "set the rule to act later than retention, or remove the rule: it could delete the last good backup"
-    )
-    if all(rule.archive for rule in early_rules):
+    if any(rule.archive for rule in rules):
         remedy = (
             "an archived backup must be retrieved from the archive tier before a restore; keep the "
             "receipts (.json) readable"
         )
-    conflicts = dict.fromkeys(chain.from_iterable(conflicts_by_rule.values()))
-    return passed_line(name, f"{summary}, but {'; '.join(conflicts)}", remedy)
+        return passed_line(name, summary, remedy)
+    if not max_retention_days(expected.retention, expected.backup_interval):
+        remedy = "prefer a retention policy with an age limit: the rule could delete the last good backup"
+        return passed_line(name, f"{summary}, but retention keeps backups with no age limit", remedy)
+    return passed_line(name, f"{summary}: no earlier than retention would")
 
 
 def _lifecycle_risks(rules: Sequence[ExpiryRule], expected: StoreExpectations) -> Iterator[tuple[str, str]]:
-    """Yield a problem and its remedy for each way that the rules affect recent or pinned backups."""
+    """Yield a problem and its remedy for each way that the rules affect recent, kept or pinned backups."""
     for rule in rules:
         if rule.date:
             yield "this affects even the newest backups", "use a number of days in the rule instead of a date"
@@ -191,34 +188,45 @@ def _lifecycle_risks(rules: Sequence[ExpiryRule], expected: StoreExpectations) -
                 and not can_exempt_pin(rule, until)
             ):
                 yield f"this also affects the pinned backup {backup.key}", PIN_EXEMPTION_HINT
+        for conflict in _retention_conflicts(rule, expected):
+            yield conflict, "set the rule to act later than retention, or remove the rule"
 
 
-def _retention_conflicts(rule: ExpiryRule, expected: StoreExpectations) -> list[str]:
-    """Return a message for each class of backups that retention keeps longer than this lifecycle rule."""
-    retention = expected.retention
-    classes: list[tuple[str, str, ClassPolicy | None]] = [("", CENTURY_PREFIX, retention)]
-    if retention is not None and retention.pre_upgrade is not None:
-        classes.append((f" of the class {PRE_UPGRADE_KIND}", f"{PRE_UPGRADE_KIND}-", retention.pre_upgrade))
-    conflicts: list[str] = []
-    for label, key_prefix, policy in classes:
-        if not rule.applies_to(f"{expected.prefix}/{key_prefix}"):
-            continue
-        days = max_retention_days(policy)
-        if days is None:
-            conflicts.append(f"retention keeps backups{label} with no age limit")
-        elif rule.days < days:
-            conflicts.append(f"retention keeps backups{label} for {format_count(math.ceil(days), 'day')}")
-    return conflicts
+def _retention_conflicts(rule: ExpiryRule, expected: StoreExpectations) -> Iterator[str]:
+    """Yield a message for each class of backups that the rule deletes earlier than retention would."""
+    retention = expected.retention or RetentionPolicy()
+    # Upgrades follow no schedule.
+    classes = (
+        ("", CENTURY_PREFIX, max_retention_days(retention, expected.backup_interval)),
+        (
+            f" of the class {PRE_UPGRADE_KIND}",
+            f"{PRE_UPGRADE_KIND}-",
+            max_retention_days(retention.pre_upgrade),
+        ),
+    )
+    for label, key_prefix, days in classes:
+        if not rule.archive and rule.days < days and rule.applies_to(f"{expected.prefix}/{key_prefix}"):
+            yield f"retention keeps backups{label} for {format_count(days, 'day')}"
 
 
-def max_retention_days(policy: ClassPolicy | None) -> float | None:
-    """Return how many days the policy may keep a backup, or None if there is no limit."""
-    if policy is None or not (policy.has_limit or policy.keep_rules):
-        return None
-    if policy.has_limit and policy.max_age is None:
-        return None  # only maxCount: the age is unknown
-    by_age = policy.max_age / timedelta(days=1) if policy.max_age is not None else 0.0
-    return max([by_age, *(_DAYS_PER_PERIOD[rule] * count for rule, count, _ in policy.keep_rules)])
+def max_retention_days(policy: ClassPolicy | None, interval: timedelta = timedelta()) -> int:
+    """Return for how many days the policy's rules keep a backup. 0: there is no rule, or that is unknown.
+
+    `interval` is the time between two backups, or zero if it is unknown.
+    """
+    if policy is None:
+        return 0
+    day = timedelta(days=1)
+    interval_days = interval / day
+    by_count = round(policy.max_count * interval_days)
+    by_age = math.ceil((policy.max_age or timedelta()) / day)
+    # The oldest period's backup is its last one, and stays until the first backup of a new period.
+    by_keep_rules = (
+        max((count - 1) * _DAYS_PER_PERIOD[rule] + interval_days, max(count, policy.min_keep) * interval_days)
+        for rule, count, _ in policy.keep_rules
+    )
+    by_limits = min(filter(None, (by_count, by_age)), default=0)
+    return round(max((by_limits, *by_keep_rules)))
 
 
 def _evaluate_upload_cleanup(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:

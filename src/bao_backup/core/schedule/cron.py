@@ -59,6 +59,9 @@ _MAX_CACHED_SCHEDULES = 16_384
 _MAX_CACHED_GAPS = 3
 _EXPECTED_ONE_DAY = "expected * in one day field if the other has a step like */10: schedulers differ on this"
 
+#: Enough to span the weekends of an hourly schedule for working days.
+_AVERAGED_INTERVALS = 120
+
 
 class Schedule(Value, frozen=True, kw_only=True):
     """A valid schedule. Create it with `parse`."""
@@ -217,6 +220,11 @@ class Schedule(Value, frozen=True, kw_only=True):
             now = self.next_start(now)
             starts.append(now)
         return tuple(starts)
+
+    def average_interval(self, now: datetime) -> timedelta:
+        """Return the average time between the next slots."""
+        starts = self.next_starts(now, _AVERAGED_INTERVALS + 1)
+        return (starts[-1] - starts[0]) / _AVERAGED_INTERVALS
 
 
 def check_time_zone(name: str) -> None:

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.check.identities import missing_drill_identity_line
@@ -111,8 +113,13 @@ class CheckFlow:
             method=request.method,
             context=context,
         )
+        expected = request.expected
+        if request.schedule is not None:
+            expected = replace(
+                expected, backup_interval=request.schedule.average_interval(context.clock.now())
+            )
         self._store = StoreCheck(
-            self._lines, open_store, request.expected, request.probe_id, context.clock, open_prune_store
+            self._lines, open_store, expected, request.probe_id, context.clock, open_prune_store
         )
 
     @property
