@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ctypes
 import os
-import resource
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -19,8 +18,6 @@ from bao_backup.user_input import read_text, unreadable_file_error
 #: mallopt's parameters (malloc.h of glibc).
 M_MMAP_THRESHOLD = -3
 M_TRIM_THRESHOLD = -1
-#: prctl's option (linux/prctl.h).
-PR_SET_DUMPABLE = 4
 
 
 class SystemClock:
@@ -89,17 +86,6 @@ def keep_freed_memory(size: int) -> None:
     if mallopt is not None:
         mallopt(M_MMAP_THRESHOLD, size)
         mallopt(M_TRIM_THRESHOLD, 4 * size)
-
-
-def keep_memory_private() -> None:
-    """Disable core dumps and debugger attachment for this process. Call it before loading keys.
-
-    Without `prctl`, only core dumps are disabled.
-    """
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    prctl = getattr(ctypes.CDLL(None), "prctl", None)
-    if prctl is not None:
-        prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
 
 
 def notify_systemd_ready() -> None:

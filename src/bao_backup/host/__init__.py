@@ -1,4 +1,4 @@
-"""Works with the machine that the process runs on: files' owners and names, pipes, signals, hung calls.
+"""Works with the machine that the process runs on: files, pipes, signals, hung calls, core dumps.
 
 The modules know nothing of backups, and use only the standard library.
 """

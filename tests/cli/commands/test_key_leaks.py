@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import signal
 import subprocess
 from base64 import b64decode
@@ -76,17 +77,24 @@ def test_commands(folder: Path, name: str) -> None:
 
 
 @pytest.mark.system
-def test_a_process_that_dies(folder: Path) -> None:
+@pytest.mark.parametrize(
+    "command",
+    [
+        ("prove", "latest", "--config", "clusters.yaml", "--unseal-keys", "-"),
+        ("root-token", "--to", "https://127.0.0.1:9"),
+        ("verify", "latest", "--config", "clusters.yaml", "--identity", "/dev/stdin"),
+    ],
+    ids=lambda command: command[0],
+)
+def test_a_process_that_dies(folder: Path, command: tuple[str, ...]) -> None:
     """It holds the key, and dies as by a defect: no core file, although the shell allows one."""
-    command = ("prove", "latest", "--config", "clusters.yaml", "--unseal-keys", "-")
     process = start(*command, cwd=folder, stdin=subprocess.PIPE, environment=plain_environment())
     assert process.stdin is not None
     process.stdin.write(FACTS["unseal_key"])
     process.stdin.flush()
     proc = Path(f"/proc/{process.pid}")
-    wait_until(
-        "its limit", lambda: "Max core file size        0 " in (proc / "limits").read_text(), seconds=30
-    )
+    no_core = re.compile(r"Max core file size +0 +0 ")  # the soft limit is 0 on most machines anyway
+    wait_until("its limit", lambda: no_core.search((proc / "limits").read_text()), seconds=30)
     seen = (proc / "cmdline").read_bytes() + (proc / "environ").read_bytes()
     assert not [secret for secret in SECRETS if secret in seen]
     process.send_signal(signal.SIGABRT)

@@ -8,7 +8,7 @@ from functools import cache, partial
 from pathlib import Path
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
-from bao_backup.adapters.system import keep_freed_memory, keep_memory_private
+from bao_backup.adapters.system import keep_freed_memory
 from bao_backup.core.attestations.opened import KeyCheck
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.barrier.key_encoding import parse_static_key
@@ -33,6 +33,7 @@ from bao_backup.flows.barrier.unseal import Unsealed, check_namespaces, unseal
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.verify.reader import verify_on_error
 from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.host.private_memory import keep_memory_private
 from bao_backup.ports import SealKey
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
@@ -114,7 +115,7 @@ class KeySource:
         can look like wrong keys, so the function verifies a backup before it reports that the keys failed. It
         raises the errors of `unseal_all`.
         """
-        keep_memory_private()
+        keep_memory_private()  # for the API: the command line has done so at its start
         keep_freed_memory(MAX_REUSED_BLOCK_BYTES)
         aes = load_aes_gcm()
         root_shares = ShareProvider(self.unseal_keys, "", aes, stop, reporter)

@@ -1,0 +1,20 @@
+"""Keeps the secrets in this process's memory off the disk, and away from the user's other processes."""
+
+from __future__ import annotations
+
+import ctypes
+import resource
+
+#: prctl's option (linux/prctl.h).
+PR_SET_DUMPABLE = 4
+
+
+def keep_memory_private() -> None:
+    """Disable core dumps and debugger attachment for this process. Call it before loading keys.
+
+    Without `prctl`, only core dumps are disabled.
+    """
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    prctl = getattr(ctypes.CDLL(None), "prctl", None)
+    if prctl is not None:
+        prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)
