@@ -1,7 +1,7 @@
 """The audit trail: who ran which command on what, as one JSON object per line.
 
 Records go to syslog, like those of `sudo`, and to the file named by BAO_BACKUP_AUDIT_FILE. They never contain
-a secret: only parameters known to be safe are written.
+a secret: `cli.audit` selects and redacts the parameters.
 """
 
 from __future__ import annotations

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Callable
 from typing import Any
 
 import click
 
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.redaction import hide_secrets
 
 #: Commands that add, change or delete backups, read secrets, or change a server.
 AUDITED_COMMANDS = frozenset(
@@ -34,8 +36,7 @@ AUDITED_COMMANDS = frozenset(
         "secrets restore",
     }
 )
-#: Parameters that hold no secret: which backup and secret is meant, and what was overridden. No URL is here,
-#: since somebody may write a password into it.
+#: Parameters that should hold no secret: which backup and secret is meant, and what was overridden.
 RECORDED_PARAMETERS = frozenset(
     {
         "cluster",
@@ -73,6 +74,8 @@ RECORDED_PARAMETERS = frozenset(
         "values",
     }
 )
+#: A value that was taken for a path has only one slash after the scheme.
+_URL_PATTERN = re.compile(r"\w+:/\S*")
 
 
 def add_audit(command: click.Command, name: str) -> None:
@@ -91,7 +94,9 @@ def _wrap_with_audit(callback: Callable[..., Any], name: str) -> Callable[..., A
         from bao_backup.adapters.audit_trail import write_audit_record
 
         parameters = click.get_current_context().params
-        recorded = {key: value for key, value in parameters.items() if key in RECORDED_PARAMETERS and value}
+        recorded = {
+            key: _redact(value) for key, value in parameters.items() if key in RECORDED_PARAMETERS and value
+        }
         write_audit_record(name, recorded, "started")
         try:
             code = callback(*arguments, **options)
@@ -103,3 +108,13 @@ def _wrap_with_audit(callback: Callable[..., Any], name: str) -> Callable[..., A
 
     with_trail.audited = True  # type: ignore[attr-defined]
     return with_trail
+
+
+def _redact(value: object) -> str:
+    """Return a value without secrets and URLs. Of a backup's URL, the name of the backup remains."""
+    from bao_backup.core.catalog.name_matching import parse_backup_path
+
+    def shorten(url: re.Match[str]) -> str:
+        return parse_backup_path(url[0]).rpartition("/")[2] or "URL"
+
+    return hide_secrets(_URL_PATTERN.sub(shorten, str(value)))

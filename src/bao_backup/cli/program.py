@@ -6,7 +6,6 @@ import io
 import os
 import sys
 from contextlib import ExitStack, nullcontext
-from functools import partial
 
 import click
 from click.exceptions import NoArgsIsHelpError
@@ -19,12 +18,14 @@ from bao_backup.cli.help.screens import add_help, short_help
 from bao_backup.cli.ignored_variables import warn_of_ignored_variables
 from bao_backup.cli.invocation import Invocation, bind_click_context
 from bao_backup.cli.selection.manager import import_with_operator_extra
+from bao_backup.cli.typed_secrets import find_typed_secrets
 from bao_backup.cli.unquoted_secrets import reject_split_secret
 from bao_backup.cli.usage import format_usage_error, usage_error
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.redaction import hide_secrets, hiding
 from bao_backup.host.blocking import THREAD_WRAPPER
-from bao_backup.host.file_names import redact_error_filenames
+from bao_backup.host.file_names import REDACTED_NAME, redact_error_filenames
 from bao_backup.host.pipes import caching_pipe_reads
 from bao_backup.host.signals import handling_interrupts
 from bao_backup.terminal.errors import stderr_is_terminal
@@ -162,8 +163,9 @@ def run_command_line(arguments: list[str]) -> int:
     verbose = has_verbose_flag or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
     with ExitStack() as stack:
         try:
+            stack.enter_context(hiding(find_typed_secrets(arguments, os.environ), REDACTED_NAME))
             arguments = expand_aliases(program, arguments)
-            stack.enter_context(completing_hints(partial(_complete_hints, arguments)))
+            stack.enter_context(completing_hints(lambda text: hide_secrets(_complete_hints(arguments, text))))
             return _dispatch(arguments, Invocation(verbose, tuple(arguments)))
         except NoArgsIsHelpError as error:
             click.echo(short_help(error.ctx), err=True)

@@ -52,7 +52,7 @@ def reject_split_secret(command: click.Command, words: Sequence[str]) -> None:
             file = file.partition("=")[2].strip("=") or file
         if file in reserved or following.partition("=")[0] in reserved or file.startswith("age1"):
             continue
-        if _looks_like_secret(file) and _looks_like_secret(following):
+        if looks_like_secret(file) and looks_like_secret(following):
             why = "no such file, and more words follow; none is shown, as they may be a secret"
             hint = "pass the file's name, not its content; quote a name that has spaces"
             raise ConfigurationError(f"read the file of {name}", why, hint=hint)
@@ -72,7 +72,7 @@ def redacted_usage_message(error: click.ClickException) -> str:
 
 
 def _needs_redaction(word: str) -> bool:
-    return not _HARMLESS_WORD_PATTERN.fullmatch(word) and _looks_like_secret(word)
+    return not _HARMLESS_WORD_PATTERN.fullmatch(word) and looks_like_secret(word)
 
 
 def _all_options(command: click.Command) -> Iterator[click.Option]:
@@ -82,7 +82,8 @@ def _all_options(command: click.Command) -> Iterator[click.Option]:
             yield from _all_options(subcommand)
 
 
-def _looks_like_secret(word: str) -> bool:
+def looks_like_secret(word: str) -> bool:
+    """Like `may_be_secret`, but with a timeout."""
     try:
         return call_with_timeout(_PATH_CHECK_TIMEOUT, partial(may_be_secret, word))
     except TimeoutError:

@@ -15,6 +15,7 @@ from bao_backup.cli.printed_commands import options_by_name
 from bao_backup.cli.unquoted_secrets import redacted_usage_message
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.redaction import hide_secrets
 
 _PROGRAM = "bao-backup"
 _SUGGESTION_PATTERN = re.compile(r"\.? \(?(Did you mean [^?]*\?)\)?$")
@@ -96,7 +97,7 @@ def usage_error(error: click.ClickException) -> ConfigurationError:
 def format_usage_error(error: click.ClickException) -> str:
     """Format a usage error for a terminal. Unlike click, never quote an argument that may be a secret."""
     context = _error_context(error)
-    message = f"Error: {one_line(redacted_usage_message(error))}"
+    message = f"Error: {one_line(hide_secrets(redacted_usage_message(error)))}"
     if equivalent := suggest_equivalent(error):
         why, hint = equivalent
         message = f"Error: {why}\nHint:  {hint}"

@@ -15,13 +15,6 @@ from bao_backup.core.decoding import decode_text
 from bao_backup.core.errors.keys import KeysUnusableError
 
 _HEX = re.compile(r"(?:[0-9a-fA-F]{2})+")
-_HEX_DIGITS = re.compile(r"[0-9a-f]+|[0-9A-F]+")
-_BASE64 = re.compile(r"[A-Za-z0-9+/]+")
-_CHARACTER_RUN = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|[0-9]+")
-#: In names, runs of letters or digits are at least this long on average.
-_MIN_MEAN_RUN_LENGTH = 3.3
-#: Below this length, a key fragment cannot be distinguished from a name.
-_MIN_FRAGMENT_LENGTH = 12
 _SHARE_SIZES = (KEY_SIZE, KEY_SIZE + 1)
 
 #: The first packet of an OpenPGP message: tag, length and version of a session key that is encrypted to a
@@ -52,21 +45,6 @@ def decode_key_text(text: str) -> bytes | None:
     except ValueError:
         return None
     return key if len(key) in _SHARE_SIZES else None
-
-
-def resembles_key(word: str) -> bool:
-    """Whether a word looks like a damaged key or a key fragment, rather than a title or a name.
-
-    Random text switches between upper case, lower case and digits about every second character; words do not.
-    """
-    word = word.rstrip("=")
-    if len(word) < _MIN_FRAGMENT_LENGTH or not _BASE64.fullmatch(word):
-        return False
-    if _HEX_DIGITS.fullmatch(word):
-        return True
-    mean_run_length = len(word) / len(_CHARACTER_RUN.findall(word) or word)
-    threshold = _MIN_MEAN_RUN_LENGTH if len(word) < 40 else 4
-    return mean_run_length < threshold
 
 
 def parse_static_key(raw: bytes) -> bytes:

@@ -18,10 +18,10 @@ from bao_backup.core.barrier.key_encoding import (
     decode_key_text,
     detect_file_encryption,
     detect_wrapped_key,
-    resembles_key,
 )
 from bao_backup.core.decoding import Limit, LimitError, check_shape, decode_text
 from bao_backup.core.errors.keys import KeysUnusableError
+from bao_backup.core.errors.redaction import resembles_key
 
 #: Parses YAML into its documents, with every scalar as a string. Its ValueError never quotes the input.
 LoadYaml = Callable[[str], list[object]]

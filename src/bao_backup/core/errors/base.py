@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import ClassVar, Self
 
+from bao_backup.core.errors.redaction import hide_secrets
+
 #: The prefix of every error message.
 ERROR_PREFIX = "cannot "
 
@@ -27,9 +29,9 @@ class BaoBackupError(Exception):
     steps: tuple[str, ...] = ()
 
     def __init__(self, doing: str, why: str, *, hint: str | None = None, details: str = "") -> None:
-        self.doing = one_line(doing)
-        self.why = one_line(why)
-        self.hint = one_line(hint if hint is not None else self.default_hint)
+        self.doing = one_line(hide_secrets(doing))
+        self.why = one_line(hide_secrets(why))
+        self.hint = one_line(hide_secrets(hint if hint is not None else self.default_hint))
         self.details = details
         super().__init__(self.summary)
 
