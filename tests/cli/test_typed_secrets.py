@@ -108,6 +108,12 @@ def test_what_is_a_secret(secret):
     assert secret in find_typed_secrets(["show", secret], {})
 
 
+@pytest.mark.parametrize("text", ["Unseal Key 1: {}", "first,{}", '{{"unseal_keys_b64":["{}"]}}'])
+def test_a_key_among_other_text(text):
+    """As `operator init` prints it, or in a list."""
+    assert find_typed_secrets([text.format(UNSEAL_KEY)], {}) == {UNSEAL_KEY}
+
+
 @pytest.mark.parametrize(
     "words",
     [

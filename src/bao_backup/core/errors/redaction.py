@@ -35,7 +35,7 @@ _SECRET_PATTERN = re.compile(
 _PUBLIC_KEY_PREFIXES = ("age1", "AAAA")
 #: Base64 has slashes, as a path does. But a key is long, has capitals, and has few slashes.
 _KEY_WITH_SLASHES_PATTERN = re.compile(r"(?=.*[A-Z])[A-Za-z0-9+/=]{40,}")
-_MIN_CHARACTERS_PER_SLASH = 10
+_MIN_CHARACTERS_PER_SLASH = 8
 _LONG_RUN_PATTERN = re.compile(r"[A-Za-z0-9+]{20,}")
 #: Messages normalise the slashes and spaces of a value, and escape its quotes and line breaks.
 _SEPARATOR = r"""(?:[\s/\\'"]|(?<=\\)n)+"""
@@ -63,7 +63,7 @@ def resembles_key(word: str) -> bool:
 
 def find_secrets(text: str) -> list[str]:
     """Return the parts of a typed value that have the form of a key, a token or a password."""
-    words = re.split(r"[\s,]+", text)
+    words = re.split(r"""[\s,"']+""", text)  # a list of keys, or the JSON of `operator init`
     return [*_SECRET_PATTERN.findall(text), *filter(_is_generated_secret, words)]
 
 
