@@ -7,12 +7,16 @@ import subprocess
 import sys
 from importlib.util import find_spec
 
+import pyrage
 import pytest
 from msgspec.structs import replace
-from tests.cli.world import World, plain_environment
+from tests.cli.world import World, finish, plain_environment, start
 from tests.contracts.storage.stores import s3_credentials
+from tests.core.snapshot.archives import GENUINE
+from tests.harness.modules import DECRYPTING, ModuleRecorder
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
+from bao_backup.adapters.keys.ed25519 import generate_key
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
@@ -27,6 +31,7 @@ LIBRARIES = {"azure.core", "botocore", "cryptography", "google.auth", "requests"
 #: What a run that the environment configures has no use for.
 UNUSED = {
     *LIBRARIES,
+    *DECRYPTING,
     "asyncio",
     "bao_backup.adapters.devserver",
     "bao_backup.adapters.local",
@@ -35,7 +40,6 @@ UNUSED = {
     "bao_backup.adapters.storage.gcs.open",
     "bao_backup.adapters.storage.gcs.identity",
     "bao_backup.adapters.storage.s3.token_services",
-    "bao_backup.core.barrier",
     "bao_backup.core.drill",
     "bao_backup.core.secrets",
     "bao_backup.core.schedule.cron",
@@ -61,7 +65,6 @@ UNUSED_BY_BACKUPS = {
     "bao_backup.core.restore.proposal",
     "bao_backup.executor.restore",
     "bao_backup.executor.tasks",
-    "bao_backup.flows.barrier",
     "bao_backup.flows.verify.reader",
     "bao_backup.flows.check",
     "bao_backup.flows.restore",
@@ -147,6 +150,36 @@ def test_so_does_a_backup_with_retention(world, backup):
     settings = replace(backup, retention=RetentionPolicy(max_count=2))
     assert loaded_by("backup", to_environment(settings)) & UNUSED_BY_BACKUPS == set()
     assert dropped not in world.files()
+
+
+def test_no_backup_loads_what_decrypts_records(world, backup):
+    """Not with a document, a signature, encryption, a full verification and a copy either. `prove` does."""
+    pair, recipient = generate_key(), str(pyrage.x25519.Identity.generate().to_public())
+    (world.folder / "secrets/signing").mkdir()
+    (world.folder / "secrets/signing/signing.key").write_bytes(pair.private)
+    (offsite := world.folder / "offsite").mkdir()
+    world.spec["connection"] = {"addresses": list(backup.bao.connection.addresses)}
+    world.configure(
+        world.document(
+            target={"provider": "file", "path": str(world.target), "encryption": {"recipients": [recipient]}},
+            secondaryTargets=[{"name": "offsite", "target": {"provider": "file", "path": str(offsite)}}],
+            signing={"secretRef": {"name": "signing"}},
+            trustedKeys=[{"publicKey": pair.public.decode().splitlines()[1]}],
+            verify="Full",
+            retention={"maxCount": 1},
+        )
+    )
+    recorder = ModuleRecorder(world.folder / "modules")
+    variables = plain_environment(**recorder.variables)
+    answer = finish(start("backup", "--config", str(world.config), environment=variables))
+    assert answer.code == 0, answer.err
+    assert list(offsite.rglob("*.snap.age"))
+    assert recorder.decrypting("backup") == set()
+
+    keys = world.folder / "keys"
+    keys.write_text(json.loads(GENUINE.with_name("snapshot.json").read_text())["unseal_key"])
+    assert finish(start("prove", str(GENUINE), "--unseal-keys", str(keys), environment=variables)).code == 0
+    assert recorder.decrypting("prove") == set(DECRYPTING)
 
 
 @pytest.mark.servers

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.harness.modules import ModuleRecorder
 from tests.harness.process import OBEYS_FILE_MODES
 from tests.managers.serving import TIMEOUT, ask, command, serving
 from tests.managers.site import Site
@@ -70,11 +71,17 @@ def test_aborts(site: Site, server: DevelopmentServer, hurry: bool) -> None:
 
 
 @pytest.mark.system  # only root may read the variables of these processes
-def test_secrets(site: Site, server: DevelopmentServer) -> None:
-    """The token is nowhere but in its file: not in the memory, logs, run folders, status or arguments."""
+def test_secrets(site: Site, server: DevelopmentServer, tmp_path: Path) -> None:
+    """The token is nowhere but in its file: not in the memory, logs, run folders, status or arguments.
+
+    Neither the manager nor its run loads a module that can decrypt a snapshot's records.
+    """
+    recorder = ModuleRecorder(tmp_path / "modules")
     server.rate = 1
     site.configure(site.document())
-    with serving(site, "--verbose", "--log-format", "json", forked=False) as manager:
+    with serving(
+        site, "--verbose", "--log-format", "json", variables=recorder.variables, forked=False
+    ) as manager:
         site.until("the cluster", site.row)
         site.ask()
         site.until("the stream", site.streams)
@@ -85,6 +92,7 @@ def test_secrets(site: Site, server: DevelopmentServer) -> None:
         site.until_settled()
         told = ask(site, "status", "--output", "json", "--events", "200").stdout + manager.get("/metrics")[1]
         assert manager.end() == 0
+    assert recorder.decrypting("serve") == recorder.decrypting("backup") == set()
     assert site.token not in told
     files = [path for path in (*site.state.rglob("*"), site.log, *site.store.rglob("*")) if path.is_file()]
     assert len(files) >= 6

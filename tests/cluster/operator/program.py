@@ -6,7 +6,7 @@ import json
 import os
 import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any
@@ -36,6 +36,7 @@ class Operator(Running):
         lease: str = "",
         name: str = "operator",
         options: Sequence[str] = (),
+        variables: Mapping[str, str] | None = None,
         forked: bool = False,
     ) -> None:
         """It manages `namespaces`, all if none is named; `lease` is the namespace of its Lease, if any."""
@@ -52,7 +53,7 @@ class Operator(Running):
                 *(*leasing, *options),
             ],
             log=log,
-            variables={"POD_NAME": name},
+            variables={"POD_NAME": name, **(variables or {})},
             forked=forked,
         )
 

@@ -117,6 +117,8 @@ class Site:
         namespaces: Sequence[str] = (),
         lease: bool = False,
         options: Sequence[str] = (),
+        variables: Mapping[str, str] | None = None,
+        forked: bool = True,
     ) -> Operator:
         """A manager of this namespace (or of all), not started yet."""
         number = len(self._operators)
@@ -128,7 +130,8 @@ class Site:
             lease=self.namespace if lease else "",
             name=name,
             options=options,
-            forked=True,
+            variables=variables,
+            forked=forked,
         )
         self._operators.append(operator)
         return operator

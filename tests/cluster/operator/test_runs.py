@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from datetime import datetime
+from pathlib import Path
 
 import pytest
 from tests.cluster.operator.run_writes import faults_in
 from tests.cluster.operator.site import Site
 from tests.harness.kubernetes import pod_fates
+from tests.harness.modules import ModuleRecorder
 
 pytestmark = pytest.mark.servers
 
@@ -16,11 +18,16 @@ EVERY = 5
 LATE = 60
 
 
-def test_a_request_becomes_a_backup(site: Site) -> None:
-    """One Job; the request is cleared, the status is the result's, and no lock is left."""
+def test_a_request_becomes_a_backup(site: Site, tmp_path: Path) -> None:
+    """One Job; the request is cleared, the status is the result's, and no lock is left.
+
+    The manager loads no module that can decrypt a snapshot's records.
+    """
+    recorder = ModuleRecorder(tmp_path / "modules")
     site.add(trigger="please")
-    with site.managed():
+    with site.managed(variables=recorder.variables, forked=False):
         backup = site.until_settled()
+    assert recorder.decrypting("operator") == set()
     assert faults_in(site, "bao") == {}
     last = backup["lastSuccessfulBackup"]
     assert (last["size"], last["sha256"]) == (pod_fates.SIZE, pod_fates.SHA256)

@@ -1,0 +1,37 @@
+"""Tells which modules a real process has loaded, and those of each process that it starts."""
+
+import json
+from pathlib import Path
+
+#: The packages and modules that take unseal keys, or decrypt a snapshot's records.
+DECRYPTING = (
+    "bao_backup.core.barrier",
+    "bao_backup.flows.barrier",
+    "bao_backup.executor.keys",
+    "bao_backup.adapters.keys.aes_gcm",
+)
+_AT_EXIT = """
+import atexit, json, os, sys
+
+@atexit.register
+def record():
+    with open(os.path.join(os.path.dirname(__file__), f"{os.getpid()}.json"), "w") as file:
+        json.dump([sys.argv[1:2], sorted(sys.modules)], file)
+"""
+
+
+class ModuleRecorder:
+    """Records `sys.modules` when a process with `variables` ends. The process must not be forked."""
+
+    def __init__(self, folder: Path) -> None:
+        folder.mkdir()
+        (folder / "sitecustomize.py").write_text(_AT_EXIT)
+        self._folder = folder
+        self.variables = {"PYTHONPATH": str(folder)}
+
+    def decrypting(self, command: str) -> set[str]:
+        """Those of `DECRYPTING` that this command has loaded. Fails if no such command has ended."""
+        records = (json.loads(file.read_text()) for file in self._folder.glob("*.json"))
+        loaded = {module for words, modules in records if words == [command] for module in modules}
+        assert "bao_backup.cli.program" in loaded, f"{command} has left no record"
+        return loaded.intersection(DECRYPTING)
