@@ -106,7 +106,7 @@ SIGTERM stops the operator within seconds. Jobs that are running continue.
     metavar="HOST:PORT",
     default="0.0.0.0:9180",
     show_default=True,
-    help="Listen address for /healthz, /readyz, /metrics and the status page.",
+    help="Address for probes, /metrics and the status page. A port alone binds all interfaces.",
 )
 @page_option
 @click.option(

@@ -53,7 +53,7 @@ waits for running backups. A second SIGTERM aborts them.
     metavar="HOST:PORT",
     default="127.0.0.1:9180",
     show_default=True,
-    help="Listen address for /healthz, /readyz, /metrics and the status page.",
+    help="Address for probes, /metrics and the status page. A port alone binds all interfaces.",
 )
 @page_option
 @click.option(
