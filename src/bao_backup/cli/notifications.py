@@ -19,7 +19,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
-from bao_backup.terminal.output import print_message, write_out
+from bao_backup.terminal.output import print_message, write_data
 from bao_backup.terminal.warnings import collected_warnings, collecting_warnings
 
 if TYPE_CHECKING:
@@ -102,7 +102,7 @@ def _run_silently(run: Callable[[], Any]) -> Any:
         return code
     finally:
         if code and output.getvalue():
-            write_out(output.getvalue().removesuffix("\n"))
+            write_data(output.getvalue().removesuffix("\n"))
 
 
 def _run_and_notify(name: str, run: Callable[[], Any], notify: NotifyOptions, options: dict[str, Any]) -> Any:

@@ -1,11 +1,24 @@
-"""Formats counts, sizes, times and durations for display. The results are never parsed back."""
+"""Formats counts, sizes, times, durations and text for display. The results are never parsed back."""
 
 from __future__ import annotations
 
+import json
+import re
 from datetime import UTC, datetime, timedelta
 
 SIZE_UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 _SECONDS_PER_UNIT = (("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1))
+_NOT_PLAIN_ASCII = re.compile(r"[^\t\n -~]")
+
+
+def escape_controls(text: str) -> str:
+    r"""Replace each character that could manipulate a terminal with its JSON escape, such as `\u001b`.
+
+    Line feeds and tabs stay. A JSON document keeps its value.
+    """
+    return _NOT_PLAIN_ASCII.sub(
+        lambda match: match[0] if match[0].isprintable() else json.dumps(match[0])[1:-1], text
+    )
 
 
 def format_count(count: int, noun: str) -> str:

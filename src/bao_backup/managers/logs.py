@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from typing import TextIO
 
 from bao_backup.core.errors.base import BaoBackupError, one_line
+from bao_backup.core.formatting import escape_controls
 
 #: A library's identical records are logged only once within this many seconds.
 DEDUPLICATION_SECONDS = 60.0
@@ -48,12 +49,12 @@ class LineLog:
                 {name: value for name, value in fields.items() if value} | {"message": one_line(message)}
             )
         else:
-            parts = (time, level.upper(), cluster, f"{reason}:" if reason else "", one_line(message))
-            line = " ".join(part for part in parts if part)
+            parts = (time, level.upper(), cluster, f"{reason}:" if reason else "", message)
+            line = one_line(" ".join(parts))
         if self._verbose and error is not None and error.__cause__ is not None:
             line += "\n" + "".join(traceback.format_exception(error.__cause__)).rstrip()
         with suppress(OSError):  # a failure of the log must not stop backups
-            print(line, file=self._stream, flush=True)
+            print(escape_controls(line), file=self._stream, flush=True)
 
     def capture(self, *libraries: str) -> None:
         """Redirect the errors of these libraries' loggers to this log, and drop their other records."""

@@ -9,7 +9,7 @@ from collections.abc import Container
 from contextlib import suppress
 
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.terminal.output import print_message
+from bao_backup.terminal.output import print_lines
 
 #: Seconds between two checks for a signal while waiting for an answer.
 POLL_INTERVAL = 0.1
@@ -27,7 +27,7 @@ def prompt_confirmation(question: str, accepted_answers: Container[str], cancell
     """
     with suppress(termios.error, OSError, ValueError):  # standard input is not a terminal
         termios.tcflush(sys.stdin, termios.TCIFLUSH)
-    print_message(question)
+    print_lines(question)
     while not select.select([sys.stdin], [], [], POLL_INTERVAL)[0]:
         cancellation.raise_if_cancelled()
     answer = sys.stdin.readline().strip()

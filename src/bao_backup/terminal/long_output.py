@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from bao_backup.core.errors.base import one_line
-from bao_backup.terminal.output import print_table, write_out
+from bao_backup.terminal.output import print_table, write_data, write_out
 from bao_backup.terminal.table import COLUMN_GAP, Layout
 
 #: How many rows are formatted at once. A longer table is not fitted to the terminal.
@@ -52,10 +52,10 @@ def print_json_list(items: Iterable[Any], *, name: str = "", header: Mapping[str
     """
     skeleton = _format_json({**(header or {}), name: []} if name else [])
     head, _, tail = skeleton.rpartition("[]")
-    write_lines(_json_lines(iter(items), head, tail, "  " if name else ""))
+    write_lines(_json_lines(iter(items), head, tail, "  " if name else ""), write_data)
 
 
-def write_lines(lines: Iterable[str]) -> None:
+def write_lines(lines: Iterable[str], write: Callable[[str], None] = write_out) -> None:
     """Print lines on standard output, in batches."""
     batch = []
     size = 0
@@ -63,11 +63,11 @@ def write_lines(lines: Iterable[str]) -> None:
         batch.append(line)
         size += len(line) + 1
         if size >= _WRITE_BATCH_CHARS:
-            write_out("\n".join(batch))
+            write("\n".join(batch))
             batch = []
             size = 0
     if batch:
-        write_out("\n".join(batch))
+        write("\n".join(batch))
 
 
 def _json_lines(items: Iterator[Any], head: str, tail: str, indent: str) -> Iterator[str]:

@@ -1,4 +1,8 @@
-"""Prints the output of commands, as tables or JSON, and their messages and errors."""
+"""Prints the output of commands, as tables or JSON, and their messages and errors.
+
+Any text may come from a receipt, a server or a secret, so control characters are removed here from everything
+that people read. Output for programs is exact, unless it goes to a terminal.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +19,8 @@ from typing import Any
 import click
 import msgspec
 
-from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
+from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line, printable
+from bao_backup.core.formatting import escape_controls
 from bao_backup.host.blocking import call_with_timeout
 from bao_backup.terminal.errors import (
     format_error,
@@ -73,14 +78,30 @@ result_option = click.option(
 )
 
 
-def write_out(text: str | bytes) -> None:
+def write_out(text: str) -> None:
+    """Print lines for people on standard output."""
+    _write_exactly(escape_controls(text))
+
+
+def write_data(text: str, *, raw: bool = False) -> None:
+    """Print output for a program, such as JSON or a script. A terminal gets it as `write_out` prints it.
+
+    With `raw`, a pipe or file gets UTF-8 and no final newline.
+    """
+    if terminal_width() is None:
+        _write_exactly(text.encode() if raw else text)
+    else:
+        write_out(text)
+
+
+def _write_exactly(text: str | bytes, *, colour: bool | None = True) -> None:
     """Print a line on standard output, or bytes as they are. A closed standard output is ignored.
 
+    `colour` says whether escape codes stay. None means only on a terminal.
     Raises BrokenPipeError if the reader has closed the pipe, InternalError if writing fails.
     """
-    no_colour = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
     try:
-        click.echo(text, nl=isinstance(text, str), color=False if no_colour else None)
+        click.echo(text, nl=isinstance(text, str), color=colour)
     except BrokenPipeError:
         raise
     except OSError as error:
@@ -112,30 +133,40 @@ def complete_hint_commands(hint: str) -> str:
     return rewrite_install_commands(_HINT_COMPLETER.get()(hint))
 
 
-def print_message(text: str) -> None:
-    """Print a message on standard error. Write errors are ignored, so that the work continues."""
-    if (line := filter_message(text)) is not None:
-        with suppress(OSError):
-            click.echo(complete_hint_commands(line), err=True)
+def write_err(text: str) -> None:
+    """Print lines for people on standard error. Write errors are ignored, so that the work continues."""
+    with suppress(OSError):
+        click.echo(escape_controls(text), err=True)
+
+
+def print_message(text: str, write: Callable[[str], None] = write_err) -> None:
+    """Print a message on standard error, as one line: a value in it cannot pose as another message."""
+    print_lines(printable(text), write)
+
+
+def print_lines(text: str, write: Callable[[str], None] = write_err) -> None:
+    """Print a message of several lines on standard error, with complete commands. Warnings appear once."""
+    if (message := filter_message(text)) is not None:
+        write(complete_hint_commands(message))
 
 
 def print_error(error: BaoBackupError, *, verbose: bool = False, with_hint: bool = True) -> int:
     """Print an error, and return its exit code. `verbose` adds its details and the cause's traceback."""
-    print_message(format_error(error, terminal=stderr_is_terminal(), with_hint=with_hint and not error.steps))
+    print_lines(format_error(error, terminal=stderr_is_terminal(), with_hint=with_hint and not error.steps))
     for step in error.steps:
         print_message(f"next: {step}")
     if verbose and error.details:
-        print_message(error.details)
+        print_lines(error.details)
     if verbose and error.__cause__ is not None:
         import traceback
 
-        print_message("".join(traceback.format_exception(error.__cause__)).rstrip())
+        print_lines("".join(traceback.format_exception(error.__cause__)).rstrip())
     return error.exit_code
 
 
 def print_run_error(reason: str, message: str) -> None:
     """Print the error of a manager's run."""
-    print_message(format_run_error(reason, message, terminal=stderr_is_terminal()))
+    print_lines(format_run_error(printable(reason), printable(message), terminal=stderr_is_terminal()))
 
 
 def print_json(value: Any) -> None:
@@ -144,7 +175,7 @@ def print_json(value: Any) -> None:
         collected.append(value)
         return
     body = msgspec.json.format(msgspec.json.encode(value), indent=2)
-    write_out(body.decode())
+    write_data(body.decode())
 
 
 @contextmanager
@@ -181,7 +212,10 @@ def print_table(
     Without rows there is no table, and `empty` is printed as a message.
     """
     if rows := list(rows):
-        write_out(format_table(columns, rows, Layout(right, text, optional), terminal_width()))
+        no_colour = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
+        # `format_table` cleans the cells before it colours them.
+        table = format_table(columns, rows, Layout(right, text, optional), terminal_width())
+        _write_exactly(table, colour=False if no_colour else None)
     elif empty:
         print_message(empty)
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from types import TracebackType
 from typing import Self
 
@@ -25,10 +26,10 @@ from rich.progress import (
 )
 from rich.text import Text
 
+from bao_backup.core.errors.base import printable
 from bao_backup.core.formatting import format_size
-from bao_backup.terminal.output import complete_hint_commands
+from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
-from bao_backup.terminal.warnings import filter_message
 
 #: Seconds between two updates of the line.
 UPDATE_INTERVAL = 0.1
@@ -46,7 +47,7 @@ class TerminalReporter(ScopedReporter):
     """Shows a live progress line, with messages above it."""
 
     def __init__(self) -> None:
-        size = TextColumn("{task.fields[size]}")
+        size = TextColumn("{task.fields[size]}", markup=False)
         self._waiting_columns = (SpinnerColumn(), size, TimeElapsedColumn())
         self._spinner_columns = (SpinnerColumn(), size, SpeedColumn(), TimeElapsedColumn())
         self._bar_columns = (
@@ -57,7 +58,7 @@ class TerminalReporter(ScopedReporter):
             TimeRemainingColumn(compact=True),
             TextColumn("left"),
         )
-        console = Console(stderr=True, highlight=False)
+        console = Console(stderr=True, highlight=False, markup=False, emoji=False)
         self._progress = Progress(*self._spinner_columns, console=console, transient=True)
         self._task = self._progress.add_task("", total=None, visible=False, size="")
         self._last_update = 0.0
@@ -84,8 +85,7 @@ class TerminalReporter(ScopedReporter):
             self._progress.start()
 
     def report(self, message: str) -> None:
-        if (line := filter_message(message)) is not None:
-            self._progress.console.print(complete_hint_commands(line), markup=False, soft_wrap=True)
+        print_message(message, partial(self._progress.console.print, soft_wrap=True))
 
     def progress(self, size: int, total: int | None = None) -> None:
         now = time.monotonic()
@@ -104,5 +104,5 @@ class TerminalReporter(ScopedReporter):
         if peer == self._waiting_for:
             return
         self._waiting_for = peer
-        self._progress.reset(self._task, total=None, visible=True, size=f"waiting for {peer}")
+        self._progress.reset(self._task, total=None, visible=True, size=f"waiting for {printable(peer)}")
         self._progress.columns = self._waiting_columns

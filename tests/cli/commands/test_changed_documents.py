@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 from datetime import UTC, datetime, timedelta
@@ -9,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.backup.world import HOUR, World
+from tests.core.test_shell import paste
 from tests.flows.backup.test_signatures import make_key
 
 from bao_backup.adapters.storage.file.store import FolderStore
@@ -201,3 +203,20 @@ def test_a_manager_says_once_that_the_store_changed(locations, events):
         manager.settle()
     told = manager.told("BackupsLeftBehind")
     assert ["7 backups in s3://a/" in each for each in told] == [True] * events
+
+
+def test_a_receipt_runs_nothing_in_a_pasted_command(command, world, back_up, tmp_path):
+    """Anybody who can write to the store chooses the cluster id that the recommended prune names."""
+    cluster_id = "0a1b`:>executed`; bao-backup list '\n\x1b]0;title\x07"
+    world.configure()
+    back_up()
+    (file,) = world.target.rglob("*.snap.json")
+    receipt = json.loads(file.read_text())
+    receipt["cluster"]["id"] = cluster_id
+    file.write_text(json.dumps(receipt))
+
+    for told in ("".join(back_up()), command("check").out):
+        (arguments,) = re.findall(r"bao-backup (prune .*) deletes", told)
+        assert paste([f"show {arguments}"], tmp_path)[:3] == ["prune", "--cluster-id", cluster_id]
+        assert told.replace("\n", "").isprintable()
+    assert not (tmp_path / "executed").exists()

@@ -14,7 +14,6 @@ from bao_backup.cli.selection.drill import resolve_server_binary, server_binary_
 from bao_backup.cli.selection.keys import KeySource
 from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
 from bao_backup.core.drill.browse_client import SHELL_VARIABLES, shell_command
-from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.executor.browse import serve_backup
 from bao_backup.terminal.child import controlling_terminal, run_child
@@ -73,9 +72,9 @@ def browse_command(*, opening: SnapshotOpener, what: str, server_binary: Path | 
             binary = resolve_server_binary(opened.snapshot, server_binary)
             server = stack.enter_context(serve_backup(opened.source, opened.unsealed, binary))
         for omitted in server.left_out:
-            print_message(f"warning: not loaded into this server: {printable(omitted)}")
+            print_message(f"warning: not loaded into this server: {omitted}")
         if shell and not opening.quiet:
-            print_message(f"{server.release} is serving {printable(opened.snapshot.name)}")
+            print_message(f"{server.release} is serving {opened.snapshot.name}")
             print_message(
                 "bao and vault now talk to this server; exit the shell to delete it and any changes"
             )

@@ -44,7 +44,7 @@ from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.check.report import CheckReport, LineState
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
-from bao_backup.core.errors.base import BaoBackupError, one_line
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.notify.receivers import RECEIVERS_SECRET
 from bao_backup.core.resolve.local import settings_from_document
@@ -227,7 +227,7 @@ def _warn_of_unreadable_files(source: ClusterSelection) -> None:
         if unreadable := find_unreadable(root):
             path, reader = unreadable
             repair = reader.repair_command(root)
-            print_message(one_line(f"warning: {reader.name} cannot read {path}; as root, run {repair}"))
+            print_message(f"warning: {reader.name} cannot read {path}; as root, run {repair}")
             return
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 from click.shell_completion import get_completion_class
 
-from bao_backup.terminal.output import write_out
+from bao_backup.terminal.output import write_data
 
 EPILOG = """\b
 Examples:
@@ -24,4 +24,4 @@ def completion_command(*, shell: str) -> None:
     completion_class = get_completion_class(shell)
     if completion_class is None:
         raise click.UsageError(f"there is no completion for {shell}")
-    write_out(completion_class(program, {}, PROGRAM_NAME, COMPLETION_VARIABLE).source())
+    write_data(completion_class(program, {}, PROGRAM_NAME, COMPLETION_VARIABLE).source())

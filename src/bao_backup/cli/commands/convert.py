@@ -24,7 +24,7 @@ from bao_backup.core.documents.connection import check_address
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
-from bao_backup.terminal.output import print_message, write_out
+from bao_backup.terminal.output import print_message, write_data
 from bao_backup.user_input import load_toml, read_text
 
 EPILOG = """\b
@@ -81,9 +81,9 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
     with create_atomically(file, overwrite=False) as (out, _):
         out.write(text.encode())
     file.chmod(0o644)
-    write_out(str(file))
+    write_data(str(file))
     for note in conversion.notes:
-        print_message(one_line(note))
+        print_message(note)
     if conversion.incomplete:
         print_message(f"warning: {file} is incomplete: fill in the lines that are marked with CHECK")
     for document in conversion.documents:

@@ -9,7 +9,7 @@ import click
 from bao_backup.adapters.kubernetes.crds.crds import build_crds, to_yaml
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.terminal.output import write_out
+from bao_backup.terminal.output import write_data
 
 EPILOG = """\b
 Examples:
@@ -32,7 +32,7 @@ def crds_command(*, output_folder: Path | None) -> None:
     """
     texts = {f"{plural}.yaml": to_yaml(crd) for plural, crd in build_crds().items()}
     if output_folder is None:
-        write_out("---\n".join(texts.values()).rstrip("\n"))
+        write_data("---\n".join(texts.values()).rstrip("\n"))
         return
     try:
         output_folder.mkdir(parents=True, exist_ok=True)

@@ -14,7 +14,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.policies.bundle import to_json_value, to_script
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
-from bao_backup.terminal.output import print_json, print_message, write_out
+from bao_backup.terminal.output import print_json, print_message, write_data
 
 EPILOG = """\b
 Examples:
@@ -92,7 +92,7 @@ def policy_command(
     if output == "json":
         print_json({sheet.subject: to_json_value(sheet) for sheet in sheets})
     else:
-        write_out(to_script(sheets))
+        write_data(to_script(sheets))
 
 
 def _policy_request(

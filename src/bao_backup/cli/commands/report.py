@@ -32,6 +32,7 @@ from bao_backup.terminal.output import (
     print_message,
     print_pairs,
     print_table,
+    write_data,
     write_out,
 )
 from bao_backup.terminal.progress import LogReporter
@@ -112,7 +113,7 @@ def _print_html(source: ClusterSelection, build_report: Callable[[ClusterSelecti
             others = {other: result for other, result in reports.items() if other != name}
             config = source.config if source.target is None else None
             with open_document(config, source.cluster) if config else nullcontext() as document:
-                write_out(format_page(report, document, others, name))
+                write_data(format_page(report, document, others, name))
             break
     return exit_code
 

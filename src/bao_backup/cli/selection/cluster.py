@@ -19,7 +19,6 @@ from bao_backup.cli.selection.target_url import backup_folder_url, normalize_tar
 from bao_backup.core import shell
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
-from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 from bao_backup.core.run.environment import from_environment
 from bao_backup.core.run.settings import RunSettings
@@ -202,7 +201,7 @@ def _allow_user_login(*, allowed: bool) -> Iterator[None]:
     @functools.cache
     def report_once(login: str) -> None:
         if not quiet:
-            print_message(one_line(f"cloud login: {login}; {USER_LOGIN_VARIABLE}=false turns it off"))
+            print_message(f"cloud login: {login}; {USER_LOGIN_VARIABLE}=false turns it off")
 
     os.environ.setdefault(USER_LOGIN_VARIABLE, "true")
     try:
@@ -383,7 +382,7 @@ def _print_warnings_once(warnings: list[Problem]) -> None:
     for warning in warnings:
         if warning not in shown:
             shown.add(warning)
-            print_message(one_line(f"warning: {warning.path}: {warning.expected}"))
+            print_message(f"warning: {warning.path}: {warning.expected}")
 
 
 def _choose_cluster(cluster: str | None, names: list[str], config: Path) -> str:

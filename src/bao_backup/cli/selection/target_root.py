@@ -12,7 +12,7 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import read_secret_folder
 from bao_backup.core import shell
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
-from bao_backup.core.errors.base import BaoBackupError, one_line
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import CredentialFiles, find_credentials
 from bao_backup.executor.targets.enclosing import (
@@ -67,15 +67,13 @@ def resolve_target_root(source: ClusterSelection, *, writes: bool = False) -> Cl
         return source
     cluster = _match_cluster(enclosing, source.cluster, writes=writes)
     if cluster and enclosing.confirmed:
-        print_message(one_line(f"using {_format_options(enclosing, cluster)}"))
+        print_message(f"using {_format_options(enclosing, cluster)}")
         return replace(source, target=enclosing.url, cluster=cluster)
     # A namespace and a path prefix may well have the same name.
     names_other_cluster = not enclosing.is_cluster and source.cluster and not cluster
     if writes and (names_other_cluster or not enclosing.confirmed):
         print_message(
-            one_line(
-                f"warning: {_describe_folder(enclosing)}; to write there, give {_format_options(enclosing)}"
-            )
+            f"warning: {_describe_folder(enclosing)}; to write there, give {_format_options(enclosing)}"
         )
         return source
     doing = f"use {(source.target or '').partition('?')[0]} as a target"
@@ -88,10 +86,8 @@ def warn_of_nesting(enclosing: EnclosingTarget) -> None:
     """Warn that the folder holds two sets of backups, and that the command uses the inner one."""
     inner = "this command uses the backups that are nested inside it"
     print_message(
-        one_line(
-            f"warning: {_describe_folder(enclosing)}, and {inner}; "
-            f"for the others, give {_format_options(enclosing)}"
-        )
+        f"warning: {_describe_folder(enclosing)}, and {inner}; "
+        f"for the others, give {_format_options(enclosing)}"
     )
 
 

@@ -40,7 +40,6 @@ from bao_backup.core.catalog.selection import Selection, find_slot_duplicates, g
 from bao_backup.core.catalog.unmanaged import foreign_snapshots
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import format_target_url
-from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_age, format_count, format_size, format_time
 from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
@@ -184,7 +183,7 @@ def _list_cluster(source: ClusterSelection, selection: Selection, output: str) -
             foreign_snapshots_hint(selected.target),
         )
         for hint in filter(None, hints):
-            print_message(one_line(hint))
+            print_message(hint)
     if output == "json":
         print_json(
             _json_listing(selected.store.location, selected.prefix, backups, list(map(_json_entry, backups)))
@@ -206,9 +205,7 @@ def _apply_selection(
     if not selection.latest:
         return selection.apply(backups)
     good = good_backups(filter(selection.matches, backups), any_class=selection.kind is not None)
-    candidates = read_candidate_receipts(
-        store, good, lambda warning: print_message(one_line(f"warning: {warning}"))
-    )
+    candidates = read_candidate_receipts(store, good, lambda warning: print_message(f"warning: {warning}"))
     return [backup for backup, _ in islice(candidates, 1)]
 
 
@@ -297,7 +294,7 @@ def _print_restore_note(store: Store, backups: Sequence[StoredBackup]) -> None:
     """
     undone = any(parse_attestation_keys(backup.attestations, {AttestationKind.UNDONE}) for backup in backups)
     if undone and RESTORE_CAUSE_PHRASE in (loss := describe_loss(store, backups)):
-        print_message(one_line(loss))
+        print_message(loss)
 
 
 def _list_all_clusters(source: ClusterSelection, selection: Selection, output: str) -> None:

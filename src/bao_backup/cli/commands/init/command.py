@@ -41,7 +41,7 @@ from bao_backup.core.policies.request import Accounts, Purpose
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.terminal.confirm import is_terminal
-from bao_backup.terminal.output import print_message, write_out
+from bao_backup.terminal.output import print_message, write_data
 
 EPILOG = """\b
 Examples:
@@ -179,7 +179,7 @@ def init_command(
         files.add(secrets / ".gitignore", "*\n")
     files.add(file, text, 0o644)
     files.write()
-    write_out(str(file))
+    write_data(str(file))
     if method is AuthMethod.TOKEN:
         token_file = secrets / auth.secret / "token"
         print_message(f"saved the token in {token_file}; replace it with a least-privilege login")

@@ -23,7 +23,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target_url import parse_target_url
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.notify.receivers import parse_receivers
@@ -94,10 +94,9 @@ class Prompter:
         return count
 
     def _prompt(self, question: str, *, default: str = "", hidden: bool = False) -> str:
+        prompt = printable(f"{question} [{default}]" if default else question)
         while True:
-            text: str = click.prompt(
-                question, default=default, show_default=bool(default), hide_input=hidden, err=True
-            )
+            text: str = click.prompt(prompt, default=default, show_default=False, hide_input=hidden, err=True)
             if text.strip():
                 return text.strip()
             print_message("enter an answer, or press Ctrl-C to quit")

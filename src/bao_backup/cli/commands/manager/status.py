@@ -31,7 +31,7 @@ from bao_backup.cli.selection.manager import (
 )
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, OperationLock
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.formatting import format_age, format_size
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
@@ -40,7 +40,15 @@ from bao_backup.core.health.state import TargetState, summarize_state, target_st
 from bao_backup.core.reconcile.backup.conditions import find_pending_pods_condition
 from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.values import Value
-from bao_backup.terminal.output import output_option, print_error, print_json, print_table, terminal_width
+from bao_backup.terminal.output import (
+    output_option,
+    print_error,
+    print_json,
+    print_table,
+    terminal_width,
+    write_err,
+    write_out,
+)
 
 #: How long finished restores are shown.
 RECENT_RESTORE_WINDOW = timedelta(days=7)
@@ -193,33 +201,32 @@ def _print_tables(report: _Report, complete: RemedyCompleter) -> None:
     rows = (_cluster_row(cluster, findings.get(cluster.key, ()), report.fleet) for cluster in report.clusters)
     print_table(columns, rows, right=("SIZE", "FAILURES"), text="WHY", optional=("SIZE", "FAILURES"))
     if not report.clusters and report.running is None:
-        click.echo("no clusters found; kubectl get baoc -A lists those of all namespaces", err=True)
+        write_err("no clusters found; kubectl get baoc -A lists those of all namespaces")
     targets = [
         (f"{cluster.namespace}/{cluster.name}", *_target_row(target, now))
         for cluster in report.clusters
         for target in target_states(cluster.status, findings.get(cluster.key, ()))
     ]
     if targets:
-        click.echo()
+        write_out("")
         target_columns = ("CLUSTER", "TARGET", "LAST BACKUP", "LAST COPY", "LAST SCRUB", "FINDINGS")
         print_table(target_columns, targets, text="FINDINGS", optional=("LAST SCRUB",))
     if report.restores:
-        click.echo()
+        write_out("")
         restore_columns = ("RESTORE", "CLUSTER", "PHASE", "REQUESTED", "BACKUP", "WHY")
         restores = (_restore_row(restore, now) for restore in report.restores)
         print_table(restore_columns, restores, text="WHY", optional=("REQUESTED",))
     for cluster in report.clusters:
         for event in cluster.events:
             mark = "!" if event.warning else " "
-            click.echo(
-                f"{mark} {event.time} {cluster.namespace}/{cluster.name} {event.reason}: {event.message}"
-            )
+            message = one_line(f"{event.reason}: {event.message}")
+            write_out(f"{mark} {event.time} {cluster.namespace}/{cluster.name} {message}")
     for line in _remedy_lines(findings, complete):
-        click.echo(line)
+        write_out(line)
     for message in report.unchecked():
-        click.echo(f"not checked: {message}")
+        write_out(f"not checked: {message}")
     for finding in report.fleet.findings:
-        click.echo(f"! {finding.code}: {finding.message}; {finding.remedy}", err=True)
+        write_err(f"! {finding.code}: {finding.message}; {finding.remedy}")
 
 
 def _remedy_lines(

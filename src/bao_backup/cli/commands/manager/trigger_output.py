@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-import click
-
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.status import Condition, WaitingSlot
-from bao_backup.core.errors.base import DeadlineError, one_line
-from bao_backup.terminal.output import print_json, print_message, print_run_error
+from bao_backup.core.errors.base import DeadlineError
+from bao_backup.terminal.output import print_json, print_message, print_run_error, write_err, write_out
 
 
 @dataclass(frozen=True)
@@ -31,19 +29,20 @@ class RequestPrinter:
         if self.output == "json" and not self.waits:
             print_json({"request": request})
         else:
-            click.echo(f"{request} is requested; {note}", err=self.waits)
+            write = write_err if self.waits else write_out
+            write(f"{request} is requested; {note}")
 
     def print_waiting(self, request: str, waiting: WaitingSlot | Condition | None) -> None:
         """Print why no run has started, once per reason, since the wait can take an hour."""
         if waiting is not None and waiting.reason not in self._printed:
             self._printed.add(waiting.reason)
-            print_message(one_line(f"{request} is waiting: {waiting.reason}: {waiting.message}"))
+            print_message(f"{request} is waiting: {waiting.reason}: {waiting.message}")
 
     def print_running(self, request: str, run: str, state: str) -> None:
         """Print each new `state` of the run, but only if the command waits for a pre-upgrade backup."""
         if self.is_gate and state not in self._printed:
             self._printed.add(state)
-            print_message(one_line(f"{request} is waiting for the run {run}: {state}"))
+            print_message(f"{request} is waiting for the run {run}: {state}")
 
     def timeout_error(self, request: str, seconds: float, why: str) -> DeadlineError:
         """Return the error for a wait that timed out. `why` may be empty."""
@@ -59,7 +58,7 @@ class RequestPrinter:
         if self.output == "json":
             print_json({"request": request, "outcome": "Succeeded", "key": key, "exitCode": 0})
         else:
-            click.echo(key)
+            write_out(key)
         return 0
 
     def print_failure(self, request: str, reason: str, message: str, exit_code: int) -> int:

@@ -36,6 +36,7 @@ from bao_backup.terminal.output import (
     output_option,
     print_error,
     print_json,
+    print_lines,
     print_message,
     write_out,
 )
@@ -308,7 +309,7 @@ def _print_outcome(outcome: RestoreOutcome, lines: Sequence[str], output: str, *
     except BrokenPipeError:
         discard_output()
     for line in lines:
-        print_message(line)
+        print_lines(line)
 
 
 def _is_job(*, dry_run: bool) -> bool:

@@ -32,13 +32,13 @@ def format_proposal(proposal: Proposal, now: datetime, *, verbose: bool) -> list
         format_field("endpoint", proposal.path),
     )
     return [
-        one_line(f"This restore overwrites everything in {proposal.namespace}/{proposal.name}{name}"),
+        f"This restore overwrites everything in {proposal.namespace}/{proposal.name}{name}",
         format_field("server", server),
         *(details if verbose else ()),
         *_format_backup(proposal, now, verbose=verbose),
         format_field("unseal keys", proposal.keys_in_words),
         format_field("safety backup", proposal.safety or "NONE"),
-        *(f"warning: {one_line(warning)}" for warning in proposal.warnings),
+        *(f"warning: {warning}" for warning in proposal.warnings),
     ]
 
 
@@ -62,7 +62,7 @@ def _format_backup(proposal: Proposal, now: datetime, *, verbose: bool) -> Itera
 
 def format_field(name: str, value: str) -> str:
     """Format a label and its value as one indented, aligned line."""
-    return f"  {name:<{_LABEL_WIDTH}} {one_line(value)}"
+    return f"  {name:<{_LABEL_WIDTH}} {value}"
 
 
 def _format_time_taken(proposal: Proposal, now: datetime) -> str:
@@ -142,7 +142,7 @@ def format_init_proposal(proposal: InitProposal, now: datetime, *, verbose: bool
         *(format_field("joining node", node.name) for node in others),
         *_format_backup(proposal, now, verbose=verbose),
         format_field("unseal keys", proposal.keys_in_words),
-        *(f"warning: {one_line(warning)}" for warning in proposal.warnings),
+        *(f"warning: {warning}" for warning in proposal.warnings),
     ]
 
 

@@ -17,7 +17,7 @@ _COLUMN_GAP = "    "
 def format_secret(mount: Mount, name: str, secret: Secret) -> str:
     """Format a whole secret: its path and metadata if the engine has versions, and its fields."""
     if mount.is_policies:  # as `policy read`
-        return _replace_control_characters(secret.data["policy"].replace("\r\n", "\n").strip())
+        return str(secret.data["policy"]).replace("\r\n", "\n").strip()
     parts = []
     if secret.state is not None:
         state = secret.state
@@ -80,12 +80,7 @@ def _format_table(title: str, rows: Mapping[str, Any]) -> str:
     lines = [("Key", "Value"), ("---", "-----"), *((key, format_value(rows[key])) for key in sorted(rows))]
     body = "\n".join(f"{key:<{width}}{_COLUMN_GAP}{value}" for key, value in lines)
     heading = _format_title(title, width + len(_COLUMN_GAP) + len("Value"))
-    return f"{heading}\n{_replace_control_characters(body)}"
-
-
-def _replace_control_characters(text: str) -> str:
-    """Replace control characters, which could manipulate the terminal. `--field` and JSON keep them."""
-    return "".join(c if c.isprintable() or c in "\n\t" else "\N{REPLACEMENT CHARACTER}" for c in text)
+    return f"{heading}\n{body}"
 
 
 def _format_titled_line(title: str, line: str) -> str:

@@ -14,7 +14,7 @@ from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.secrets.kv import Secret
 from bao_backup.flows.secrets.get import read_entry, read_secret
-from bao_backup.terminal.output import output_option, print_json, print_message, terminal_width, write_out
+from bao_backup.terminal.output import output_option, print_json, print_message, write_data, write_out
 
 EPILOG = """\b
 Examples:
@@ -70,8 +70,7 @@ def get_command(
         if secret.data.get(field) is None:  # like `kv get`: a script would mistake "<nil>" for the value
             why = "the field's value is null" if field in secret.data else "the secret has no such field"
             raise SecretNotInBackupError(f"read the field {field} of {path}", why)
-        text = format_value(secret.data[field], rounded=secret.state is not None)
-        write_out(text.encode() if terminal_width() is None else text)
+        write_data(format_value(secret.data[field], rounded=secret.state is not None), raw=True)
     elif output == "json":
         print_json(secret_json(secret))
     else:
@@ -86,6 +85,6 @@ def _warn_if_deleted(secret: Secret, now: datetime) -> None:
 def _print_entry(entry: bytes) -> None:
     """Print a storage entry as indented JSON. Other data is printed as base64."""
     try:
-        write_out(msgspec.json.format(entry, indent=2).decode())
+        write_data(msgspec.json.format(entry, indent=2).decode())
     except (msgspec.MsgspecError, UnicodeDecodeError):
         print_json({"base64": b64encode(entry).decode()})

@@ -11,7 +11,6 @@ import click
 from bao_backup.cli.selection.secrets import find_engine, namespace_option, report_gaps
 from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, opening_options
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.secrets.kv import ValueStatus
@@ -64,9 +63,9 @@ def list_command(
                 if below and not secrets:
                     suggestion = "" if raw else similar_paths_hint(snapshot, keyrings, mount, below)
                     hint = suggestion or "check the path"
-                    print_message(printable(f"warning: nothing was found under {path}; {hint}"))
+                    print_message(f"warning: nothing was found under {path}; {hint}")
                 elif not secrets:
-                    print_message(printable(f"{mount.full_path} is empty in this backup"))
+                    print_message(f"{mount.full_path} is empty in this backup")
         else:
             mounts = _find_mounts(opened, namespace, gaps, raw=raw)
             with opened.reporter.hide_progress():

@@ -24,7 +24,7 @@ from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
 from bao_backup.core.catalog.name_matching import is_id, parse_backup_path
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
-from bao_backup.core.errors.base import BaoBackupError, one_line
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.formatting import format_size
@@ -173,7 +173,7 @@ def _is_file(name: str, source: ClusterSelection) -> bool:
         return False
     is_backup_name = name in {LATEST, OLDEST, RANDOM} or parse_backup_path(name) or is_id(name)
     if is_backup_name and has_store(source) and not name.startswith(("/", ".")):
-        print_message(one_line(f"verifying the stored backup; for the file of this name, give ./{name}"))
+        print_message(f"verifying the stored backup; for the file of this name, give ./{name}")
         return False
     return True
 
