@@ -104,3 +104,11 @@ def test_no_line_is_wider_than_the_terminal_where_that_is_possible(width: int, t
     """The text column shrinks to its minimum width."""
     lines = plain(format_table(("STATE", "WHY"), [("keep", text)], Layout(text="WHY"), width))
     assert max(map(len, lines)) <= max(width, len("STATE  ") + MIN_TEXT_WIDTH)
+
+
+@pytest.mark.parametrize("width", [20, 60])
+def test_a_remedy_is_never_folded(width) -> None:
+    """In columns and in blocks: a command with a line break cannot be pasted."""
+    remedy = "-> run bao-backup prune --cluster-id 0a1b2c3d --config /etc/bao-backup/clusters.yaml"
+    table = format_table(("CHECK", "DETAILS"), [("", remedy)], Layout(text="DETAILS"), width)
+    assert plain(table)[-1].endswith(remedy)

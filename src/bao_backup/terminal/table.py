@@ -13,6 +13,8 @@ from bao_backup.core.errors.base import one_line
 from bao_backup.core.verify.levels import Level
 
 COLUMN_GAP = "  "
+#: A text that begins with this is a remedy.
+REMEDY_MARK = "-> "
 #: The text column keeps at least this width before another column is left out.
 MIN_TEXT_WIDTH = 24
 
@@ -95,11 +97,16 @@ def _format_block(row: dict[str, str], text_column: str, width: int) -> str:
     for name, cell in row.items():
         if not cell:
             continue
-        parts = textwrap.wrap(cell, text_width) if name == text_column else [cell]
+        parts = _wrap(cell, text_width) if name == text_column else [cell]
         for number, part in enumerate(parts):
             label = name if number == 0 else ""
             lines.append(label.ljust(indent) + _colour_state(part))
     return "\n".join(lines)
+
+
+def _wrap(text: str, width: int) -> list[str]:
+    """Split the text into lines. A remedy stays whole, so that its commands can be pasted."""
+    return [text] if text.startswith(REMEDY_MARK) else textwrap.wrap(text, width)
 
 
 def _colour_state(cell: str) -> str:
@@ -121,7 +128,7 @@ def _fit_widths(widths: dict[str, int], layout: Layout, width: int) -> None:
 
 def _format_row(row: dict[str, str], widths: dict[str, int], layout: Layout, *, coloured: bool) -> list[str]:
     """Format one row, as several lines if its text wraps."""
-    wrapped = textwrap.wrap(row[layout.text], widths[layout.text]) if layout.text in row else []
+    wrapped = _wrap(row[layout.text], widths[layout.text]) if layout.text in row else []
     lines = []
     for number in range(max(1, len(wrapped))):
         line = []

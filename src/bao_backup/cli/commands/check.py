@@ -70,6 +70,7 @@ from bao_backup.terminal.output import (
     result_option,
 )
 from bao_backup.terminal.progress import create_reporter
+from bao_backup.terminal.table import REMEDY_MARK
 from bao_backup.terminal.warnings import collecting_warnings
 from bao_backup.wiring import load_identities, open_run_store, parse_trusted_keys, read_trusted_keys
 
@@ -278,7 +279,7 @@ def _table_rows(report: CheckReport) -> Iterator[tuple[str, str, str]]:
     for line in report.lines:
         yield line.name, line.state, line.words
         if line.remedy:
-            yield "", "", f"-> {complete_hint_commands(line.remedy)}"
+            yield "", "", REMEDY_MARK + complete_hint_commands(line.remedy)
 
 
 def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: float) -> PreparedCheck:
