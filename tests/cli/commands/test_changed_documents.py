@@ -206,7 +206,7 @@ def test_a_manager_says_once_that_the_store_changed(locations, events):
 
 
 def test_a_receipt_runs_nothing_in_a_pasted_command(command, world, back_up, tmp_path):
-    """Anybody who can write to the store chooses the cluster id that the recommended prune names."""
+    """Anybody who can write to the store chooses the cluster id that the recommended command names."""
     cluster_id = "0a1b`:>executed`; bao-backup list '\n\x1b]0;title\x07"
     world.configure()
     back_up()
@@ -216,7 +216,7 @@ def test_a_receipt_runs_nothing_in_a_pasted_command(command, world, back_up, tmp
     file.write_text(json.dumps(receipt))
 
     for told in ("".join(back_up()), command("check").out):
-        (arguments,) = re.findall(r"bao-backup (prune .*) deletes", told)
-        assert paste([f"show {arguments}"], tmp_path)[:3] == ["prune", "--cluster-id", cluster_id]
+        (arguments,) = re.findall(r"run bao-backup (discard .*)", told)
+        assert paste([f"show {arguments}"], tmp_path)[2:4] == ["--cluster-id", cluster_id]
         assert told.replace("\n", "").isprintable()
     assert not (tmp_path / "executed").exists()

@@ -80,8 +80,9 @@ def describe_mismatches(
     match kind:
         case MismatchKind.OTHER_CLUSTER:
             discard = format_discard_command(word for each in cluster_ids for word in ("--cluster-id", each))
+            listed_ids = ", ".join(map(shell.quote, cluster_ids[:3]))  # an ID could pose as a command
             return UnmanagedBackups(
-                f"the folder has {amount} of another cluster ({', '.join(cluster_ids[:3])}), which retention "
+                f"the folder has {amount} of another cluster ({listed_ids}), which retention "
                 "neither counts nor deletes",
                 "if that cluster still exists, give it its own name; if it is gone and you will not restore "
                 f"it, run {discard}",
