@@ -36,6 +36,18 @@ def test_a_loss_that_only_the_secondary_targets_can_see(command, targets):
     assert (len(targets.names("offsite")), targets.findings()) == (2, set())
 
 
+def test_a_hold_refills_no_target(targets):
+    """A new target gets the last backups from before the loss, too. `health` expects no others."""
+    targets.configure({}, offsite=TWO)
+    before = {targets.back_up(), targets.back_up()}
+    targets.cluster.secrets.clear()
+    marked = targets.back_up()
+    targets.configure({}, offsite=TWO, new=TWO)
+    *_, previous, last = (targets.back_up() for _ in range(3))
+    assert targets.names("offsite") == targets.names("new") == {*before, marked, previous, last}
+    assert {code for code, _ in targets.findings()} == {"InventoryDropped"}
+
+
 @pytest.mark.parametrize("accepted", ["before", "after"])
 def test_a_target_that_missed_the_marked_backup(command, targets, accepted):
     """It gets a later one, after the primary target has pruned the marked one, or found it damaged."""

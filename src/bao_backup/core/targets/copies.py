@@ -22,7 +22,7 @@ from bao_backup.core.catalog.names import (
 )
 from bao_backup.core.catalog.selection import Selection, newest_good
 from bao_backup.core.formatting import format_count
-from bao_backup.core.retention.holds import PINNED
+from bao_backup.core.retention.holds import PINNED, is_held_by, marked_backups
 from bao_backup.core.retention.plan import plan_retention
 from bao_backup.core.retention.policy import RetentionPolicy
 
@@ -140,16 +140,48 @@ def wanted_copies(
 def kept_by_target(
     wanted: Sequence[StoredBackup], copies: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime
 ) -> tuple[StoredBackup, ...]:
-    """Filter out the backups whose copies the destination's policy would delete immediately."""
+    """Filter out the missing backups that the destination's policy has no use for.
+
+    A hold stops deletions, but is no reason to copy the source's whole history. Each mark only adds the
+    backups around its loss or fork.
+    """
     missing = missing_copies(wanted, copies)
     missing_keys = {backup.key for backup in missing}
     replaced = set(map(plain_key, missing_keys))
-    # A lock would only delay the deletion of a copy that nobody wants.
-    unlocked_policy = replace(policy, locked_for=None)
     existing = [copy for copy in copies if plain_key(copy.key) not in replaced]
-    plan = plan_retention([*missing, *existing], unlocked_policy, now)
-    dropped = missing_keys & {decision.backup.key for decision in plan.dropped}
+    backups = [*missing, *existing]
+    kept = _kept_without_holds(backups, policy, now)
+    for marked in marked_backups(backups, now):
+        kept |= _kept_around_break(marked, backups, copies, policy)
+    dropped = missing_keys - kept
     return tuple(backup for backup in wanted if backup.key not in dropped)
+
+
+def _kept_without_holds(backups: Iterable[StoredBackup], policy: RetentionPolicy, now: datetime) -> set[str]:
+    """Return the keys of the backups that the policy would keep if none were marked or locked."""
+    unmarked = [replace(backup, shrunk=False, forked=False) for backup in backups]
+    # A lock would only delay the deletion of a copy that nobody wants.
+    plan = plan_retention(unmarked, replace(policy, locked_for=None), now)
+    return {decision.backup.key for decision in plan.kept}
+
+
+def _kept_around_break(
+    marked: StoredBackup,
+    backups: Sequence[StoredBackup],
+    copies: Sequence[StoredBackup],
+    policy: RetentionPolicy,
+) -> set[str]:
+    """Return the keys of the `backups` that a destination holding `copies` needs because of a mark.
+
+    These are the backups that its policy kept when the break happened, and the held ones since.
+    """
+    since = marked.taken
+    if marked in copies:
+        # The destination may have marked it itself. The break can then lie anywhere after its previous copy.
+        since = next((copy.taken for copy in copies if copy.taken < marked.taken), marked.taken)
+    earlier = (backup for backup in backups if backup.taken < marked.taken)
+    held = {backup.key for backup in backups if backup.taken >= since and is_held_by(marked, backup)}
+    return _kept_without_holds(earlier, policy, marked.taken) | held
 
 
 def _strip_fallback_state(backup: StoredBackup) -> StoredBackup:
