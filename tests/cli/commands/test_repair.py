@@ -82,6 +82,30 @@ def test_a_program_repairs_with_the_identities_of_the_source(command, world, ann
     assert primary.verify(key).key == key
 
 
+@pytest.mark.parametrize("with_identity", [False, True])
+@pytest.mark.parametrize("signed", [False, True])
+def test_a_fallback_gives_missing_backups_without_an_identity(command, world, anna, signed, with_identity):
+    """They stay encrypted, also those of 0.3.0, which have no `fallback` attestation. A repair needs one."""
+    off = {"name": "off", "fallback": True, "target": place(world, "off", anna)}
+    world.configure(world.document(secondaryTargets=[off], **(signing(world, "key") if signed else {})))
+    copied = take(command)
+    own = command("backup", "--target-name", "off", "-o", "json").json["key"]
+    (attestation,) = (world.folder / "off").rglob("*.fallback-*")
+    attestation.unlink()
+    HARMS["lost body"](world.target / copied)
+    before = world.files()
+    assert (command(*REPAIR).code, world.files()) == (1, before)
+
+    HARMS["lost folder"](world.target / copied)
+    assert command(*REPAIR, *(anna.option if with_identity else ())).code == 0
+    # A signature of the encrypted object would not fit a plain copy.
+    decrypted = {copied, own if signed else own.removesuffix(".age")}
+    expected = decrypted if with_identity else {f"{copied}.age", own}
+    assert {name for name in world.files() if name.endswith((".snap", ".age"))} == expected
+    if not with_identity:
+        assert_sound(command)
+
+
 @pytest.mark.parametrize("signed", [False, True])
 def test_what_a_fallback_encrypted_is_no_end_of_encryption(command, world, anna, signed):
     """It reaches the plain targets as it is, since no run has a private key."""

@@ -61,6 +61,13 @@ def keys_to_decrypt(
     return frozenset(backup.key for backup in missing if is_encrypted(backup.key) and was_plain(backup))
 
 
+def as_taken_by_fallback(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
+    """Return a fallback's backups as if it had taken each encrypted one: 0.3.0 did not record that."""
+    return tuple(
+        replace(backup, taken_by_fallback=True) if is_encrypted(backup.key) else backup for backup in backups
+    )
+
+
 def as_copies_in_plain_target(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
     """Return the backups with the state that their copies would have in a target without encryption.
 

@@ -32,6 +32,7 @@ from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.core.targets.copies import (
     as_copies,
     as_copies_in_plain_target,
+    as_taken_by_fallback,
     missing_copies,
     offered_by_fallback,
     wanted_copies,
@@ -84,6 +85,17 @@ class CopyRequest:
     def repairs_primary(self) -> bool:
         """Whether this is a manual copy from a secondary target into the primary one."""
         return self.role is SourceRole.SECONDARY and self.rules is not None and self.rules.name == PRIMARY
+
+    @property
+    def hands_over_encrypted(self) -> bool:
+        """Whether a fallback that the user named gives its encrypted backups to a plain primary target.
+
+        Without a private key, they arrive as they do in the automatic handover.
+        """
+        settings = self.selected.settings
+        from_fallback = settings is not None and bool(settings.fallback)
+        lacks_key = not self.destination.target.recipients and not self.selected.identities
+        return self.repairs_primary and from_fallback and lacks_key
 
     @property
     def inventory_drop_percent(self) -> int:
@@ -377,6 +389,8 @@ def _list_main_source(
             refill = f"bao-backup copy --target-name {request.rules.name} --into {selected.target_name}"
             hint += f": if the disk was lost, copy the backups back using the cluster's document: {refill}"
         raise type(error)(error.doing, error.why, hint=hint)
+    if request.hands_over_encrypted:
+        backups = as_taken_by_fallback(backups)
     return CopySource(selected, request.role, backups)
 
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import click
+import msgspec
 
 from bao_backup.cli.commands.verify.verify import print_verdicts
 from bao_backup.cli.notifications import record_run_result, record_run_targets, with_notifications
@@ -117,7 +118,8 @@ def copy_command(
         destination = open_copy_destination(settings)
         for warning in destination.target.warnings:
             print_message(f"warning: {warning}")
-        return _build_request(source, selected, destination, wanted, settings.secondary if settings else None)
+        rules = settings.secondary if settings else None
+        return _build_request(source, replace(selected, settings=settings), destination, wanted, rules)
 
     with create_reporter(quiet=quiet) as reporter:
         outcome, run_result = run_task(
@@ -169,6 +171,8 @@ def _copy_settings(
     if name is not None:
         # --target-name has left only its own target in the selection.
         spec = load_document(source.config, source.cluster, source.secrets)[1] or spec
+        if source.target_name in spec.fallback_names:
+            settings = msgspec.structs.replace(settings, fallback=source.target_name)
         return settings_for_copy(settings, spec, name, resolve_secrets_folder(source.config, source.secrets))
     if spec.copy is None and len(spec.secondaries) > 1:
         hint = f"give --into with one of {', '.join(spec.target_names[1:])}"
