@@ -3,7 +3,10 @@
 import shutil
 
 import pytest
+from tests.cli.world import RECORDS
 from tests.harness.receivers import Hook
+
+from bao_backup.core.snapshot.writer import build_archive
 
 pytestmark = pytest.mark.usefixtures("server")
 
@@ -47,6 +50,20 @@ def test_each_target_gets_a_copy_and_keeps_by_its_own_rules(command, world, conf
     assert (second.code, second.json["warnings"], second.err.count("copying")) == (0, [], 2)
     assert [len(backups(world, name)) for name in ("target", "all", "two")] == [4, 6, 2]
     assert command("verify", "--all", "--target", (world.folder / "two").as_uri(), config=None).code == 0
+
+
+def test_each_target_deletes_in_batches(command, world, configure):
+    """The smaller one gets nothing back that it has dropped, while the primary target still has it."""
+    for day in range(250):
+        world.add(-day, body=b"".join(build_archive(RECORDS, index=1, term=1)))
+    shutil.copytree(world.target, world.folder / "second")
+    configure({"maxCount": 250}, second={"retention": {"maxCount": 201}})
+    counts = []
+    for _ in range(5):
+        answer = command("backup", "-o", "json")
+        assert (answer.json["warnings"], answer.err.count("copying")) == ([], 1)
+        counts.append((len(backups(world)), len(backups(world, "second"))))
+    assert counts == [(250, 201), (251, 202), (252, 203), (253, 204), (254, 201)]
 
 
 def test_a_fallback_takes_the_backup_and_somebody_is_told(command, world, configure):

@@ -29,7 +29,7 @@ Names and times alone justify no deletion: `Plan.evidence` lists the backups who
 first. `flows.retention.plan` reads them, and plans again with the resulting `doubts`.
 
 Reading hundreds of receipts costs too much for a single deletion, so `count_deferred_deletions` lets a backup
-run leave its deletions to a later run. Deferring only keeps more, so it may rely on names alone.
+or a copy leave its deletions to a later run. Deferring only keeps more, so it may rely on names alone.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.restore.settings import BackupLocation
-from bao_backup.core.retention.plan import spare_backup
+from bao_backup.core.retention.plan import count_deferred_deletions, spare_backup
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
@@ -500,6 +500,10 @@ def _prune_destination(
     in_destination = replace(_select_in_target(request.selected, request.destination), listed=tuple(copies))
     prune_request = prune.PruneRequest(in_destination, rules.policy)
     try:
+        if deferred_count := count_deferred_deletions(copies, prune_request.policy, context.clock.now()):
+            count = format_count(deferred_count, "backup")
+            context.reporter.report(f"retention in the target {rules.name} defers {count} to a later run")
+            return None
         justified = prune.plan(prune_request, context)
         pruned = prune.execute(
             prune_request, justified._replace(plan=spare_backup(justified.plan, newest_key)), context
