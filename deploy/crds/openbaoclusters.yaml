@@ -797,7 +797,7 @@ spec:
                           minimum: 0
                           maximum: 2147483647
                           description: Keep this many of the newest backups; 0 means no limit. Above 200,
-                            2% more may remain for a day.
+                            2% more may stay.
                         maxAge:
                           type: string
                           description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -854,7 +854,7 @@ spec:
                               minimum: 0
                               maximum: 2147483647
                               description: Keep this many of the newest backups; 0 means no limit. Above
-                                200, 2% more may remain for a day.
+                                200, 2% more may stay.
                             maxAge:
                               type: string
                               description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -923,7 +923,7 @@ spec:
                           minimum: 0
                           maximum: 2147483647
                           description: Keep this many of the newest backups; 0 means no limit. Above 200,
-                            2% more may remain for a day.
+                            2% more may stay.
                         maxAge:
                           type: string
                           description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -980,7 +980,7 @@ spec:
                               minimum: 0
                               maximum: 2147483647
                               description: Keep this many of the newest backups; 0 means no limit. Above
-                                200, 2% more may remain for a day.
+                                200, 2% more may stay.
                             maxAge:
                               type: string
                               description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -2144,7 +2144,7 @@ spec:
                                 minimum: 0
                                 maximum: 2147483647
                                 description: Keep this many of the newest backups; 0 means no limit. Above
-                                  200, 2% more may remain for a day.
+                                  200, 2% more may stay.
                               maxAge:
                                 type: string
                                 description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -2207,7 +2207,7 @@ spec:
                                     minimum: 0
                                     maximum: 2147483647
                                     description: Keep this many of the newest backups; 0 means no limit.
-                                      Above 200, 2% more may remain for a day.
+                                      Above 200, 2% more may stay.
                                   maxAge:
                                     type: string
                                     description: 'Delete backups older than this, e.g. 30d. Default: no

@@ -39,9 +39,10 @@ def series(count, hours, kind=""):
         (733, 1, {"max_count": 720}, 13),
         (734, 1, {"max_count": 720}, 0),
         (721, 1, {"keep_hourly": 720}, 1),
-        # Never as many as the backups of a day.
-        (2023, 1, {"max_count": 2000}, 23),
-        (2024, 1, {"max_count": 2000}, 0),
+        # The batch grows with the receipts, so that each backup costs the same.
+        (3059, 1, {"max_count": 3000}, 59),
+        (3060, 1, {"max_count": 3000}, 0),
+        # One run a day deletes at once.
         (721, 24, {"max_count": 720}, 0),
         # An age is exact.
         (721, 1, {"max_age": timedelta(hours=720)}, 0),

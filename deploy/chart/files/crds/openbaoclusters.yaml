@@ -755,7 +755,7 @@ spec:
                         minimum: 0
                         maximum: 2147483647
                         description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
-                          may remain for a day.
+                          may stay.
                       maxAge:
                         type: string
                         description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -811,7 +811,7 @@ spec:
                             minimum: 0
                             maximum: 2147483647
                             description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
-                              may remain for a day.
+                              may stay.
                           maxAge:
                             type: string
                             description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -878,7 +878,7 @@ spec:
                         minimum: 0
                         maximum: 2147483647
                         description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
-                          may remain for a day.
+                          may stay.
                       maxAge:
                         type: string
                         description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -934,7 +934,7 @@ spec:
                             minimum: 0
                             maximum: 2147483647
                             description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
-                              may remain for a day.
+                              may stay.
                           maxAge:
                             type: string
                             description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -2046,7 +2046,7 @@ spec:
                               minimum: 0
                               maximum: 2147483647
                               description: Keep this many of the newest backups; 0 means no limit. Above 200, 2%
-                                more may remain for a day.
+                                more may stay.
                             maxAge:
                               type: string
                               description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
@@ -2102,7 +2102,7 @@ spec:
                                   minimum: 0
                                   maximum: 2147483647
                                   description: Keep this many of the newest backups; 0 means no limit. Above 200,
-                                    2% more may remain for a day.
+                                    2% more may stay.
                                 maxAge:
                                   type: string
                                   description: 'Delete backups older than this, e.g. 30d. Default: no limit.'

@@ -25,10 +25,7 @@ class ClassRetention(DocumentPart, frozen=True, kw_only=True):
     max_count: Annotated[
         _Count,
         Meta(
-            description=(
-                "Keep this many of the newest backups; 0 means no limit. Above 200, 2% more may remain for a "
-                "day."
-            )
+            description="Keep this many of the newest backups; 0 means no limit. Above 200, 2% more may stay."
         ),
     ] = 0
     max_age: Annotated[

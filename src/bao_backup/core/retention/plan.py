@@ -57,8 +57,8 @@ UNPROVEN_GRACE_PERIOD = timedelta(hours=24)
 RECEIPT_READ_ALLOWANCE = 200
 #: Beyond that, one deletion is worth this many receipts.
 READS_PER_DELETION = 50
-#: Fewer deletions are deferred than backups were taken in this period. With one run a day, none is.
-MAX_DEFERRAL = timedelta(days=1)
+#: With only one backup in this period, runs are too rare for their reads to matter, and nothing is deferred.
+FREQUENT_RUNS_PERIOD = timedelta(days=1)
 
 
 class RetentionDecision(Value, frozen=True, kw_only=True):
@@ -411,9 +411,7 @@ def count_deferred_deletions(backups: Sequence[StoredBackup], policy: RetentionP
         return 0
     receipt_reads = sum(decision.justifies for decision in plan.kept)
     recent_count = sum(
-        decision.counted and now - decision.backup.taken < MAX_DEFERRAL for decision in plan.kept
+        decision.counted and now - decision.backup.taken < FREQUENT_RUNS_PERIOD for decision in plan.kept
     )
-    can_defer = receipt_reads > RECEIPT_READ_ALLOWANCE and len(dropped) < min(
-        receipt_reads // READS_PER_DELETION, recent_count
-    )
-    return len(dropped) if can_defer else 0
+    is_costly = receipt_reads > RECEIPT_READ_ALLOWANCE and recent_count > 1
+    return len(dropped) if is_costly and len(dropped) < receipt_reads // READS_PER_DELETION else 0
