@@ -7,6 +7,7 @@ from collections.abc import Callable
 from bench.backup.encrypted import encrypted
 from bench.backup.speed import backup, other_servers
 from bench.catalogue import catalogue
+from bench.copies import copies
 from bench.fleet import fleet
 from bench.lost_ca import lost_ca
 from bench.lost_cluster import lost_cluster
@@ -28,6 +29,7 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "backup": backup,
     "encrypted": encrypted,
     "targets": targets,
+    "copies": copies,
     "memory": memory,
     "identities": identities,
     "start": start,

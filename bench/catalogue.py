@@ -7,7 +7,7 @@ import io
 import os
 import shutil
 import tarfile
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -126,7 +126,10 @@ class Catalogue:
 
     def fill(self, prefix: str, numbers: Iterable[int]) -> None:
         """Put these backups there, with their receipts."""
-        objects = [each for number in numbers for each in _backup(prefix, self.backups - number)]
+        self.store([each for number in numbers for each in _backup(prefix, self.backups - number)])
+
+    def store(self, objects: Sequence[tuple[str, bytes]]) -> None:
+        """Put these keys and bodies there."""
         for start in range(0, len(objects), AT_ONCE):
             self._put(dict(objects[start : start + AT_ONCE]))
 
@@ -171,7 +174,13 @@ def _link(source: str, to: str) -> None:
 
 def _backup(prefix: str, hours_ago: int) -> Iterator[tuple[str, bytes]]:
     """The keys and the bytes of a backup and its receipt, which agrees with it: else it would not count."""
+    receipt = hourly_receipt(prefix, hours_ago)
+    yield receipt.key, bytes(BODY)
+    yield receipt_key(receipt.key), encode_receipt(receipt)
+
+
+def hourly_receipt(prefix: str, hours_ago: int) -> Receipt:
+    """The receipt of a backup of `BODY` zero bytes."""
     slot = NOW - timedelta(hours=hours_ago)
     key = backup_key(f"{prefix}/{CLUSTER}".lstrip("/"), slot, f"{hours_ago:08x}")
-    yield key, bytes(BODY)
-    yield receipt_key(key), encode_receipt(replace(RECEIPT, key=key, started=slot, finished=slot, slot=slot))
+    return replace(RECEIPT, key=key, started=slot, finished=slot, slot=slot)

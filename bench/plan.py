@@ -67,9 +67,9 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     restores: tuple[Load, ...]
     #: The backups that are restored into three empty nodes.
     lost_clusters: tuple[Load, ...]
-    #: How many backups are listed and pruned, and how many a secondary target already has.
+    #: How many backups are listed and pruned, and how many a primary target keeps beside a secondary one.
     listed: int
-    kept: int
+    kept: tuple[int, ...]
     #: The snapshot that fills a run's buffers, and a much larger one.
     memory: tuple[int, int]
     starts: int
@@ -101,7 +101,7 @@ FULL = Plan(
     restores=(Load(OPENBAO, GIB), Load(VAULT, 512 * MIB)),
     lost_clusters=(Load(OPENBAO, 100 * MIB), Load(VAULT, 100 * MIB)),
     listed=10_000,
-    kept=720,
+    kept=(300, 3_000),
     memory=(256 * MIB, 4 * GIB),
     starts=15,
     verify=512 * MIB,
@@ -118,7 +118,7 @@ QUICK = Plan(
     restores=(Load(OPENBAO, 4 * MIB),),
     lost_clusters=(Load(OPENBAO, 2 * MIB),),
     listed=120,
-    kept=5,
+    kept=(4,),
     memory=(16 * MIB, 256 * MIB),
     starts=1,
     verify=4 * MIB,

@@ -1,8 +1,7 @@
-"""Several targets: how long a dead primary target delays the fallback, and the requests of a copy."""
+"""Several targets: how long a dead primary target delays the fallback."""
 
 from __future__ import annotations
 
-import dataclasses
 import json
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -15,8 +14,6 @@ from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
 
 from bench.archives import Shape
-from bench.catalogue import Catalogue
-from bench.comparison import counted
 from bench.contenders import CLUSTER, Contender, Source
 from bench.plan import MIB, Plan
 from bench.report import Row, Section, seconds
@@ -25,8 +22,7 @@ from bench.usage.figures import ContenderError
 
 MEANING = """\
 `backup --config` stores 1 MiB in a fallback folder while the primary bucket fails, with {timeouts}
-timeouts. The time is that of the whole command. Then a proxy counts the requests to both buckets of one
-`copy` with retention."""
+timeouts. The time is that of the whole command."""
 #: None: nothing listens.
 FAULTS = {
     "refuses connections": None,
@@ -35,7 +31,6 @@ FAULTS = {
     "stalls in the upload": CallFault(CallFaultKind.HOLD, Call.PART, times=None),
 }
 LONGEST_DELAY = 180
-FEW = 10
 HASTY = {"requestTimeoutSeconds": 5, "maxRetries": 0}
 
 
@@ -50,17 +45,12 @@ def targets(stage: Stage, plan: Plan) -> Section:
                 proxy = stack.enter_context(FaultyProxy(stage.target.url, stage.authority))
                 proxy.set(fault)
                 url = proxy.url
-            primary = _bucket(url, stage.target.bucket) | (HASTY if plan.hasty else {})
+            primary = bucket_at(url, stage.target.bucket) | (HASTY if plan.hasty else {})
             runs.append(pool.submit(_fall_back, stage, source, name, primary))
         delays = [each.result() for each in runs]
-        few, many = (_copy_requests(stage, source, count) for count in (FEW, FEW + plan.kept))
     rows = [
         Row(f"the primary {fault}", seconds(delay), "", delay, LONGEST_DELAY, " s")
         for fault, delay in zip(FAULTS, delays, strict=True)
-    ]
-    rows += [
-        counted(f"requests of a copy beside {FEW} backups, without listings", few),
-        counted(f"more requests beside {FEW + plan.kept:,}", many - few, 0),
     ]
     return Section("Several targets", MEANING.format(timeouts="short" if plan.hasty else "its default"), rows)
 
@@ -70,49 +60,27 @@ def _fall_back(stage: Stage, source: Source, fault: str, primary: dict[str, Any]
     folder = stage.folder / fault.replace(" ", "-")
     folder.mkdir()
     spare = {"name": "spare", "fallback": True, "target": {"provider": "file", "path": str(folder)}}
-    took = _run(stage, _document(folder.with_suffix(".yaml"), source, primary, spare), "backup")
+    document = write_document(folder.with_suffix(".yaml"), source, primary, spare)
+    words = (sys.executable, "-m", "bao_backup", "backup", "--config", document)
+    took = stage.run(Contender((words,), stage.target.credentials)).wall
     if not any(folder.rglob("*.snap.json")):
         raise ContenderError(f"the fallback has no backup while the primary {fault}")
     return took
 
 
-def _copy_requests(stage: Stage, source: Source, count: int) -> int:
-    """The requests, but for listings, that copy one new backup while both targets have so many."""
-    owner, names = stage.target.minio.root, (f"first-{count}", f"second-{count}")
-    for name in names:
-        owner.make_bucket(name)
-        there = dataclasses.replace(stage)
-        there.target = dataclasses.replace(stage.target, bucket=name)
-        Catalogue(there, count).fill("", range(count))
-    with FaultyProxy(stage.target.url, stage.authority) as proxy:
-        first, second = (_bucket(proxy.url, name) for name in names)
-        secondary = {"name": "second", "target": second, "retention": {"maxCount": count + 1}}
-        document = _document(stage.folder / f"{count}.yaml", source, first, secondary)
-        _run(stage, document, "backup", "--target-name", "primary")
-        mark = len(proxy.seen)
-        _run(stage, document, "copy")
-        requests = sum(each.call is not Call.LIST for each in proxy.seen[mark:])
-    if (copies := sum(key.endswith(".snap.json") for key in owner.keys_in(names[1]))) != count + 1:
-        raise ContenderError(f"the second target has {copies} backups, not {count + 1}")
-    return requests
-
-
-def _bucket(url: str, name: str) -> dict[str, Any]:
+def bucket_at(url: str, name: str) -> dict[str, Any]:
+    """A target of a document."""
     return {"endpoint": url, "bucket": name, "usePathStyle": True}
 
 
-def _document(file: Path, source: Source, primary: dict[str, Any], secondary: dict[str, Any]) -> Path:
+def write_document(
+    file: Path, source: Source, primary: dict[str, Any], secondary: dict[str, Any], **more: Any
+) -> Path:
+    """A document with two targets. `more` has further fields of `spec.backup`."""
     namespace, name = CLUSTER.split("/")
     auth = {"method": source.auth.method, "file": source.auth.file}
-    spec = {
-        "connection": {"addresses": [source.url], "caFile": str(source.ca_file)},
-        "backup": {"schedule": "@daily", "auth": auth, "target": primary, "secondaryTargets": [secondary]},
-    }
+    backup = {"schedule": "@hourly", "auth": auth, "target": primary, "secondaryTargets": [secondary]}
+    spec = {"connection": {"addresses": [source.url], "caFile": str(source.ca_file)}, "backup": backup | more}
     head = {"apiVersion": "openbao.org/v1alpha1", "kind": "OpenBaoCluster"}
     file.write_text(json.dumps({**head, "metadata": {"namespace": namespace, "name": name}, "spec": spec}))
     return file
-
-
-def _run(stage: Stage, document: Path, command: str, *options: str) -> float:
-    words = (sys.executable, "-m", "bao_backup", command, "--config", document, *options)
-    return stage.run(Contender((words,), stage.target.credentials)).wall

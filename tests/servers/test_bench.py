@@ -31,7 +31,7 @@ GROUPS = {
     "files": ("fleet", "recover", "pki"),
     "disaster": ("disaster",),
     "operator": ("operator",),
-    "targets": ("targets",),
+    "targets": ("targets", "copies"),
     "beside a failure": ("opening",),
 }
 
@@ -115,11 +115,11 @@ def test_the_operator_at_scale(tmp_path: Path) -> None:
 
 
 def test_several_targets(tmp_path: Path) -> None:
-    """A copy's requests do not depend on the machine, nor on the backups that are there already."""
-    section = measured(tmp_path, "targets")["targets"]
-    assert targets(section) == [180, 180, 180, 180, None, 0]
-    few, more = (row["value"] for row in list(section["rows"].values())[-2:])
-    assert few > more == 0
+    """The cases themselves check what each target has. A manager's runs need no more requests than cron."""
+    found = measured(tmp_path, "targets")
+    assert targets(found["targets"]) == [180, 180, 180, 180]
+    requests = {what: row["value"] for what, row in found["copies"]["rows"].items()}
+    assert 0 < requests["a manager's two runs, 4 backups"] <= requests["cron, 4 backups"]
 
 
 def test_every_case_is_tested() -> None:

@@ -1,0 +1,165 @@
+"""The requests of a routine backup into two targets that keep many backups."""
+
+from __future__ import annotations
+
+import dataclasses
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+from tests.harness.age import person
+from tests.harness.proxies.http_proxy import FaultyProxy
+
+from bao_backup.adapters.keys.ed25519 import generate_key, read_signing_key
+from bao_backup.cli.selection.cluster import load_document
+from bao_backup.core.attestations.predicates import SignedReceipt
+from bao_backup.core.attestations.statement import AttestationKind, SigningKey, encode_attestation
+from bao_backup.core.catalog.names import attestation_key, receipt_key
+from bao_backup.core.catalog.receipt import Encryption, encode_receipt
+from bao_backup.core.resolve.local import settings_for_copy
+from bao_backup.core.retention.plan import READS_PER_DELETION, RECEIPT_READ_ALLOWANCE
+from bao_backup.core.run.environment import to_environment
+from bench.archives import Shape
+from bench.catalogue import BODY, Catalogue, hourly_receipt
+from bench.comparison import counted
+from bench.contenders import Contender, Source
+from bench.plan import MIB, Plan
+from bench.report import Section
+from bench.stage import Stage
+from bench.targets import bucket_at, write_document
+from bench.usage.figures import ContenderError
+
+MEANING = """\
+Two S3 buckets hold hourly backups. The row's number is the `maxCount` of the primary target, and by default
+also of the secondary one. A proxy counts all requests of a backup and its copy, once when retention defers
+its deletions, and once when it deletes the batch. The figure is the average per backup over a whole batch.
+It includes listings, which need one request for each 1,000 objects."""
+
+
+class Setup(NamedTuple):
+    """How the backups are made."""
+
+    #: The secondary target's `maxCount`, as a multiple of the primary's.
+    share: float = 1
+    managed: bool = False
+    #: Whether backups are signed and encrypted.
+    protected: bool = False
+
+
+SETUPS = {
+    "cron": Setup(),
+    "a manager's two runs": Setup(managed=True),
+    "a quarter fewer in the secondary": Setup(share=0.75),
+    "a quarter more in the secondary": Setup(share=1.25),
+    "signed and encrypted": Setup(protected=True),
+}
+
+
+def copies(stage: Stage, plan: Plan) -> Section:
+    """Each row has two buckets of its own."""
+    rows = []
+    with stage.replay(stage.archive(Shape(MIB))) as server:
+        for what, setup in SETUPS.items():
+            for count in plan.kept:
+                stage.say(f"{what}, {count:,} backups")
+                requests = _average_requests(stage, stage.source(server), f"row{len(rows)}", setup, count)
+                rows.append(counted(f"{what}, {count:,} backups", round(requests)))
+    return Section("Requests of a backup into two targets", MEANING, rows)
+
+
+def _average_requests(stage: Stage, source: Source, name: str, setup: Setup, count: int) -> float:
+    """Fill both buckets until the second backup from now completes a batch, and make these two backups."""
+    first, second = f"{name}-first", f"{name}-second"
+    kept = {first: count, second: int(count * setup.share)}
+    batches = {bucket: _batch_size(number) for bucket, number in kept.items()}
+    fullest = {bucket: kept[bucket] + batches[bucket] - 1 for bucket in kept}
+    folder = stage.folder / name
+    folder.mkdir()
+    signing, signing_key = _signing(folder) if setup.protected else ({}, None)
+    recipients = (person(folder / "identity").recipient,) if setup.protected else ()
+    for bucket in kept:
+        _fill(stage, bucket, fullest[bucket] - 1, signing_key, recipients)
+    with FaultyProxy(stage.target.url, stage.authority) as proxy:
+        encryption = {"encryption": {"recipients": recipients}} if recipients else {}
+        document = write_document(
+            folder / "cluster.yaml",
+            source,
+            bucket_at(proxy.url, first) | encryption,
+            {
+                "name": "second",
+                "target": bucket_at(proxy.url, second),
+                "retention": {"maxCount": kept[second]},
+            },
+            retention={"maxCount": count},
+            **signing,
+        )
+        average = 0.0
+        for deletes in (False, True):
+            proxy.seen.clear()
+            _back_up(stage, document, managed=setup.managed)
+            for bucket, batch in batches.items():
+                _check_count(stage, bucket, kept[bucket] if deletes else fullest[bucket])
+                requests = sum(seen.target.startswith(f"/{bucket}") for seen in proxy.seen)
+                average += requests * (1 if deletes else batch - 1) / batch
+    return average
+
+
+def _batch_size(count: int) -> int:
+    """How many backups a target deletes together. `_check_count` confirms it."""
+    return count // READS_PER_DELETION if count > RECEIPT_READ_ALLOWANCE else 1
+
+
+def _signing(folder: Path) -> tuple[dict[str, object], SigningKey]:
+    """The fields of a document in `folder` that signs its backups, and the key."""
+    pair, file = generate_key(), folder / "secrets/signing/signing.key"
+    file.parent.mkdir(parents=True)
+    file.touch(0o600)
+    file.write_bytes(pair.private)
+    trusted = [{"publicKey": pair.public.decode().splitlines()[1]}]  # the body of the PEM file
+    return {"signing": {"secretRef": {"name": "signing"}}, "trustedKeys": trusted}, read_signing_key(file)
+
+
+def _fill(
+    stage: Stage, bucket: str, count: int, signing_key: SigningKey | None, recipients: tuple[str, ...]
+) -> None:
+    """Create the bucket, with a backup of each of the last `count` hours."""
+
+    def objects(hours_ago: int) -> Iterator[tuple[str, bytes]]:
+        receipt = hourly_receipt("", hours_ago)
+        if recipients:
+            encryption = Encryption(recipients=recipients, snapshot_size=BODY, snapshot_sha256=receipt.sha256)
+            receipt = replace(receipt, key=f"{receipt.key}.age", encryption=encryption)
+        yield receipt.key, bytes(BODY)
+        yield receipt_key(receipt.key), encode_receipt(receipt)
+        if signing_key:
+            kind, signed = AttestationKind.TAKEN, SignedReceipt(receipt=receipt, previous=None)
+            body = encode_attestation(kind, receipt.key, receipt.sha256, signed, signing_key)
+            yield attestation_key(receipt.key, kind, signed.time), body
+
+    stage.target.minio.root.make_bucket(bucket)
+    there = dataclasses.replace(stage)
+    there.target = dataclasses.replace(stage.target, bucket=bucket)
+    Catalogue(there, count).store([each for hours in range(1, count + 1) for each in objects(hours)])
+
+
+def _back_up(stage: Stage, document: Path, *, managed: bool) -> None:
+    """Make a backup and its copy. A manager starts a run for each, with the settings in its environment."""
+
+    def run(variables: Mapping[str, str], *words: str | Path) -> None:
+        command = (sys.executable, "-m", "bao_backup", *words)
+        stage.run(Contender((command,), {**stage.target.credentials, **variables}))
+
+    if managed:
+        settings, spec = load_document(document, None, None)
+        run(to_environment(settings), "backup")
+        run(to_environment(settings_for_copy(settings, spec, "second", str(document.parent))), "copy")
+    else:
+        run({}, "backup", "--config", document)
+
+
+def _check_count(stage: Stage, bucket: str, expected: int) -> None:
+    keys = [key for key in stage.target.minio.root.keys_in(bucket) if "/history/" not in key]
+    if (found := sum(key.endswith((".snap.json", ".snap.age.json")) for key in keys)) != expected:
+        raise ContenderError(f"{bucket} has {found} backups, not {expected}")
