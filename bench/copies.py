@@ -21,6 +21,7 @@ from bao_backup.core.catalog.receipt import Encryption, encode_receipt
 from bao_backup.core.resolve.local import settings_for_copy
 from bao_backup.core.retention.plan import READS_PER_DELETION, RECEIPT_READ_ALLOWANCE
 from bao_backup.core.run.environment import to_environment
+from bao_backup.core.run.settings import RunSettings
 from bench.archives import Shape
 from bench.catalogue import BODY, Catalogue, hourly_receipt
 from bench.comparison import counted
@@ -79,8 +80,6 @@ def _average_requests(stage: Stage, source: Source, name: str, setup: Setup, cou
     folder.mkdir()
     signing, signing_key = _signing(folder) if setup.protected else ({}, None)
     recipients = (person(folder / "identity").recipient,) if setup.protected else ()
-    for bucket in kept:
-        _fill(stage, bucket, fullest[bucket] - 1, signing_key, recipients)
     with FaultyProxy(stage.target.url, stage.authority) as proxy:
         encryption = {"encryption": {"recipients": recipients}} if recipients else {}
         document = write_document(
@@ -95,6 +94,9 @@ def _average_requests(stage: Stage, source: Source, name: str, setup: Setup, cou
             retention={"maxCount": count},
             **signing,
         )
+        settings, _ = load_document(document, None, None)
+        for bucket in kept:
+            _fill(stage, bucket, fullest[bucket] - 1, settings, signing_key)
         average = 0.0
         for deletes in (False, True):
             proxy.seen.clear()
@@ -122,12 +124,13 @@ def _signing(folder: Path) -> tuple[dict[str, object], SigningKey]:
 
 
 def _fill(
-    stage: Stage, bucket: str, count: int, signing_key: SigningKey | None, recipients: tuple[str, ...]
+    stage: Stage, bucket: str, count: int, settings: RunSettings, signing_key: SigningKey | None
 ) -> None:
-    """Create the bucket, with a backup of each of the last `count` hours."""
+    """Create the bucket, with a backup of each of the last `count` hours, as if made with these settings."""
+    recipients = settings.target.recipients
 
     def objects(hours_ago: int) -> Iterator[tuple[str, bytes]]:
-        receipt = hourly_receipt("", hours_ago)
+        receipt = replace(hourly_receipt("", hours_ago), trust=settings.trusted_keys_digest)
         if recipients:
             encryption = Encryption(recipients=recipients, snapshot_size=BODY, snapshot_sha256=receipt.sha256)
             receipt = replace(receipt, key=f"{receipt.key}.age", encryption=encryption)
