@@ -68,27 +68,21 @@ def as_taken_by_fallback(backups: Iterable[StoredBackup]) -> tuple[StoredBackup,
     )
 
 
-def as_copies_in_plain_target(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
-    """Return the backups with the state that their copies would have in a target without encryption.
-
-    A backup that needs a private key must not justify deleting one that does not. So each encrypted backup
-    that a fallback target took gets the flag `relayed`, which justifies no deletion. Normally only unsigned
-    ones get it. Such a copy is also no sign that the destination encrypts its backups.
-    """
-    return tuple(
-        replace(backup, relayed=True) if backup.taken_by_fallback and is_encrypted(backup.key) else backup
-        for backup in backups
-    )
-
-
-def as_copies(backups: Iterable[StoredBackup], *, signed: bool) -> tuple[StoredBackup, ...]:
+def as_copies(backups: Iterable[StoredBackup], *, signed: bool, encrypts: bool) -> tuple[StoredBackup, ...]:
     """Return the backups with the state that their copies would have in another target.
 
     Each backup that a fallback target took becomes `relayed`, so that it justifies no deletion. That is not
     needed if every backup must have a trusted signature (`signed`).
+
+    Unless the other target `encrypts`, an encrypted one always becomes `relayed`: a backup that needs a
+    private key must not displace one that does not. It is also no sign that the target encrypts its backups.
     """
+
+    def may_displace(backup: StoredBackup) -> bool:
+        return signed and (encrypts or not is_encrypted(backup.key))
+
     return tuple(
-        replace(backup, relayed=True) if backup.taken_by_fallback and not signed else backup
+        replace(backup, relayed=True) if backup.taken_by_fallback and not may_displace(backup) else backup
         for backup in backups
     )
 
@@ -105,14 +99,13 @@ def offered_by_fallback(
     brings back a backup that the destination has pruned.
     """
     protected_keys = set() if signed else {plain_key(copy.key) for copy in copies if not copy.relayed}
-    offered = (
+    return tuple(
         _strip_fallback_state(backup)
         for backup in backups
         if backup.taken_by_fallback
         and backup.kind not in EXPLICIT_ONLY_KINDS
         and plain_key(backup.key) not in protected_keys
     )
-    return as_copies(offered, signed=signed)
 
 
 def wanted_copies(

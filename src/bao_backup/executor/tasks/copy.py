@@ -31,7 +31,6 @@ from bao_backup.core.run.settings import RunSettings, SecondaryRules
 from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.core.targets.copies import (
     as_copies,
-    as_copies_in_plain_target,
     as_taken_by_fallback,
     missing_copies,
     offered_by_fallback,
@@ -462,11 +461,10 @@ def _plan_route(
     `copies` are the backups that the destination already has, and `policy` is its retention policy.
     """
     signed = bool(source.selected.trusted)
+    offered = source.backups
     if source.role is SourceRole.FALLBACK:
-        backups = offered_by_fallback(source.backups, copies, signed=signed)
-    else:
-        backups = as_copies(source.backups, signed=signed)
-    backups = backups if destination.target.recipients else as_copies_in_plain_target(backups)
+        offered = offered_by_fallback(offered, copies, signed=signed)
+    backups = as_copies(offered, signed=signed, encrypts=bool(destination.target.recipients))
     unsigned = unsigned_keys(source.backups) if signed else frozenset()
     copyable = [backup for backup in backups if backup.key not in unsigned]
     wanted = wanted_copies(copyable, copies, selection, policy, now)
