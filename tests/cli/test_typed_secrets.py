@@ -122,6 +122,7 @@ def test_a_key_among_other_text(text):
         f"secrets get latest secret/ldap/cn=admin secret/hashes/{DIGEST}",
         f"list --target s3://state-20261122020000000100000001?endpoint=https://{DIGEST[:32]}.example:9000",
         f"restore --expect-sha256 {DIGEST} --expect-cluster-id 0e3c5a1f-9d2b-4c7e-8a64-1b5f7d9e2c30",
+        f"restore --expect-sha256=sha256:{DIGEST}",
         "backup --encrypt-to age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p",
         "prove --namespace-keys team=keys.txt --namespace-keys other=-",
     ],

@@ -12,7 +12,7 @@ from bao_backup.core.errors.redaction import find_secrets
 _OPTION_VARIABLES = ("BAO_BACKUP_", "BAO_ADDR", "VAULT_ADDR")
 _OPTION_NAME_PATTERN = re.compile(r"\A--?[a-z][a-z0-9-]*=")
 #: The value of --expect-sha256 has the form of an unseal key in hex.
-_DIGEST_PATTERN = re.compile(r"sha256[= ]([0-9a-f]{64})\b", re.IGNORECASE)
+_DIGEST_PATTERN = re.compile(r"sha256[= ]((?:sha256:)?[0-9a-f]{64})\b", re.IGNORECASE)
 
 
 def find_typed_secrets(arguments: Sequence[str], environment: Mapping[str, str]) -> set[str]:
