@@ -130,6 +130,23 @@ def test_after_a_rebuild_accept_prints_what_deletes_the_former_backups(command, 
     assert (unmanaged(command), command("health", "--max-age", "2h").code) == ("", 0)
 
 
+@pytest.mark.parametrize("what", ["cluster", "unsigned", "class", "unproven"])
+def test_prune_prints_what_deletes_the_backups_that_it_never_will(command, world, server, back_up, what):
+    """The new backup stays."""
+    assert command("backup", "--class", "pre-upgrade" if what == "class" else "ordinary").code == 0
+    if what == "unproven":
+        next(world.target.rglob("*.snap.json")).unlink()
+    elif what == "cluster":
+        server.cluster.id = "another"
+    before = world.files()
+    keys = signing(world, "key") if what == "unsigned" else {}
+    world.configure(world.document(retention={"maxCount": 1}, **keys))
+    back_up()
+    paste_discard(command, command("prune").err)
+    assert (before & world.files(), len(list(world.target.rglob("*.snap")))) == (set(), 1)
+    assert "discard" not in command("prune").err
+
+
 def test_a_key_that_is_dropped_after_a_rotation(world, back_up):
     """The newest backup still counts then."""
     for names in (["old"], ["new", "old"]):

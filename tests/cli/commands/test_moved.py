@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 from tests.cli.commands.restore.world import OLD, RestoreWorld
-from tests.cli.commands.test_changed_documents import signing
+from tests.cli.commands.test_changed_documents import paste_discard, signing
 from tests.cli.commands.test_encryption import flip, place, take
 from tests.harness.age import person
 
@@ -74,6 +74,9 @@ def test_a_native_backup_is_latest_and_retention_leaves_moved_ones(command, worl
     assert {name for name in world.files() if name.endswith(".snap")} == {native[1], moved}
     newest = take(command)
     assert {name for name in world.files() if name.endswith(".snap")} == {newest, moved}
+    paste_discard(command, command("prune").err)
+    assert {file.name for file in world.folder.rglob("*.snap")} & {moved.rpartition("/")[2]} == set()
+    assert "discard" not in command("prune").err
 
 
 def test_a_moved_backup_is_restored_with_a_warning(command, world, server):

@@ -214,11 +214,11 @@ TABLE = """
 + 900h by-hand         : the policy has no rule for the by-hand class
 
 ## What was there before a restore stays, and takes nobody's place | max_count=1 pre_upgrade.max_count=1
-+ 1h pre-restore       : the policy has no rule for the pre-restore class; only discard deletes it
++ 1h pre-restore       : the policy has no rule for the pre-restore class
 + 2h                   : newest good backup, within the newest 1
 + 3h pre-upgrade       : newest good backup, within the newest 1
 - 4h                   : not among the newest 1
-+ 900h pre-restore     : the policy has no rule for the pre-restore class; only discard deletes it
++ 900h pre-restore     : the policy has no rule for the pre-restore class
 """
 
 

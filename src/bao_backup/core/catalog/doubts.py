@@ -20,6 +20,8 @@ class Doubt(Value, frozen=True, kw_only=True):
     why: str
     #: Whether to keep the backup despite the policy: it may be a good backup of another cluster.
     keep: bool = False
+    #: The options of `discard` that select the backups with this doubt. Empty if there are none.
+    discard: tuple[str, ...] = ()
 
 
 def find_doubt(
@@ -36,11 +38,15 @@ def find_doubt(
     receipt_cluster_id = receipt.cluster.id
     if cluster_id and receipt_cluster_id and receipt_cluster_id != cluster_id:
         return Doubt(
-            why=f"belongs to another cluster ({receipt_cluster_id}) that shares this folder", keep=True
+            why=f"belongs to another cluster ({receipt_cluster_id}) that shares this folder",
+            keep=True,
+            discard=("--cluster-id", receipt_cluster_id),
         )
     if receipt.moved:
         return Doubt(
-            why=f"moved here from {receipt.moved_from}, so it may belong to another cluster", keep=True
+            why=f"moved here from {receipt.moved_from}, so it may belong to another cluster",
+            keep=True,
+            discard=("--moved",),
         )
     if receipt.size != backup.size:
         return Doubt(why=f"its receipt is for {receipt.size} bytes, not {backup.size}")

@@ -43,7 +43,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.doubts import Doubt
 from bao_backup.core.catalog.listing import age_sort_key
-from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, PRE_UPGRADE_KIND, plain_key
+from bao_backup.core.catalog.names import PRE_UPGRADE_KIND, plain_key
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.retention.holds import describe_mark, is_held_by, marked_backups
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
@@ -72,6 +72,8 @@ class RetentionDecision(Value, frozen=True, kw_only=True):
     counted: bool = False
     #: Whether this backup justifies the deletion of others.
     justifies: bool = False
+    #: If no rule will ever delete the backup: the options of `discard --good` that select it, or else its ID.
+    discard: tuple[str, ...] = ()
 
 
 class Plan(Value, frozen=True, kw_only=True):
@@ -219,7 +221,10 @@ def _plan_class(
 ) -> list[RetentionDecision]:
     """Apply the limits and keep rules to the backups of one class, which are newest first."""
     if policy is None:
-        return [_keep(backup, _no_rule_reason(backup)) for backup in backups]
+        return [
+            _keep(backup, f"the policy has no rule for the {backup.kind} class", ("--class", backup.kind))
+            for backup in backups
+        ]
     if not policy.has_limit and not policy.keep_rules:
         return [_keep(backup, "the policy has no rule") for backup in backups]
     candidates = [backup for backup in backups if backup.taken <= now and backup.key not in doubts]
@@ -359,13 +364,16 @@ def _decide_uncounted(
 ) -> RetentionDecision:
     """Decide whether to keep a backup that does not count as good."""
     if backup.damaged:
-        doubt = Doubt(why="damaged: verify it again, or delete it by hand", keep=True)
-    if backup.taken > now or (doubt is not None and doubt.keep):
-        return _keep(backup, doubt.why if doubt is not None else "dated in the future")
-    state = doubt.why if doubt is not None else _describe_uncounted(backup)
+        doubt = Doubt(why="damaged: verify it again, or discard it", keep=True)
+    elif doubt is None and backup.taken > now:
+        doubt = Doubt(why="dated in the future", keep=True)
+    doubt = doubt or Doubt(why=_describe_uncounted(backup))
+    state = doubt.why
+    if doubt.keep or backup.taken > now:
+        return _keep(backup, state, doubt.discard)
     age = now - max(backup.taken, backup.modified)
     if policy.max_age is None:
-        return _keep(backup, f"{state}, and only maxAge drops these")
+        return _keep(backup, f"{state}, and only maxAge drops these", doubt.discard or (backup.id,))
     if age <= UNPROVEN_GRACE_PERIOD:
         return _keep(backup, f"{state}, and younger than 24h")
     if age <= policy.max_age:
@@ -384,13 +392,8 @@ def _describe_uncounted(backup: StoredBackup) -> str:
     return "dated after it was stored" if backup.proven else "unproven"
 
 
-def _no_rule_reason(backup: StoredBackup) -> str:
-    hint = "; only discard deletes it" if backup.kind in EXPLICIT_ONLY_KINDS else ""
-    return f"the policy has no rule for the {backup.kind} class{hint}"
-
-
-def _keep(backup: StoredBackup, why: str) -> RetentionDecision:
-    return RetentionDecision(backup=backup, keep=True, why=why)
+def _keep(backup: StoredBackup, why: str, discard: tuple[str, ...] = ()) -> RetentionDecision:
+    return RetentionDecision(backup=backup, keep=True, why=why, discard=discard)
 
 
 def count_deferred_deletions(backups: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime) -> int:

@@ -146,7 +146,7 @@ def _signature_doubts(
         try:
             verify_receipt_signature(store, by_key[key], trusted)
         except UntrustedBackupError as error:
-            return Doubt(why=f"not trusted: {error.why}")
+            return Doubt(why=f"not trusted: {error.why}", discard=("--untrusted",))
         except StorageError as error:
             return Doubt(why=f"its signature cannot be read now: {error.why}", keep=True)
         return None

@@ -19,6 +19,7 @@ from bao_backup.core.catalog.names import Task, display_id
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_size, format_time
 from bao_backup.core.resolve.overrides import override_retention
+from bao_backup.core.retention.leftovers import describe_leftovers
 from bao_backup.core.retention.plan import Plan
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.tasks import KILL_MARGIN_SECONDS, PRUNE_SECONDS
@@ -147,12 +148,17 @@ def prune_command(
             print_message(f"keep rules use the time zone {policy.time_zone}")
         return PruneRequest(selected, policy, cluster_id)
 
+    reporter = LogReporter(quiet=quiet)
+
     def show(justified: JustifiedPlan) -> None:
         if output == "table":
             _print_plan(justified.plan)
+            # With --cluster-id, the other cluster is likely the one in use.
+            for hint in () if cluster_id else describe_leftovers(justified.plan, source.target_name):
+                reporter.report(hint)
 
     if dry_run:
-        justified = plan_task(PRUNE, load, result, LogReporter(quiet=quiet))
+        justified = plan_task(PRUNE, load, result, reporter)
         show(justified)
         plan = justified.plan
         print_message(f"{len(plan.kept)} to keep, {len(plan.dropped)} to drop; a dry run deletes nothing")
@@ -169,7 +175,7 @@ def prune_command(
         read_timeout=lambda: parse_timeout(timeout) or default_timeout,
         read_stall_timeout=lambda: load_stall_timeout(source),
         result_file=result,
-        reporter=LogReporter(quiet=quiet),
+        reporter=reporter,
         on_plan=show,
     )
     record_run_result(run_result)
