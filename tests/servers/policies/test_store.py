@@ -436,6 +436,10 @@ def test_commands_delete_with_the_secret_of_prune(least, pruner, tmp_path, name)
     discarded = site.run("discard", CLUSTER, key, *chosen, "--yes")
     assert (discarded.code, {key, f"{key}.json"} & set(place.visible())) == (0, set()), discarded.err
 
+    unneeded, newest = (site.backup(CLUSTER).json["key"] for _ in range(2))
+    discarded = site.run("discard", CLUSTER, unneeded, "--good", "--yes")
+    assert (discarded.code, {unneeded, newest} & set(place.visible())) == (0, {newest}), discarded.err
+
 
 def test_the_policy_of_who_prunes_is_enough(least: Least) -> None:
     """It sees the store's clock, and writes back the receipt of a backup that stays, but writes no backup."""
