@@ -38,7 +38,6 @@ def processes_of(site: Site) -> int:
     return found
 
 
-@pytest.mark.system  # only root may read the variables of these processes
 @pytest.mark.skipif(sys.platform != "linux", reason="counts processes in /proc")
 def test_thirty_at_once(site: Site) -> None:
     """Of 30 clusters with due slots, 3 run at a time; all are backed up, and none twice."""

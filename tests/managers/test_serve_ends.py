@@ -70,7 +70,6 @@ def test_aborts(site: Site, server: DevelopmentServer, hurry: bool) -> None:
 # --- what must not happen ----------------------------------------------------------------------
 
 
-@pytest.mark.system  # only root may read the variables of these processes
 def test_secrets(site: Site, server: DevelopmentServer, tmp_path: Path) -> None:
     """The token is nowhere but in its file: not in the memory, logs, run folders, status or arguments.
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-import ctypes
 import resource
 
 #: prctl's option (linux/prctl.h).
 PR_SET_DUMPABLE = 4
+
+
+def disable_core_dumps() -> None:
+    """Disable core dumps for this process, and for those that it starts."""
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 
 
 def keep_memory_private() -> None:
@@ -14,7 +18,9 @@ def keep_memory_private() -> None:
 
     Without `prctl`, only core dumps are disabled.
     """
-    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    import ctypes  # noqa: PLC0415 - every command loads this module, and most need only the limit
+
+    disable_core_dumps()
     prctl = getattr(ctypes.CDLL(None), "prctl", None)
     if prctl is not None:
         prctl(PR_SET_DUMPABLE, 0, 0, 0, 0)

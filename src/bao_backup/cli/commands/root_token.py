@@ -48,7 +48,9 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str,
     from bao_backup.adapters.openbao import HttpBao
     from bao_backup.adapters.openbao.root_token import RootTokenGenerator
     from bao_backup.executor.keys.shares import prompt_for_share
+    from bao_backup.host.private_memory import keep_memory_private
 
+    keep_memory_private()
     auth = Auth(method=AuthMethod.TOKEN)  # no login is configured
     connection = require_connection(server, os.environ)
     settings = ServerAccess(connection=connection, auth=auth, standby_hint=standby_hint("--to"))

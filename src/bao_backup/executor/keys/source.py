@@ -115,7 +115,7 @@ class KeySource:
         can look like wrong keys, so the function verifies a backup before it reports that the keys failed. It
         raises the errors of `unseal_all`.
         """
-        keep_memory_private()  # for the API: the command line has done so at its start
+        keep_memory_private()
         keep_freed_memory(MAX_REUSED_BLOCK_BYTES)
         aes = load_aes_gcm()
         root_shares = ShareProvider(self.unseal_keys, "", aes, stop, reporter)
