@@ -12,7 +12,6 @@ WARNING_PREFIX = "warning: "
 _COLLECTED_WARNINGS: ContextVar[dict[str, None] | None] = ContextVar("collected warnings", default=None)
 _TARGET = ContextVar("the secondary target that messages are about", default="")
 _EARLIER_WARNINGS: ContextVar[tuple[str, ...]] = ContextVar("warnings from before the command", default=())
-_MUTED = ContextVar("whether warnings are dropped", default=False)
 
 
 @contextmanager
@@ -48,16 +47,6 @@ def warnings_for_target(target: str) -> Iterator[None]:
         _TARGET.reset(token)
 
 
-@contextmanager
-def muted_warnings() -> Iterator[None]:
-    """Within this context, neither print nor collect warnings."""
-    token = _MUTED.set(True)
-    try:
-        yield
-    finally:
-        _MUTED.reset(token)
-
-
 def current_target() -> str:
     """Return the name that `warnings_for_target` has set."""
     return _TARGET.get()
@@ -69,9 +58,7 @@ def _with_target(warning: str) -> str:
 
 
 def filter_message(message: str) -> str | None:
-    """Return the message to print, or None for a repeated or muted warning. New warnings are collected."""
-    if _MUTED.get() and message.startswith(WARNING_PREFIX):
-        return None
+    """Return the message to print, or None for a repeated warning. New warnings are collected."""
     collected = _COLLECTED_WARNINGS.get()
     if collected is None or not message.startswith(WARNING_PREFIX):
         return message

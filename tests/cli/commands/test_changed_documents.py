@@ -121,7 +121,7 @@ def test_after_a_rebuild_accept_prints_what_deletes_the_former_backups(command, 
     back_up()
     held = command("discard", "--good", "--cluster-id", former_id, "--yes")
     assert (held.code, len(list(world.folder.rglob("*.snap")))) == (1, 6)
-    accepted = command("accept", "latest")
+    accepted = command("accept", command("show", "latest", "--output", "json").json["key"])
     assert (accepted.code, "warning" in accepted.err, "continues" in accepted.out) == (0, False, False)
     paste_discard(command, accepted.err)
     assert len(list(world.folder.rglob("*.snap"))) == 2

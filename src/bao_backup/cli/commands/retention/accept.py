@@ -24,7 +24,6 @@ from bao_backup.flows.retention.release import accept_everywhere, unique_backup_
 from bao_backup.ports import Store
 from bao_backup.terminal.output import output_option, print_message, print_result
 from bao_backup.terminal.progress import LogReporter
-from bao_backup.terminal.warnings import muted_warnings
 
 EPILOG = """\b
 Examples:
@@ -45,9 +44,8 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
 
     BACKUP is an ID from `list`, a key, or "latest". Review it first with `show` and `diff`.
     """
-    with muted_warnings():  # "latest" warns of the very loss that is being accepted
-        selected = select_backups(source, key=key, allow_foreign=False, failover=False)
-        backup = selected.find(key)
+    selected = select_backups(source, key=key, allow_foreign=False, failover=False)
+    backup = selected.find(key)
     listings = _list_targets(source)
     now = datetime.now(UTC)
     result = accept_everywhere(
