@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key, count_damaged
 from bao_backup.core.catalog.names import display_id, plain_key
@@ -385,7 +386,8 @@ def _list_main_source(
         error = backups_missing_error(selected.store, selected.prefix, newest[0].key)
         hint = f"{error.hint}; {request.destination.location} has {newest[0].key}"
         if request.rules is not None:
-            refill = f"bao-backup copy --target-name {request.rules.name} --into {selected.target_name}"
+            options = ["--target-name", request.rules.name, "--into", selected.target_name]
+            refill = f"bao-backup copy {shell.join(options)}"
             hint += f": if the disk was lost, copy the backups back using the cluster's document: {refill}"
         raise type(error)(error.doing, error.why, hint=hint)
     if request.hands_over_encrypted:
@@ -602,7 +604,7 @@ def _describe_destination_holds(
         description = describe_fork(destination.store, [marked_copy]) or describe_loss(
             destination.store, [marked_copy]
         )
-        command = f"bao-backup accept {display_id(marked_copy.key)}"
+        command = f"bao-backup accept {shell.operands(display_id(marked_copy.key))}"
         yield f"in {destination.location}, {description}; retention there is on hold until you run {command}"
 
 
