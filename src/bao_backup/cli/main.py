@@ -22,13 +22,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """
     try:
         from bao_backup.cli.program import run_command_line
-        from bao_backup.core.errors.base import one_line
         from bao_backup.host.ownership import redirect_ownership_warnings
         from bao_backup.host.private_memory import disable_core_dumps
         from bao_backup.terminal.output import print_message
 
         disable_core_dumps()  # nearly every command holds a token, credentials or keys
-        with redirect_ownership_warnings(lambda text: print_message(one_line(f"warning: {text}"))):
+        with redirect_ownership_warnings(lambda text: print_message(f"warning: {text}")):
             return run_command_line(sys.argv[1:] if arguments is None else list(arguments))
     except KeyboardInterrupt:
         if sys.stderr is not None:

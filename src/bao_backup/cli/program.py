@@ -29,7 +29,13 @@ from bao_backup.host.file_names import REDACTED_NAME, redact_error_filenames
 from bao_backup.host.pipes import caching_pipe_reads
 from bao_backup.host.signals import handling_interrupts
 from bao_backup.terminal.errors import stderr_is_terminal
-from bao_backup.terminal.output import completing_hints, discard_output, print_error, use_non_blocking_paths
+from bao_backup.terminal.output import (
+    completing_hints,
+    discard_output,
+    print_error,
+    use_non_blocking_paths,
+    write_err,
+)
 from bao_backup.terminal.warnings import current_target
 
 PROGRAM_NAME = "bao-backup"
@@ -177,7 +183,7 @@ def run_command_line(arguments: list[str]) -> int:
         except Exception as error:  # noqa: BLE001 - the last place to replace a traceback by a message
             redact_error_filenames(error)
             if isinstance(error, click.ClickException) and stderr_is_terminal():
-                click.echo(format_usage_error(error), err=True)
+                write_err(format_usage_error(error))
                 return ConfigurationError.exit_code
             return print_error(as_bao_backup_error(error), verbose=verbose)
 
