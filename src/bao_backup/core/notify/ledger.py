@@ -38,10 +38,6 @@ END_STATE_BY_ABSENCE = {
 }
 #: The number of causes kept per finding. It is more than a finding can have at one time.
 _MAX_CAUSES = 40
-#: The causes of these findings are derived from message texts.
-_WORDING_DEPENDENT_CODES = frozenset({"RunWarning", "DocumentsUnreadable"})
-#: Increase this in a release that rewords warnings or errors, so that an upgrade repeats no notification.
-WORDING_VERSION = 1
 
 #: (count, delay): after `count` notices of one kind within the window, the next ones wait `delay` seconds.
 THROTTLE_DELAYS = ((50, 600.0), (5, 60.0))
@@ -79,10 +75,6 @@ class LedgerEntry(Value, frozen=True, kw_only=True):
     ended: NoticeState | None = None
     #: Checksums of the causes that were sent. None: an earlier release sent the finding, and kept none.
     causes: tuple[int, ...] | None = None
-    #: The `WORDING_VERSION` of those causes, for the findings that depend on it.
-    wording: int = 0
-    #: While the wording is outdated: the finding's `since` at the time when that was detected.
-    outdated_at: Moment | None = None
 
 
 #: Receiver -> its entries.
@@ -185,41 +177,20 @@ def update_ledger(
     for key, (finding, chosen) in current.items():
         for receiver in _receivers_for_finding(key, chosen, receivers):
             entries = updated.setdefault(receiver, {})
-            entries[key] = _update_entry(entries.get(key), key, finding)
+            entries[key] = _update_entry(entries.get(key), finding)
     return updated
 
 
-def _update_entry(entry: LedgerEntry | None, key: FindingKey, finding: Finding) -> LedgerEntry:
+def _update_entry(entry: LedgerEntry | None, finding: Finding) -> LedgerEntry:
     """Return a receiver's ledger entry for a current finding, creating it if `entry` is None.
 
     If the finding has become critical, the entry is reset, so that the receiver is notified again.
     """
     if entry is None or entry.told is None or (finding.critical and entry.severity != finding.severity):
-        wording = WORDING_VERSION if key.code in _WORDING_DEPENDENT_CODES else 0
-        entry = LedgerEntry(severity=finding.severity, since=finding.since, wording=wording)
-    elif entry.severity != finding.severity or entry.causes is None:
-        entry = replace(entry, severity=finding.severity, causes=entry.causes or _cause_checksums(finding))
-    if key.code in _WORDING_DEPENDENT_CODES and entry.wording != WORDING_VERSION:
-        entry = _migrate_wording(entry, finding)
+        return LedgerEntry(severity=finding.severity, since=finding.since)
+    if entry.severity != finding.severity or entry.causes is None:
+        return replace(entry, severity=finding.severity, causes=entry.causes or _cause_checksums(finding))
     return entry
-
-
-def _migrate_wording(entry: LedgerEntry, finding: Finding) -> LedgerEntry:
-    """Update a ledger entry that was written by a release whose messages were worded differently.
-
-    Some findings derive their causes from message texts, so after an upgrade the same causes look new. To
-    avoid a repeated notification, the finding's current causes are recorded as sent, unless they outnumber
-    the causes that were really sent.
-    """
-    causes = _cause_checksums(finding)
-    sent_causes = entry.causes or ()
-    first_seen = entry.outdated_at or finding.since
-    if set(causes) <= set(sent_causes) and finding.since == first_seen:
-        # A status keeps the old wording until the next run.
-        return replace(entry, outdated_at=first_seen)
-    reworded_causes = causes if len(causes) <= len(sent_causes) else ()
-    merged = tuple(dict.fromkeys((*reworded_causes, *sent_causes)))
-    return replace(entry, causes=merged, wording=WORDING_VERSION, outdated_at=None)
 
 
 def _cause_checksums(finding: Finding | Notice) -> tuple[int, ...]:
