@@ -39,3 +39,27 @@ def test_a_ledger_with_a_wording_version_opens_and_hides_no_new_warning(wording)
     ledger = decode_ledger(stored.encode())
     assert not step(ledger, 1, ["old"])[1]
     assert step(ledger, 1, ["new"])[1]
+
+
+@pytest.mark.parametrize(
+    ("template", "first", "second", "is_new"),
+    [
+        ("the copy to the target {}: it has a gap", "dr1", "dr2", True),
+        ("the target {} is unavailable", "eu-west-1", "eu-west-2", True),
+        ("the target {} is unavailable", "backup01", "backup02", True),
+        ("{} has a gap", "s3://dr1/vault", "s3://dr2/vault", True),
+        ("/mnt/{}/2026-11-22T02-00-00Z-0a1b2c3d.snap was not deleted", "disk1", "disk2", True),
+        ("the target dr1 skipped {}", "1 backup", "12 backups", False),
+        ("the copy is slow ({})", "1.5 MiB in 59s", "20 MiB in 1m12s", False),
+        ("it ended at {}", "2026-11-22T02:00:00Z", "2026-11-23T14:30:00Z", False),
+        ("the clock is off by {}", "-5s", "-70s", False),
+        ("ns/a/pre-upgrade-2026-11-{}.snap", "22T02-00-00Z-0a1b2c3d", "23T02-00-00Z-ffffffff", False),
+        ("run bao-backup accept {}", "a1b2c3d4", "deadbeef", False),
+        ("{} failed", "backup-a-20261122-020000", "backup-a-20261123-020000-r2", False),
+        ("denied (request {})", "TX3K9QZ7M2P4", "R8W1YH5N6VJ0", False),
+        ("no response from {}", "10.0.0.7:8200", "10.0.0.8:8200", False),
+    ],
+)
+def test_only_another_name_makes_a_warning_new(template, first, second, is_new):
+    ledger, _ = step({}, 0, [template.format(first)])
+    assert step(ledger, 1, [template.format(second)])[1] == is_new

@@ -18,8 +18,17 @@ from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, summar
 from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, status_warnings
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 
-#: Counts, plural endings, keys and times vary between runs. They are ignored when warnings are compared.
-_VARYING_TEXT_PATTERN = re.compile(r"\S*\d\S*|s\b")
+#: What varies between runs, and is ignored when warnings are compared. Names such as dr1 and vault-0 do not.
+_VARYING_TEXT_PATTERN = re.compile(
+    r"""
+    [^\s/]*                                  # a word, or a part of a path, that contains
+    (?: (?<![a-z\d]) (?<![a-z\d][-_]) \d     # a number that continues no name: a count, a size, a time
+      | [\da-f]{8}                           # or an ID
+    ) [^\s/]*
+    | s\b                                    # a plural ending
+    """,
+    re.VERBOSE,
+)
 
 #: A restore's status without any of these strings has no finding, and need not be decoded.
 RESTORE_FINDING_MARKERS = (RestorePhase.FAILED, ACTION_REQUIRED, RESTART_REQUIRED, RUN_WARNING)
