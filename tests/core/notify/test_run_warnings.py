@@ -61,5 +61,6 @@ def test_a_ledger_with_a_wording_version_opens_and_hides_no_new_warning(wording)
     ],
 )
 def test_only_another_name_makes_a_warning_new(template, first, second, is_new):
+    """Counts, sizes, times and IDs vary from run to run."""
     ledger, _ = step({}, 0, [template.format(first)])
     assert step(ledger, 1, [template.format(second)])[1] == is_new

@@ -27,6 +27,7 @@ from bao_backup.core.health.finding import (
     build_finding,
     failure_finding,
     needs_repair,
+    observed_finding,
     worst_first,
 )
 from bao_backup.core.health.objectives import (
@@ -39,8 +40,7 @@ from bao_backup.core.health.objectives import (
     evaluate_objectives,
     maintenance_deadline,
 )
-from bao_backup.core.health.remedies import damage_remedy, first_backup_name
-from bao_backup.core.reconcile.backup.conditions import CLUSTER_FORKED, INVENTORY_DROPPED
+from bao_backup.core.health.remedies import damage_remedy
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
 from bao_backup.core.reconcile.backup.maintenance_kinds import MaintenanceKind, list_maintenance_kinds
 from bao_backup.core.reconcile.backup.preflight import (
@@ -49,6 +49,7 @@ from bao_backup.core.reconcile.backup.preflight import (
     is_leader_problem,
 )
 from bao_backup.core.reconcile.backup.run_status import INITIAL_RETRY_DELAY, RETRY_GRACE
+from bao_backup.core.run.observations import OBSERVED_CODES
 from bao_backup.core.schedule.credential_expiry import MIN_EXPIRY_NOTICE, Expiry, warning_start
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.targets.emptied import KnownHoldings
@@ -246,13 +247,8 @@ def backup_findings(
     yield from _backup_failing_findings(status, first_seen)
     for condition in status.conditions:
         code, _, target = condition.type.partition("-")
-        if code in {INVENTORY_DROPPED, CLUSTER_FORKED} and condition.status == "True":
-            since = condition.last_transition_time
-            causes = (first_backup_name(condition.message),)
-            yield build_finding(Code(code), since, condition.message, subject=target, causes=causes)
-    stopped = status.condition("EncryptionStopped")
-    if stopped is not None and stopped.status == "True":
-        yield build_finding(Code.ENCRYPTION_STOPPED, stopped.last_transition_time, stopped.message)
+        if code in OBSERVED_CODES and condition.status == "True":
+            yield observed_finding(code, condition.last_transition_time, condition.message, target)
     targets = {"", *backup.target_names} if backup else None
     yield from loss_findings(entry for entry in status.holdings if targets is None or entry.target in targets)
     for condition in status.conditions:

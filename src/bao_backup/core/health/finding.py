@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from bao_backup.core.catalog.names import extract_backup_names
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.drill import DAMAGE_REASONS, CanaryError
 from bao_backup.core.errors.storage import ObjectNotFoundError
@@ -245,6 +246,12 @@ def with_completed_commands(finding: Finding, cluster: str, complete: CompleteCo
     return replace(
         finding, message=complete(finding.message, cluster), remedy=complete(finding.remedy, cluster)
     )
+
+
+def observed_finding(code: str, since: datetime, message: str, subject: str) -> Finding:
+    """Build the finding for a problem that a run observed. A hold of another backup is notified again."""
+    causes = extract_backup_names(message)[:1]
+    return build_finding(Code(code), since, message, subject=subject, causes=causes)
 
 
 def failure_finding(

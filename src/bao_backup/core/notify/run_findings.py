@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
-from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
-from bao_backup.core.health.finding import Code, Finding, build_finding, failure_finding
+from bao_backup.core.health.finding import Code, Finding, build_finding, failure_finding, observed_finding
 from bao_backup.core.health.one_time_findings import run_warning_finding
-from bao_backup.core.health.remedies import first_backup_name
 from bao_backup.core.reconcile.backup.fallback import describe_fallback
+from bao_backup.core.run.observations import observe
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.schedule.credential_expiry import is_warning_due
@@ -97,11 +96,7 @@ def _backup_findings(run: RunReport) -> Iterator[Finding]:
         yield build_finding(
             Code.RETENTION_FAILED, finished, result.retention.failed[0], subject=run.backup_target
         )
-    yield from _hold_findings(run)
-    if result.encryption_stopped:
-        yield build_finding(
-            Code.ENCRYPTION_STOPPED, finished, ENCRYPTION_STOPPED, subject=run.selected_target
-        )
+    yield from _observed_findings(run)
     for expiry in result.expiries:
         if is_warning_due(expiry, run.schedule, finished):
             message = expiry.describe(finished)
@@ -110,20 +105,17 @@ def _backup_findings(run: RunReport) -> Iterator[Finding]:
             )
 
 
-def _hold_findings(run: RunReport) -> Iterator[Finding]:
-    """Yield the `ClusterForked` and `InventoryDropped` findings of each target of a backup run.
+def _observed_findings(run: RunReport) -> Iterator[Finding]:
+    """Yield the findings that a backup run observed in each of its targets.
 
     If the target that took the backup has such a finding, it is not repeated for the targets that received
     copies.
     """
-    finished = run.result.finished
-    source = run.target_results[run.backup_target]
+    found_by_backup = observe(run.target_results[run.backup_target]).found
     for name, result in run.target_results.items():
         prefix = f"in the target {name}, " if name else ""
-        if result.forked and (name == run.backup_target or not source.forked):
-            causes = (first_backup_name(result.forked),)
-            yield build_finding(
-                Code.CLUSTER_FORKED, finished, prefix + result.forked, subject=name, causes=causes
-            )
-        if result.shrunk and (name == run.backup_target or not source.shrunk):
-            yield build_finding(Code.INVENTORY_DROPPED, finished, prefix + result.loss_in_words, subject=name)
+        for code, description in observe(result).found.items():
+            if name == run.backup_target or code not in found_by_backup:
+                # Only a backup can end `EncryptionStopped`, and a fallback target may never take another.
+                subject = run.selected_target if code == Code.ENCRYPTION_STOPPED else name
+                yield observed_finding(code, run.result.finished, prefix + description, subject)

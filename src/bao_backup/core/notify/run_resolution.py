@@ -14,6 +14,7 @@ from bao_backup.core.health.finding import Code
 from bao_backup.core.health.resolution import Absence
 from bao_backup.core.notify.ledger import JobNotes
 from bao_backup.core.notify.run_findings import FAILURE_CODE_BY_COMMAND, RunReport
+from bao_backup.core.run.observations import OBSERVED_CODES, has_listed_target, observe
 from bao_backup.core.run.outcome import DAMAGED_OR_LOST_REASONS, Result, may_have_missed_damage
 from bao_backup.core.targets.emptied import KnownHoldings, is_primary_emptied, update_known_holdings
 
@@ -106,7 +107,8 @@ def classify_absence_after_run(run: RunReport, code: str, subject: str, notes: J
     run.
     """
     if code == Code.CREDENTIAL_EXPIRING:  # its subject is not a target
-        return _repaired_if(_has_listed_target(run, run.selected_target))
+        result = run.target_results.get(run.selected_target)
+        return _repaired_if(result is not None and has_listed_target(result))
     if subject and run.configured_targets is not None and subject not in run.configured_targets:
         return Absence.UNWATCHED
     damaged = subject in notes.damage and code in {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.COPY_FAILED}
@@ -146,18 +148,8 @@ def _resolves_finding(run: RunReport, code: str, target: str, result: Result) ->
             return target != run.backup_target
         case Code.BACKUPS_MISSING:  # the job's notes have dropped the loss
             return result.holdings is not None
-        case Code.CLUSTER_FORKED:
-            return _has_listed_target(run, target) and not result.forked
-        case Code.INVENTORY_DROPPED:
-            return _has_listed_target(run, target) and not result.shrunk
         case _:
-            return _has_listed_target(run, target)
-
-
-def _has_listed_target(run: RunReport, target: str) -> bool:
-    """Whether the run listed the target's backups. A backup succeeds even if that listing fails."""
-    result = run.target_results.get(target)
-    return result is not None and result.succeeded and (target != run.backup_target or result.stored > 0)
+            return code in observe(result).clear if code in OBSERVED_CODES else has_listed_target(result)
 
 
 def _repaired_if(is_repaired: bool) -> Absence:

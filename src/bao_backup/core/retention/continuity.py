@@ -123,6 +123,11 @@ def loss_hint(loss: str) -> str:
     return f"review the loss with {review}; restore any data deleted by mistake, and run {accept}"
 
 
+def describe_loss_hold(loss: str) -> str:
+    """Extend a message of the form "NAME has shrunk since NAME" with its hold, and how to end that."""
+    return f"{loss}; retention keeps all older backups; {loss_hint(loss)}"
+
+
 def is_caused_by_restore(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, percent: int) -> bool:
     """Whether a restore explains the whole loss that a `shrunk` mark records.
 

@@ -51,7 +51,6 @@ def build_backup_result(
     warnings: tuple[str, ...],
     retention: RetentionOutcome | None,
     keys: KeysProof | None = None,
-    shrunk: str = "",
 ) -> Result:
     """Build the result of a successful backup from its receipt."""
     return Result(
@@ -74,7 +73,6 @@ def build_backup_result(
         verification=receipt.verification.level,
         retention=retention,
         keys=keys,
-        shrunk=shrunk,
         warnings=warnings,
     )
 

@@ -278,6 +278,21 @@ def test_a_backup_that_holds_far_less() -> None:
     assert len(world.told("InventoryDropped")) == 1
 
 
+def test_a_backup_that_did_not_list_its_target_ends_nothing() -> None:
+    """The next one that does, ends all three."""
+    world = World()
+    codes = {"InventoryDropped", "ClusterForked", "EncryptionStopped"}
+    for hour, fields, expected in (
+        (1, {"stored": 2, "shrunk": "x.snap", "forked": "x.snap forked", "encryption_stopped": True}, codes),
+        (2, {"stored": 0, "warnings": ("cannot list the backups",)}, codes),
+        (3, {"stored": 4}, set()),
+    ):
+        world.until(at(f"0{hour}:00"))
+        world.finish(**fields)
+        world.settle()
+        assert {each.code for each in backup_findings(None, world.status, at("00:00"))} == expected
+
+
 def test_a_plain_backup_after_encrypted_ones() -> None:
     """It is a finding for as long as runs report it."""
     world = World()

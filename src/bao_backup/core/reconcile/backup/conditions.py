@@ -7,7 +7,7 @@ are secure.
 the cause may be transient, as when an autoscaler adds a node. If it persists, the run fails with that cause.
 
 `InventoryDropped` and `ClusterForked` report losses and forks that wait for `accept`. A secondary target may
-have its own.
+have its own. `EncryptionStopped` is maintained with them.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from bao_backup.core.documents.target import SKIP_VERIFY_WARNING
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RecordEvent
 from bao_backup.core.reconcile.backup.preflight import describe_problems
-from bao_backup.core.retention.continuity import loss_hint
+from bao_backup.core.retention.continuity import describe_loss_hold
+from bao_backup.core.run.observations import CLUSTER_FORKED, INVENTORY_DROPPED, observe
 from bao_backup.core.run.outcome import Result
 
 DOCUMENT_VALID = "DocumentValid"
@@ -26,9 +27,6 @@ STORE_VERIFIED = "StoreVerified"
 SERVER_VERIFIED = "ServerVerified"
 
 PODS_STARTED = "PodsStarted"
-
-INVENTORY_DROPPED = "InventoryDropped"
-CLUSTER_FORKED = "ClusterForked"
 
 
 def report_document_validity(context: ReconcileContext) -> None:
@@ -139,17 +137,17 @@ def find_pending_pods_condition(status: BackupStatus, run_name: str = "") -> Con
     return condition
 
 
-def record_holds(context: ReconcileContext, result: Result, *, by_fallback: bool) -> None:
-    """Set or remove `InventoryDropped` and `ClusterForked` according to the result of a backup.
+def record_observations(context: ReconcileContext, result: Result, *, by_fallback: bool) -> None:
+    """Set a condition for each problem that a backup found, and remove those that it ruled out.
 
-    Both conditions mean that retention is on hold. They describe the primary target, so a backup that went to
-    a fallback target (`by_fallback`) never removes them.
+    The conditions describe the primary target, so a backup that went to a fallback target (`by_fallback`)
+    never removes them.
     """
-    for type_, message in _hold_messages(result).items():
-        if message:
-            _set_hold_condition(context, type_, type_, _format_target_prefix(context) + message, result)
-        elif not by_fallback:
-            context.remove_condition(type_)
+    found, clear = observe(result)
+    for code, description in found.items():
+        _set_found_condition(context, code, code, _format_target_prefix(context) + description, result)
+    if not by_fallback:
+        context.remove_condition(*clear)
 
 
 def record_copy_holds(context: ReconcileContext, target: str, result: Result) -> None:
@@ -158,12 +156,12 @@ def record_copy_holds(context: ReconcileContext, target: str, result: Result) ->
     Their types end with the target's name, as in `ClusterForked-offsite`. A hold that the primary target also
     has is not reported a second time.
     """
-    for reason, message in _hold_messages(result).items():
-        type_ = f"{reason}-{target}"
-        if message and context.status.condition(reason) is None:
-            _set_hold_condition(context, type_, reason, f"in the target {target}, {message}", result)
-        elif result.succeeded:
-            context.remove_condition(type_)
+    found, clear = observe(result)
+    for code, description in found.items():
+        if context.status.condition(code) is None:
+            message = f"in the target {target}, {description}"
+            _set_found_condition(context, f"{code}-{target}", code, message, result)
+    context.remove_condition(*(f"{code}-{target}" for code in clear))
 
 
 def has_hold(context: ReconcileContext, target: str) -> bool:
@@ -175,8 +173,7 @@ def has_hold(context: ReconcileContext, target: str) -> bool:
 
 def remove_hold_conditions(context: ReconcileContext, target: str) -> None:
     """Remove the hold conditions of a target that is no longer in the document."""
-    for reason in (INVENTORY_DROPPED, CLUSTER_FORKED):
-        context.remove_condition(f"{reason}-{target}")
+    context.remove_condition(f"{INVENTORY_DROPPED}-{target}", f"{CLUSTER_FORKED}-{target}")
 
 
 def _format_target_prefix(context: ReconcileContext) -> str:
@@ -188,24 +185,16 @@ def _format_target_prefix(context: ReconcileContext) -> str:
     return ""
 
 
-def _hold_messages(result: Result) -> dict[str, str]:
-    """Map the condition types `InventoryDropped` and `ClusterForked` to their messages for this result.
-
-    Both keys are always present. A message is an empty string if the result does not report that problem.
-    """
-    loss = result.loss_in_words
-    messages = {INVENTORY_DROPPED: "", CLUSTER_FORKED: ""}
-    if loss:
-        messages[INVENTORY_DROPPED] = f"{loss}; retention keeps all older backups; {loss_hint(loss)}"
-    if result.forked:
-        messages[CLUSTER_FORKED] = f"{result.forked}; retention is on hold"
-    return messages
-
-
-def _set_hold_condition(
-    context: ReconcileContext, type_: str, reason: str, message: str, result: Result
+def _set_found_condition(
+    context: ReconcileContext, type_: str, code: str, description: str, result: Result
 ) -> None:
+    """Set the condition for a problem that a run found, and record an event if its message is new."""
+    hold_messages = {
+        INVENTORY_DROPPED: describe_loss_hold(description),
+        CLUSTER_FORKED: f"{description}; retention is on hold",
+    }
+    message = hold_messages.get(code, description)
     previous = context.status.condition(type_)
-    context.set_condition(type_, "True", reason, message, since=result.finished)
+    context.set_condition(type_, "True", code, message, since=result.finished)
     if previous is None or previous.message != message:
-        context.add_event(reason, message, warning=True)
+        context.add_event(code, message, warning=True)

@@ -90,9 +90,8 @@ class ReconcileContext:
         if previous is None or (previous.slot, previous.reason) != (slot, blocked.reason):
             self.add_event("BackupBlocked", f"{blocked.reason}: {blocked.message}", warning=not is_routine)
 
-    def remove_condition(self, type_: str) -> None:
-        """Remove the condition of this type, if there is one."""
-        if self.status.condition(type_) is not None:
-            self.update_status(
-                conditions=tuple(condition for condition in self.status.conditions if condition.type != type_)
-            )
+    def remove_condition(self, *types: str) -> None:
+        """Remove the conditions of these types, if there are any."""
+        self.update_status(
+            conditions=tuple(condition for condition in self.status.conditions if condition.type not in types)
+        )

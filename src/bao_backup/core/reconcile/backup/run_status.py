@@ -8,13 +8,13 @@ from datetime import datetime, timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import KeysState
-from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.documents.slot_history import PastSlot, SlotState, with_slot
 from bao_backup.core.documents.status import Attempt, LatestSnapshot, RunWarnings, SuccessfulBackup
 from bao_backup.core.formatting import format_count, format_size, humanize_duration
-from bao_backup.core.reconcile.backup.conditions import record_holds
+from bao_backup.core.reconcile.backup.conditions import record_observations
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Run
+from bao_backup.core.run.observations import has_listed_target
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.schedule.credential_expiry import merge_expiries
@@ -64,7 +64,6 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
         last_attempt_time=result.started,
         consecutive_failures=0,
         history=with_slot(context.status.history, past_slot),
-        expiries=merge_expiries(context.status.expiries, result.expiries, result.finished),
         successful_backups=context.status.successful_backups + 1,
         latest_snapshot=_build_latest_snapshot(result),
         last_successful_backup=SuccessfulBackup(
@@ -88,13 +87,12 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
     context.add_event("BackupCompleted", "; ".join((f"{result.key}, {size} in {elapsed}", *result.warnings)))
     record_check_times(context, result)
     record_warnings(context, "backup", result)
-    if result.encryption_stopped:
-        context.set_condition(
-            "EncryptionStopped", "True", "EncryptionStopped", ENCRYPTION_STOPPED, since=result.finished
+    record_observations(context, result, by_fallback=bool(attempt.target))
+    # A run that was interrupted before its listing has not looked at its credentials either.
+    if result.expiries or has_listed_target(result):
+        context.update_status(
+            expiries=merge_expiries(context.status.expiries, result.expiries, result.finished)
         )
-    elif not attempt.target:
-        context.remove_condition("EncryptionStopped")
-    record_holds(context, result, by_fallback=bool(attempt.target))
     if attempt.target:  # the other conditions are about the primary target
         return
     if previous_backup is not None and previous_backup.target:

@@ -1,0 +1,57 @@
+"""Says what a backup or copy observed in its target, for cron and for the managers.
+
+A backup succeeds even if it cannot list its target. The empty fields of its result then mean "did not look",
+which must end no finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from bao_backup.core.catalog import selection
+from bao_backup.core.run.outcome import Result
+
+#: The codes of these findings, which are also the types of their conditions.
+INVENTORY_DROPPED = "InventoryDropped"
+CLUSTER_FORKED = "ClusterForked"
+ENCRYPTION_STOPPED = "EncryptionStopped"
+OBSERVED_CODES = (INVENTORY_DROPPED, CLUSTER_FORKED, ENCRYPTION_STOPPED)
+
+
+class Observations(NamedTuple):
+    """What a run saw. It says nothing about a code that is in neither field."""
+
+    #: Code -> a description of the problem.
+    found: Mapping[str, str]
+    #: The codes that the run checked, without finding a problem.
+    clear: frozenset[str]
+
+
+def observe(result: Result) -> Observations:
+    """Return the problems that a backup or copy found in its target, and those that it ruled out."""
+    descriptions = {
+        INVENTORY_DROPPED: result.loss_in_words,
+        CLUSTER_FORKED: result.forked,
+        ENCRYPTION_STOPPED: selection.ENCRYPTION_STOPPED if result.encryption_stopped else "",
+    }
+    found = {code: description for code, description in descriptions.items() if description}
+    checked = set(OBSERVED_CODES if has_listed_target(result) else ())
+    if not _is_backup(result):
+        checked.discard(ENCRYPTION_STOPPED)  # a copy reports this only as a warning
+    return Observations(found, frozenset(checked - found.keys()))
+
+
+def has_listed_target(result: Result) -> bool:
+    """Whether a backup or copy succeeded, and listed the backups in its target."""
+    if not _is_backup(result):
+        return result.succeeded
+    if result.stored or result.location:
+        return result.stored > 0
+    # Releases before 0.3.0 report neither field. Like an interrupted run, they warn if they could not list.
+    has_applied_retention = result.retention is not None and result.retention.kept > 0
+    return has_applied_retention or not result.warnings
+
+
+def _is_backup(result: Result) -> bool:
+    return result.reason == "BackupSucceeded"

@@ -1,0 +1,40 @@
+"""A result ends a finding only if its run has looked."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from bao_backup.core.run.observations import OBSERVED_CODES, observe
+from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
+
+NOW = datetime(2026, 11, 22, tzinfo=UTC)
+LOSS, FORK, PLAIN = OBSERVED_CODES
+LISTED = {"location": "s3://backups", "stored": 3}
+WARNED = {"warnings": ("something",)}
+COPY = {"reason": "BackupsCopied"}
+FAILED = {"outcome": Outcome.FAILED, "reason": "StorageDenied", "exit_code": 5}
+
+
+@pytest.mark.parametrize(
+    ("fields", "found", "clear"),
+    [
+        pytest.param(LISTED | WARNED, [], [LOSS, FORK, PLAIN], id="all is well"),
+        pytest.param(LISTED | {"shrunk": "a.snap"}, [LOSS], [FORK, PLAIN], id="a loss"),
+        pytest.param(LISTED | {"forked": "a", "encryption_stopped": True}, [FORK, PLAIN], [LOSS], id="two"),
+        pytest.param(WARNED | {"location": "s3://backups"}, [], [], id="the listing failed"),
+        pytest.param(WARNED, [], [], id="interrupted before the listing"),
+        pytest.param({}, [], [LOSS, FORK, PLAIN], id="0.2.0"),
+        pytest.param(
+            WARNED | {"retention": RetentionOutcome(kept=2)}, [], [LOSS, FORK, PLAIN], id="0.2.0 pruned"
+        ),
+        pytest.param(WARNED | {"retention": RetentionOutcome(kept=0)}, [], [], id="0.2.0 did not list"),
+        pytest.param(COPY | WARNED, [], [LOSS, FORK], id="a copy"),
+        pytest.param(FAILED, [], [], id="a failure"),
+        pytest.param(FAILED | {"forked": "a"}, [FORK], [], id="a failed copy saw a fork"),
+    ],
+)
+def test_what_a_result_observed(fields, found, clear):
+    """Each code is found, clear, or neither."""
+    success = {"outcome": Outcome.SUCCEEDED, "reason": "BackupSucceeded", "exit_code": 0}
+    observed = observe(Result(**success | fields, message="", started=NOW, finished=NOW))
+    assert (set(observed.found), observed.clear) == (set(found), set(clear))
