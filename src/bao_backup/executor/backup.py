@@ -17,7 +17,7 @@ from bao_backup.core.catalog.names import backup_key, display_id
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, find_encryption_stop, find_slot_duplicates
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
-from bao_backup.core.retention.continuity import FORK_HINT
+from bao_backup.core.retention.continuity import FORK_HINT, describe_loss_hold
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import build_backup_result, build_failure_result
 from bao_backup.core.run.settings import RunSettings
@@ -156,7 +156,6 @@ def _finish_backup(
     clock = context.clock
     receipt = completed.receipt
     warnings = completed.warnings
-    warnings += watch.describe_loss(settings, receipt.key, credentials_for_commands(settings.credentials))
     if nesting := describe_nesting(store, settings):
         warnings += (nesting,)
     backups, fault = _list_backups(settings.prefix, store, completed)
@@ -167,6 +166,11 @@ def _finish_backup(
         holdings, pruned=has_recorded_deletion(completed.listed or (), settings.prefix, backups)
     )
     damaged = None if fault else count_damaged(backups)
+    loss = describe_loss(store, backups)
+    if watch.lost_areas:
+        warnings += watch.describe_loss(settings, receipt.key, credentials_for_commands(settings.credentials))
+    elif loss:
+        warnings += (describe_loss_hold(loss),)
     if forked := describe_fork(store, backups):
         name = display_id(next(backup.key for backup in backups if backup.forked))
         warnings += (f"{forked}; retention is on hold: {FORK_HINT} {name}",)
@@ -214,7 +218,7 @@ def _finish_backup(
     return replace(
         result,
         shrunk=shrunk_key.rpartition("/")[2],
-        loss=describe_loss(store, backups),
+        loss=loss,
         forked=forked,
         encryption_stopped=has_stopped_encrypting,
         last_verified=last_verified,

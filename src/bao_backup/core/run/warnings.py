@@ -23,7 +23,7 @@ def warnings_to_notify(result: Result, *, reports_holds: bool = True) -> tuple[s
         # The description may be truncated. The backup's name is enough to recognise the fork.
         already_reported.append(result.forked.partition(":")[0])
     if reports_holds and result.shrunk:
-        already_reported.extend((SHRUNK_PREFIX, f"{result.shrunk} has shrunk"))
+        already_reported.extend((SHRUNK_PREFIX, f"{result.shrunk} has shrunk", result.loss_in_words))
     return tuple(
         warning
         for warning in result.warnings

@@ -293,8 +293,6 @@ class InventoryWatch:
 
     def describe_loss(self, settings: RunSettings, key: str, credentials: str) -> tuple[str, ...]:
         """Return warnings for the losses in the new backup `key`, with commands to list and accept them."""
-        if not self.lost_areas:
-            return ()
         options = [
             "--target",
             format_target_url(settings.target),
