@@ -18,8 +18,9 @@ from tests.flows.retention.test_inventory_watch import holding
 from tests.flows.retention.test_plan import rewrite
 from tests.flows.site import EARLIER, KEY, SLOT
 
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
-from bao_backup.core.catalog.names import parse_key, receipt_key
+from bao_backup.core.catalog.names import attestation_key, display_id, parse_key, receipt_key
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -28,6 +29,7 @@ from bao_backup.core.errors.storage import StorageDeniedError, StorageFullError,
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Outcome
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.storage.objects import Stored
 
 
@@ -228,6 +230,16 @@ def test_a_backup_that_holds_far_less_drops_none(run: Run, percent: int, marked:
     assert run.written.shrunk == (KEY.rpartition("/")[2] if marked else "")
     assert run.site.proven() == ({EARLIER, KEY} if marked else {KEY})
     assert any("lost 37 of 40 entries" in warning for warning in run.written.warnings) == marked
+
+
+def test_each_run_mentions_a_hold_while_it_lasts(run: Run) -> None:
+    """From cron, the warning may be all that anybody sees. Receivers get the finding instead."""
+    mark = attestation_key(EARLIER, AttestationKind.SHRUNK, SETTINGS.slot)
+    run.site.store.put(mark, [b"{}"])
+    run.end()
+    (warning,) = run.written.warnings
+    assert f"bao-backup accept {display_id(EARLIER)}" in warning
+    assert warnings_to_notify(run.written) == ()
 
 
 def test_the_mark_is_written_before_the_receipt(run: Run) -> None:

@@ -33,6 +33,7 @@ from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
 from bao_backup.managers.embedded_health import IsolationWatch, LocalClusters, StateWatch
+from bao_backup.managers.first_listing import FirstListings
 from bao_backup.managers.health_board import HealthBoard
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterMetrics
@@ -46,6 +47,8 @@ POLL_INTERVAL = 0.5
 ABORT_GRACE = 20.0
 #: The loop wakes every second. It counts as hung after this many seconds without waking.
 LIVENESS_TIMEOUT = 30.0
+#: How long the start waits for the first listings, so that health is usually known from then on, in seconds.
+LISTING_GRACE = 2.0
 
 
 def read_cluster_metrics(database_file: Path) -> list[ClusterMetrics]:
@@ -112,6 +115,7 @@ class LocalManager:
         self._started = False
         self._state = StateWatch(self.runtime, self.health, log, clock)
         self._isolation = IsolationWatch(self.health, log, clock)
+        self._listings = FirstListings(self.runtime, secrets, clock, self._log_error)
         if copy := self.runtime.database.pre_migration_copy:
             message = f"the manager's state was migrated; the previous state is kept in {copy} for a rollback"
             log.write(message, reason="StateMigrated")
@@ -203,6 +207,8 @@ class LocalManager:
         for signum in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(signum, on_signal)
         self._reload_documents()
+        self._listings.start(self.runtime.documents.entries)
+        await self._listings.wait(LISTING_GRACE)
         self.health.source = LocalClusters(self.runtime)
         self._started = True
         notify_systemd_ready()
@@ -255,6 +261,7 @@ class LocalManager:
         self._isolation.update_documents(self.runtime.documents.entries.values())
         self.loop.set_tracked(self.runtime.managed_uids())
         self.loop.requeue(changed)
+        self._listings.start(changed)
 
     # --- shutdown ------------------------------------------------------------------------------
 

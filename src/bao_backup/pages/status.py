@@ -204,7 +204,7 @@ def _display_state(cluster: ClusterHealth, fleet: Fleet) -> str:
     if cluster.findings:
         return cluster.findings[0].severity.value
     stale = fleet.findings and summarize_state(cluster.status, (), fleet.findings) == "Unknown"
-    return "unknown" if stale else "healthy"
+    return "unknown" if stale or cluster.unknown_because else "healthy"
 
 
 def _search_text(cluster: ClusterHealth) -> str:

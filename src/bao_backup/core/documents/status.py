@@ -14,6 +14,9 @@ from bao_backup.core.targets.emptied import KnownHoldings
 from bao_backup.core.values import Moment, Value
 
 LOCK_HOLDER = "openbaocluster/backup"
+#: The condition that says whether `serve` has looked for earlier backups. Its first backup removes it. Until
+#: then, `lastBackupTime` comes from that listing.
+TARGET_LISTED = "TargetListed"
 
 
 class OperationLock(Value, frozen=True, kw_only=True):
@@ -264,6 +267,11 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     run_warnings: tuple[RunWarnings, ...] = ()
     conditions: tuple[Condition, ...] = ()
     observed_generation: int = 0
+
+    @property
+    def last_own_backup_time(self) -> Moment | None:
+        """`lastBackupTime`, unless it comes from a listing and not from a run."""
+        return None if self.condition(TARGET_LISTED) else self.last_backup_time
 
     def condition(self, type_: str) -> Condition | None:
         """Return the condition of this type, or None."""

@@ -17,7 +17,7 @@ from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import COPY
-from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus
+from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus, MaintenanceStatus
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.errors.rewording import reword_for_cluster_document
 from bao_backup.core.formatting import format_count, format_time
@@ -258,7 +258,7 @@ def backup_findings(
         message = condition.message
         if condition.type == "KeysProven":
             yield build_finding(Code.KEYS_NOT_PROVEN, since, message)
-        elif condition.type == PRIMARY_WORKS:
+        elif condition.type in {PRIMARY_WORKS, TARGET_LISTED}:
             yield build_finding(Code.PRIMARY_TARGET_FAILING, since, message, reason=condition.reason)
         # A later successful backup shows that the configuration works, but does not update the condition.
         elif condition.type == "ConfigurationProven" and (status.last_backup_time or since) <= since:
@@ -403,7 +403,7 @@ def _uncopied_backup_time(status: BackupStatus, copy: MaintenanceStatus) -> date
     succeeded = copy.active is None and copy.last is not None and copy.last.outcome == "Passed"
     if succeeded and copy.last_backup_count >= status.successful_backups:
         return None
-    return status.last_backup_time
+    return status.last_own_backup_time
 
 
 def _maintenance_overdue_finding(

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.status import BackupStatus
+from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus
 from bao_backup.core.health.finding import Code, Finding, Severity, build_finding, worst_severity
 from bao_backup.core.health.objectives import Deadline
 from bao_backup.core.values import Moment, Value
@@ -55,6 +55,13 @@ class ClusterHealth(NamedTuple):
     def full_name(self) -> str:
         """NAMESPACE/NAME."""
         return f"{self.namespace}/{self.name}"
+
+    @property
+    def unknown_because(self) -> str | None:
+        """Why `serve` does not know yet whether the cluster has a recent backup. None if it does."""
+        listed = self.status.condition(TARGET_LISTED)
+        awaits_backup = self.deadline is not None and self.status.last_backup_time is None
+        return listed.message if awaits_backup and listed is not None and listed.status != "True" else None
 
 
 class Delivery(NamedTuple):

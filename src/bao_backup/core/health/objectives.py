@@ -16,7 +16,7 @@ from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec, Objectives
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus
+from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus, MaintenanceStatus
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_count, humanize_duration
 from bao_backup.core.health.finding import Severity
@@ -154,7 +154,9 @@ def backup_deadline(schedule: Schedule, status: BackupStatus, first_seen: dateti
     slot = schedule.next_after(start)
     period = schedule.next_after(slot) - slot
     observed = status.schedule
-    if observed is not None and observed.since > slot and not status.consecutive_failures:
+    # On a new host the schedule only seems new: its slots were due under the previous manager.
+    may_be_excused = status.condition(TARGET_LISTED) is None and not status.consecutive_failures
+    if observed is not None and observed.since > slot and may_be_excused:
         # The schedule was changed or resumed after this slot, so no backup was due then. Postpone the
         # deadline, but by one period at most.
         slot = min(schedule.next_after(observed.since), slot + period)

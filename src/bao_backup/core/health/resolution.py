@@ -11,7 +11,7 @@ from enum import Enum, auto
 from msgspec.structs import replace
 
 from bao_backup.core.documents.backup import BackupSpec
-from bao_backup.core.documents.status import BackupStatus, MaintenanceStatus
+from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus, MaintenanceStatus
 from bao_backup.core.health.finding import Code
 from bao_backup.core.health.fleet import ClusterHealth
 from bao_backup.core.health.objectives import Subject, evaluate_objectives
@@ -34,7 +34,6 @@ _BACKUP_RESULT_CODES = _RETENTION_CODES | {
     Code.INVENTORY_DROPPED,
     Code.ENCRYPTION_STOPPED,
     Code.KEYS_NOT_PROVEN,
-    Code.PRIMARY_TARGET_FAILING,
 }
 _MAINTENANCE_BY_CODE = {
     f"{kind.event}{suffix}": kind for kind in MAINTENANCE_KINDS for suffix in ("Failed", "Overdue")
@@ -94,7 +93,7 @@ def _classify_target_absence(
     if any(entry.target == target for entry in status.holdings):
         return Absence.REPAIRED
     # An older executor reports no holdings, and has this finding only with retention.
-    return Absence.UNKNOWN if target or status.last_backup_time is None else None
+    return Absence.UNKNOWN if target or status.last_own_backup_time is None else None
 
 
 def _classify_maintenance_absence(
@@ -116,8 +115,8 @@ def _is_watched(code: str, backup: BackupSpec) -> bool:
 
 def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
     """Whether the status shows that the finding raised at `since` is resolved."""
-    last_backup_time = status.last_backup_time
-    backed_up_since = last_backup_time is not None and last_backup_time >= since
+    has_run = status.last_own_backup_time is not None
+    backed_up_since = status.last_backup_time is not None and status.last_backup_time >= since
     match code:
         case Code.BACKUP_FAILING:
             # Also check the condition, because the run's clock may be behind.
@@ -127,9 +126,11 @@ def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
         case Code.CHECK_FAILED:
             return backed_up_since or _is_condition_true(status, "ConfigurationProven")
         case Code.CREDENTIAL_EXPIRING:
-            return last_backup_time is not None or _is_condition_true(status, "ConfigurationProven")
+            return has_run or _is_condition_true(status, "ConfigurationProven")
+        case Code.PRIMARY_TARGET_FAILING:
+            return has_run or _is_condition_true(status, TARGET_LISTED)
         case _:
-            return last_backup_time is not None or code not in _BACKUP_RESULT_CODES
+            return has_run or code not in _BACKUP_RESULT_CODES
 
 
 def _is_maintenance_repaired(kind: MaintenanceKind, code: str, since: datetime, status: BackupStatus) -> bool:

@@ -285,11 +285,13 @@ class Dispatcher:
         """Send the dead man's ping if `PING_INTERVAL` has passed, or if its result has changed.
 
         The first ping reports the start. Later pings report failure if there are `notices`, and success
-        otherwise.
+        otherwise. While it is unknown whether a cluster has a recent backup, no success is reported.
         """
         kind = MessageKind.FAILURE if notices else MessageKind.SUCCESS
         if channel.last_kind is None and not channel.failures:
             kind = MessageKind.START
+        if kind is MessageKind.SUCCESS and any(cluster.unknown_because for cluster in fleet.clusters):
+            return
         if kind is channel.last_kind and self._clock.monotonic() - channel.history[-1].at < PING_INTERVAL:
             return
         message = Message(id=uuid4().hex, kind=kind, time=fleet.at, source=self._source, notices=notices)

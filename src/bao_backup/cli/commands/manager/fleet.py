@@ -45,7 +45,13 @@ def read_local_fleet(state: Path, namespaces: Sequence[str] = ()) -> Fleet:
         (finding.code, finding.subject): finding
         for finding in (*file_findings(file_errors, modified_at), *manager_findings)
     }
-    return Fleet(at=now, clusters=clusters, findings=worst_first(findings.values()))
+    # Once a listing has failed, a finding says so.
+    unchecked = tuple(
+        (cluster.full_name, cluster.unknown_because)
+        for cluster in clusters
+        if cluster.unknown_because and not cluster.findings
+    )
+    return Fleet(at=now, clusters=clusters, findings=worst_first(findings.values()), unchecked=unchecked)
 
 
 def read_kubernetes_fleet(manager: ManagerSelection, namespaces: Sequence[str] = ()) -> Fleet:

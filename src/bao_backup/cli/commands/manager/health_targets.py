@@ -30,8 +30,7 @@ from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
-from bao_backup.flows.catalog.find import find_newest
-from bao_backup.flows.retention.holds import describe_fork, describe_loss
+from bao_backup.flows.catalog.observe import observe_target
 from bao_backup.flows.verify.sizes import find_wrong_sizes
 from bao_backup.host.blocking import BackgroundCall
 from bao_backup.terminal.output import print_message
@@ -129,13 +128,7 @@ def list_targets(
 
     def list_target(target: WatchedTarget) -> ObservedTarget:
         selected = target.select()
-        backups = selected.backups()
-        newest, rejections = find_newest(selected.store, backups, selected.trusted, now)
-        fork = describe_fork(selected.store, backups)
-        loss = describe_loss(selected.store, backups)
-        return ObservedTarget(
-            backups, newest, rejections, fork=fork, loss=loss, signed=bool(selected.trusted)
-        )
+        return observe_target(selected.store, selected.backups(), selected.trusted, now)
 
     def check_sizes(
         target: WatchedTarget, listing: ObservedTarget, suspects: list[StoredBackup]

@@ -351,7 +351,6 @@ def _message_without_remedy(finding: Finding) -> str:
 
 def _cluster_row(cluster: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple[str, ...]:
     status = cluster.status
-    last_backup = status.last_successful_backup
     state = summarize_state(status, findings, fleet.findings)
     if cluster.state is ClusterState.LEAVING and state != "Running":
         state = "Removed"
@@ -380,8 +379,8 @@ def _cluster_row(cluster: ClusterView, findings: tuple[Finding, ...], fleet: Fle
     return (
         f"{cluster.namespace}/{cluster.name}",
         state,
-        format_age(last_backup.time, fleet.at) if last_backup else "never",
-        format_size(last_backup.size) if last_backup else "-",
+        format_age(status.last_backup_time, fleet.at) if status.last_backup_time else "never",
+        format_size(status.last_backup_size) if status.last_backup_time else "-",
         str(status.consecutive_failures),
         format_age(status.next_scheduled_backup, fleet.at),
         "; ".join(why),

@@ -9,7 +9,13 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import KeysState
 from bao_backup.core.documents.slot_history import PastSlot, SlotState, with_slot
-from bao_backup.core.documents.status import Attempt, LatestSnapshot, RunWarnings, SuccessfulBackup
+from bao_backup.core.documents.status import (
+    TARGET_LISTED,
+    Attempt,
+    LatestSnapshot,
+    RunWarnings,
+    SuccessfulBackup,
+)
 from bao_backup.core.formatting import format_count, format_size, humanize_duration
 from bao_backup.core.reconcile.backup.conditions import record_observations
 from bao_backup.core.reconcile.backup.context import ReconcileContext
@@ -85,6 +91,7 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
     size = format_size(result.size)
     elapsed = humanize_duration(result.finished - result.started)
     context.add_event("BackupCompleted", "; ".join((f"{result.key}, {size} in {elapsed}", *result.warnings)))
+    context.remove_condition(TARGET_LISTED)
     record_check_times(context, result)
     record_warnings(context, "backup", result)
     record_observations(context, result, by_fallback=bool(attempt.target))

@@ -1,0 +1,96 @@
+"""Fills in the status of a cluster that `serve` has not backed up yet, from a listing of its targets.
+
+Without it, a new host could not tell a new installation from one whose backups stopped days ago.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+
+from msgspec.structs import replace
+
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus, Condition, with_condition
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.health.targets import ObservedTarget, assess_targets
+from bao_backup.core.run.observations import OBSERVED_CODES
+
+
+def needs_listing(status: BackupStatus, generation: int) -> bool:
+    """Whether the manager has neither taken a backup, nor listed the targets of this document."""
+    listed = status.condition(TARGET_LISTED)
+    if listed is None:
+        return status.last_backup_time is None
+    return listed.status != "True" or listed.observed_generation != generation
+
+
+def begin_listing(status: BackupStatus, generation: int, now: datetime) -> BackupStatus:
+    """Return the status while the targets are being listed. An earlier outcome stands until then."""
+    if status.condition(TARGET_LISTED) is not None:
+        return status
+    message = "the manager is looking for earlier backups"
+    return with_condition(status, _condition(TARGET_LISTED, "Unknown", "Listing", message, now, generation))
+
+
+def record_listings(
+    status: BackupStatus,
+    generation: int,
+    spec: BackupSpec,
+    listings: Mapping[str, ObservedTarget | BaoBackupError],
+    now: datetime,
+) -> BackupStatus:
+    """Return the status with the newest backup, the primary target's holds, and `TargetListed`.
+
+    `listings` holds each target's contents, or the error from listing it.
+    """
+    try:
+        newest, findings = assess_targets(listings, spec, None, now)
+    except BaoBackupError as error:
+        return _record_failure(status, generation, error, now)
+    if newest is not None:
+        status = replace(
+            status,
+            last_backup_time=min(newest.taken, now),
+            last_backup_name=newest.key,
+            last_backup_size=newest.size,
+        )
+    elif (last_stored := _last_stored_time(listings)) is not None:
+        # No backup counts, but this is no new installation: the next one has been expected since then.
+        status = replace(status, first_seen=min(last_stored, now))
+    for finding in findings:
+        if finding.code in OBSERVED_CODES and not finding.subject:
+            code = finding.code.value
+            found = _condition(code, "True", code, finding.message, finding.since, generation)
+            status = with_condition(status, found)
+    if isinstance(primary := listings[PRIMARY], BaoBackupError):
+        return _record_failure(status, generation, primary, now)
+    message = "the manager has looked for earlier backups"
+    return with_condition(status, _condition(TARGET_LISTED, "True", "Listed", message, now, generation))
+
+
+def _last_stored_time(listings: Mapping[str, ObservedTarget | BaoBackupError]) -> datetime | None:
+    """Return the time of the newest backup in any target, good or not."""
+    reachable = (listing for listing in listings.values() if isinstance(listing, ObservedTarget))
+    return max((backup.taken for listing in reachable for backup in listing.backups), default=None)
+
+
+def _record_failure(
+    status: BackupStatus, generation: int, error: BaoBackupError, now: datetime
+) -> BackupStatus:
+    message = f"the manager cannot look for earlier backups; {error.reason}: {error.message}"
+    return with_condition(status, _condition(TARGET_LISTED, "False", error.reason, message, now, generation))
+
+
+def _condition(
+    type_: str, status: str, reason: str, message: str, since: datetime, generation: int
+) -> Condition:
+    return Condition(
+        type=type_,
+        status=status,
+        reason=reason,
+        message=message,
+        last_transition_time=since,
+        observed_generation=generation,
+    )

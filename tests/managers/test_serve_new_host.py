@@ -1,0 +1,80 @@
+"""A `serve` without a state looks into its targets before it reports that all is well."""
+
+import asyncio
+import shutil
+from contextlib import closing
+
+import pytest
+from tests.cli.world import World
+from tests.harness.receivers import Hook
+from tests.managers.serving import ask, serving
+
+from bao_backup.adapters.system import SystemClock
+from bao_backup.cli.commands.manager.fleet import read_local_fleet
+from bao_backup.managers import first_listing
+
+
+def verdict(site):
+    """The exit code of `health`, and the code of its worst finding."""
+    answer = ask(site, "health")
+    return answer.returncode, answer.stdout.split()[2].rstrip(":")
+
+
+@pytest.mark.servers
+def test_old_backups_are_overdue_from_the_start(site, tmp_path):
+    """The target is missing at first, and again after a restart. No ping reports a success."""
+    world = World(tmp_path / "old")
+    world.add(-100)
+    site.store.rmdir()
+    site.configure(site.document("prod", objectives={"maxAge": "26h"}))
+    with Hook() as hook, Hook() as ping:
+        with serving(site, "--notify", hook.address, "--ping", ping.address) as manager:
+            site.until("the failed listing", hook.told)
+            assert verdict(site) == (1, "PrimaryTargetFailing")
+            world.target.rename(site.store)
+            site.until("the alarm", lambda: len(hook.told()) == 3)
+            site.until("the ping", lambda: ping.accepted[-1].path.endswith("/fail"))
+            assert verdict(site) == (2, "BackupOverdue")
+            assert 'openbao_backup_health{name="prod",namespace="default"} 2.0' in manager.get("/metrics")[1]
+            assert "BackupOverdue" in manager.get("/")[1]
+        assert [told[:2] for told in sorted(hook.told())] == [
+            ("firing", "BackupOverdue"),
+            ("firing", "PrimaryTargetFailing"),
+            ("resolved", "PrimaryTargetFailing"),
+        ]
+        assert {request.path.rpartition("/")[2] for request in ping.accepted} == {"start", "fail"}
+    shutil.rmtree(site.store / "default")
+    with serving(site):
+        assert verdict(site) == (2, "BackupOverdue")
+        assert ask(site, "trigger", "prod", "--wait").returncode == 0
+        site.until("the all-clear", lambda: ask(site, "health").returncode == 0)
+    assert site.status("prod").condition("TargetListed") is None
+
+
+def test_a_store_that_hangs_is_unknown_and_then_a_finding(site, monkeypatch):
+    """`health` says that it has not checked the cluster yet."""
+    (site.secrets / "store").mkdir()
+    for key in ("accessKeyId", "secretAccessKey"):
+        (site.secrets / "store" / key).write_text("x")
+    monkeypatch.setattr(first_listing, "LISTING_TIMEOUT", 0.2)
+
+    async def listed(name, state):
+        async with asyncio.timeout(60):
+            while getattr(site.status(name).condition("TargetListed"), "status", None) != state:  # noqa: ASYNC110
+                await asyncio.sleep(0)
+
+    async def scenario(runtime):
+        listings = first_listing.FirstListings(runtime, str(site.secrets), SystemClock(), print)
+        listings.start(runtime.documents.entries)
+        await listed("bao", "Unknown")
+        assert "default/bao" in dict(read_local_fleet(site.state).unchecked)
+        await listed("bao", "False")
+
+    with Hook(status=None) as store, closing(site.runtime()) as runtime:
+        target = {"endpoint": store.url, "bucket": "backups", "credentialsSecretRef": {"name": "store"}}
+        runtime.apply_documents([site.document(target=target)], [])
+        asyncio.run(scenario(runtime))
+    (hanging,) = read_local_fleet(site.state).clusters
+    assert [(each.code, each.reason) for each in hanging.findings] == [
+        ("PrimaryTargetFailing", "StorageUnreachable")
+    ]
