@@ -63,9 +63,11 @@ def _conditions(sections: Sequence[Section]) -> Iterator[str]:
         machines[each.conditions.machine, each.conditions.programs].append(each)
     for (machine, programs), own in machines.items():
         which = f" ({'; '.join(section.title for section in own)})" if len(machines) > 1 else ""
+        # Counts, whose unit is blank, do not depend on the load.
+        busy = max((each.busy for each in own if any(row.unit != " " for row in each.rows)), default=0)
         yield (
             f"- Machine{which}: {machine}. {programs}. "
-            f"Other programs used at most {max(each.busy for each in own):.1f} cores before a case."
+            f"Other programs used at most {busy:.1f} cores before a timed case."
         )
 
 
