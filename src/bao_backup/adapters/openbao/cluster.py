@@ -12,6 +12,7 @@ from bao_backup.adapters.openbao.calls import call
 from bao_backup.adapters.openbao.connection import (
     ServerAddress,
     ServerConnection,
+    as_leader_lost,
     describe_connection_error,
     sleep,
     tls_context,
@@ -137,12 +138,8 @@ class HttpBao:
         request = build_login_request(self._settings, self._prove_identity)
         connection = self._connection(leader)
         doing = f"log in to {connection.address} with {auth.method} at auth/{auth.mount}"
-        try:
+        with as_leader_lost(doing, self._settings):
             response = call(connection, "POST", request.path, body=request.body)
-        except (OSError, http.client.HTTPException) as error:
-            raise LeaderLostError(
-                doing, describe_connection_error(error, self._settings.connect_seconds)
-            ) from error
         self._token = parse_login_response(doing, response, request)
 
     def snapshot(self, leader: Leader) -> LeaderSnapshot:

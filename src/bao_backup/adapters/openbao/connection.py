@@ -8,15 +8,15 @@ import os
 import socket
 import ssl
 import time
-from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from bao_backup.adapters.openbao.proxy import connect_through, proxy_for
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.server import ServerUntrustedError
+from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint
 from bao_backup.host.pipes import as_pipe
 from bao_backup.net.client import ResponseTooLargeError
@@ -326,6 +326,15 @@ def describe_connection_error(error: OSError | http.client.HTTPException, timeou
             return f"the response is not HTTP ({type(error).__name__})"
         case _:
             return os.strerror(error.errno).lower() if error.errno else type(error).__name__
+
+
+@contextmanager
+def as_leader_lost(doing: str, settings: ServerAccess) -> Iterator[None]:
+    """Raise LeaderLostError if a request in the block gets no response."""
+    try:
+        yield
+    except (OSError, http.client.HTTPException) as error:
+        raise LeaderLostError(doing, describe_connection_error(error, settings.connect_seconds)) from error
 
 
 def is_permanent_error(error: OSError | http.client.HTTPException) -> bool:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import http.client
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
 from bao_backup.adapters.openbao.calls import ApiResponse, call, default_headers, send_once
-from bao_backup.adapters.openbao.connection import ServerConnection, describe_connection_error
+from bao_backup.adapters.openbao.connection import ServerConnection, as_leader_lost
 from bao_backup.adapters.openbao.responses import classify_error_response, is_unknown_token
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
@@ -159,15 +158,8 @@ def read_without_forwarding(connection: ServerConnection, token: str, path: str)
     """
     doing = f"read {path} at {connection.address}"
     request_headers = default_headers(token) | {"X-Vault-No-Request-Forwarding": "true"}
-    try:
-        with closing(connection):
-            response = send_once(
-                connection, "GET", f"/v1/{path}", None, request_headers, limit=_MAX_READ_BYTES
-            )
-    except (OSError, http.client.HTTPException) as error:
-        raise LeaderLostError(
-            doing, describe_connection_error(error, connection.settings.connect_seconds)
-        ) from error
+    with as_leader_lost(doing, connection.settings), closing(connection):
+        response = send_once(connection, "GET", f"/v1/{path}", None, request_headers, limit=_MAX_READ_BYTES)
     if response.status != 200:
         return NodeResponse(response.status, {})
     if not (body := response.decode()):
@@ -191,12 +183,8 @@ def _request(
 
     Unless `any_status` is set, also raises it for temporary failures, such as the response of a standby.
     """
-    try:
+    with as_leader_lost(doing, connection.settings):
         response = call(connection, method, path, token=token, body=body, extra_headers=extra_headers)
-    except (OSError, http.client.HTTPException) as error:
-        raise LeaderLostError(
-            doing, describe_connection_error(error, connection.settings.connect_seconds)
-        ) from error
     if any_status or response.status == 403:
         return response
     if failure := classify_error_response(doing, response, (token,) if token else ()):

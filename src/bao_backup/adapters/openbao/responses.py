@@ -174,8 +174,7 @@ class ApiResponse:
 
     def errors(self, secrets: tuple[str, ...] = ()) -> str:
         """Return the response's error messages on one line, or "" if they contain one of the `secrets`."""
-        messages = self.decode().get("errors")
-        text = one_line("; ".join(str(line) for line in messages)) if isinstance(messages, list) else ""
+        text = one_line("; ".join(_error_messages(self)))
         return "" if any(secret in text for secret in secrets) else text[:300]
 
     def describe(self, secrets: tuple[str, ...] = ()) -> str:

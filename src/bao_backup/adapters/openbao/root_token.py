@@ -7,18 +7,17 @@ https://openbao.org/api-docs/system/generate-root/
 
 from __future__ import annotations
 
-import http.client
 from base64 import b64decode, b64encode
 from collections.abc import Callable
 from contextlib import suppress
 
 from bao_backup.adapters.openbao.calls import ApiResponse, call
-from bao_backup.adapters.openbao.connection import describe_connection_error, tls_context
+from bao_backup.adapters.openbao.connection import as_leader_lost, tls_context
 from bao_backup.adapters.openbao.session import LeaderSession
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.server import LeaderLostError, LoginError
+from bao_backup.core.errors.server import LoginError
 from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.server.nodes import Leader
 
@@ -86,12 +85,8 @@ class RootTokenGenerator:
 
         `share` is the key share in `body`, if any. It is passed only to keep it out of error messages.
         """
-        try:
+        with as_leader_lost(self._doing, self._settings):
             response = call(self._session.connect(), method, f"{_PATH}/{path}", body=body)
-        except (OSError, http.client.HTTPException) as error:
-            raise LeaderLostError(
-                self._doing, describe_connection_error(error, self._settings.connect_seconds)
-            ) from error
         if response.status not in (200, 204):
             raise self._response_error(response, share)
         return response.decode()

@@ -13,7 +13,7 @@ from bao_backup.adapters.openbao.calls import (
     call,
     send_with_retries,
 )
-from bao_backup.adapters.openbao.connection import ServerConnection, describe_connection_error
+from bao_backup.adapters.openbao.connection import ServerConnection, as_leader_lost, describe_connection_error
 from bao_backup.adapters.openbao.responses import (
     STANDBY_RESPONDED_HINT,
     ApiResponse,
@@ -39,7 +39,7 @@ def detect_route(connect: Connect) -> Route:
     """
     probe = connect()
     doing = f"determine whether {probe.address} is a single node"
-    try:
+    with as_leader_lost(doing, probe.settings):
         responses = sample_health(connect, ROUTE_SAMPLES, {})
         clusters = {str(response.decode().get("cluster_id") or "") for response in responses} - {""}
         if len(clusters) > 1:
@@ -51,10 +51,6 @@ def detect_route(connect: Connect) -> Route:
         # A proxy's error page or a quota's rejection has no "sealed" field, and says nothing about a node.
         if any("sealed" in response.decode() and not _is_from_leader(response) for response in responses):
             balancing = _detect_balancing(doing, connect)
-    except (OSError, http.client.HTTPException) as error:
-        raise LeaderLostError(
-            doing, describe_connection_error(error, probe.settings.connect_seconds)
-        ) from error
     if balancing is Balancing.NONE and not any(map(_is_from_leader, responses)):
         raise LeaderLostError(doing, f"the server returned {responses[-1].describe()}")
     advertised = ""
@@ -78,12 +74,8 @@ def fetch_leader_status(doing: str, connect: Connect) -> tuple[ApiResponse, bool
     """
     for attempt in range(MAX_BALANCER_ATTEMPTS):
         connection = connect()
-        try:
+        with as_leader_lost(doing, connection.settings):
             response = call(connection, "GET", LEADER_PATH)
-        except (OSError, http.client.HTTPException) as error:
-            raise LeaderLostError(
-                doing, describe_connection_error(error, connection.settings.connect_seconds)
-            ) from error
         if (response.status == 429 or response.status >= 500) and (
             failure := classify_error_response(doing, response)
         ):
