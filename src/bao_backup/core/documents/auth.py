@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Annotated, ClassVar
 
 from msgspec import Meta
+from msgspec.structs import replace
 
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.schema.checks import check_folder, check_mount
@@ -195,3 +196,24 @@ SINGLE_LOGIN_RULES = (
     only_if("jwtAuthRole", ~IsSet("auth"), "expected only one login, but auth is also set"),
     only_if("tokenSecretRef.name", ~IsSet("auth"), "expected only one login, but auth is also set"),
 )
+
+
+def resolve_login(
+    auth: Auth | None, jwt_role: str, token_secret: str, *, default_role: str, audience: str
+) -> Auth | None:
+    """Return the login that `auth` or its shorthands give, else one with `default_role`, else None.
+
+    A login with the pod's token gets `audience`, unless it has its own.
+    """
+    if auth is None and token_secret and not jwt_role:
+        auth = Auth(method=AuthMethod.TOKEN, secret_ref=SecretName(name=token_secret))
+    role = jwt_role or default_role
+    if auth is None and role:
+        auth = Auth(method=AuthMethod.JWT, role=role)
+    if (
+        auth is not None
+        and auth.method.facts.credential_kind is CredentialKind.POD_TOKEN
+        and not auth.audience
+    ):
+        return replace(auth, audience=audience)
+    return auth

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.bounds import is_bounded
 from bao_backup.core.documents.api_groups import API_VERSIONS
-from bao_backup.core.documents.auth import Auth
+from bao_backup.core.documents.auth import Auth, resolve_login
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.ignored import find_ignored_cluster_fields, find_ignored_encryption
@@ -34,15 +34,15 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import format_duration, parse_duration
-from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind
 
 __all__ = ["OpenBaoCluster", "Problem", "parse_cluster"]
 
 #: The API version of our own CRDs, and of the documents that commands write.
 API_VERSION = API_VERSIONS[0]
 CLUSTER_KIND = "OpenBaoCluster"
-#: The role that the existing operator creates with `selfInit.oidc`.
+#: The roles that the existing operator creates with `selfInit.oidc`.
 OIDC_BACKUP_ROLE = "openbao-operator-backup"
+OIDC_RESTORE_ROLE = "openbao-operator-restore"
 #: Limited because the warnings go into a condition's message.
 _MAX_ENCRYPTION_WARNINGS = 20
 
@@ -189,19 +189,17 @@ class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
         oidc = self.spec.self_init.oidc
         if backup is None:
             return None
-        auth = backup.auth
-        if auth is None and backup.token_secret and not backup.jwt_auth_role:
-            auth = Auth(method=AuthMethod.TOKEN, secret_ref=backup.token_secret_ref)
-        role = backup.jwt_auth_role or (OIDC_BACKUP_ROLE if oidc.enabled else "")
-        if auth is None and role:
-            auth = Auth(method=AuthMethod.JWT, role=role)
-        if (
-            auth is not None
-            and auth.method.facts.credential_kind is CredentialKind.POD_TOKEN
-            and not auth.audience
-        ):
-            return replace(auth, audience=oidc.audience)
-        return auth
+        role = OIDC_BACKUP_ROLE if oidc.enabled else ""
+        return resolve_login(
+            backup.auth, backup.jwt_auth_role, backup.token_secret, default_role=role, audience=oidc.audience
+        )
+
+    @property
+    def restore_role(self) -> str:
+        """The JWT role for restores that name no login of their own. Empty if there is none."""
+        return self.spec.restore.jwt_auth_role or (
+            OIDC_RESTORE_ROLE if self.spec.self_init.oidc.enabled else ""
+        )
 
 
 def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoCluster:

@@ -15,9 +15,6 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target
 from bao_backup.core.server.auth_methods import AuthMethod
 
-#: The role that the existing operator creates with `selfInit.oidc`.
-OIDC_RESTORE_ROLE = "openbao-operator-restore"
-
 
 def policy_request_for_document(
     document: OpenBaoCluster, purpose: Purpose, accounts: Accounts
@@ -68,7 +65,7 @@ def _restore_role_login(document: OpenBaoCluster) -> Auth | None:
     """
     oidc = document.spec.self_init.oidc
     backup_login = document.login
-    role = document.spec.restore.jwt_auth_role or (OIDC_RESTORE_ROLE if oidc.enabled else "")
+    role = document.restore_role
     if not role:
         return None
     if (

@@ -13,7 +13,7 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import cluster_prefix
-from bao_backup.core.documents.auth import Auth
+from bao_backup.core.documents.auth import Auth, resolve_login
 from bao_backup.core.documents.backup import JobTemplate
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.job_template import UsedTarget, service_account_problems, template_problems
@@ -32,14 +32,12 @@ from bao_backup.core.resolve.job import (
 from bao_backup.core.resolve.run import POD_SECRET_FILES, internal_deadline, server_access
 from bao_backup.core.restore.backup_choice import normalize_latest_key
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, OtherSource, RestoreSettings
-from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind
+from bao_backup.core.server.auth_methods import AuthMethod
 
 #: The credentials for the safety backup, if they differ from the source's.
 SAFETY_CREDENTIALS_FOLDER = "/etc/bao/backup/safety-credentials"
 #: Contains one credentials folder for each secondary target.
 FALLBACKS_FOLDER = "/etc/bao/backup/fallbacks"
-#: The role that the OpenBao operator creates with `selfInit.oidc`.
-OIDC_RESTORE_ROLE = "openbao-operator-restore"
 
 #: The `spec.backup` fields a restore uses: where the backup is or the safety backup goes, where its Job
 #: can run, whose signatures count, and who signs the safety backup.
@@ -123,23 +121,13 @@ def restore_login(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Auth | No
     oidc = cluster.spec.self_init.oidc
     if spec.initialize:
         return Auth(method=AuthMethod.TOKEN)
-    auth = spec.auth
-    if auth is None and spec.token_secret and not spec.jwt_auth_role:
-        auth = Auth(method=AuthMethod.TOKEN, secret_ref=spec.token_secret_ref)
-    role = (
-        spec.jwt_auth_role
-        or cluster.spec.restore.jwt_auth_role
-        or (OIDC_RESTORE_ROLE if oidc.enabled else "")
+    return resolve_login(
+        spec.auth,
+        spec.jwt_auth_role,
+        spec.token_secret,
+        default_role=cluster.restore_role,
+        audience=oidc.audience,
     )
-    if auth is None and role:
-        auth = Auth(method=AuthMethod.JWT, role=role)
-    if (
-        auth is not None
-        and auth.method.facts.credential_kind is CredentialKind.POD_TOKEN
-        and not auth.audience
-    ):
-        return replace(auth, audience=oidc.audience)
-    return auth
 
 
 def restore_template(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> JobTemplate:
