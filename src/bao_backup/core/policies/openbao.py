@@ -46,7 +46,7 @@ def server_bundle(request: PolicyRequest) -> PolicyBundle:
     file = File(name=f"{policy}.hcl", content=to_hcl(acl_rules(request)))
     write = shell_command("bao", "policy", "write", policy, file.name)
     policy_step = PolicyStep(why="Write the policy.", files=(file,), commands=(_VAULT_AS_BAO, write))
-    login = login_steps(request, policy) if request.auth else ()
+    login = login_steps(request, policy)
     return PolicyBundle(
         subject="server", about=request.title, steps=(policy_step, *login), notes=_notes(request)
     )

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import math
 
+from msgspec.structs import replace
+
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.policies.bundle import PolicyStep, shell_command, shell_if
 from bao_backup.core.policies.request import DEFAULT_AUDIENCE, PolicyRequest, Purpose
@@ -31,7 +33,7 @@ def login_steps(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
         AuthMethod.GCP: _gcp_steps,
         AuthMethod.TOKEN: _token_steps,
     }
-    return builders[auth.method](request, auth, policy)
+    return builders[auth.method](request, replace(auth, role=auth.role or policy), policy)
 
 
 def _jwt_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
@@ -43,7 +45,7 @@ def _jwt_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
     role = shell_command(
         "bao",
         "write",
-        f"auth/{mount}/role/{auth.role or policy}",
+        f"auth/{mount}/role/{auth.role}",
         "role_type=jwt",
         "user_claim=sub",
         f"bound_audiences={auth.audience or DEFAULT_AUDIENCE}",
@@ -67,7 +69,7 @@ def _kubernetes_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[
     role = shell_command(
         "bao",
         "write",
-        f"auth/{mount}/role/{auth.role or policy}",
+        f"auth/{mount}/role/{auth.role}",
         f"audience={auth.audience or DEFAULT_AUDIENCE}",
         f"bound_service_account_names={request.account}",
         f"bound_service_account_namespaces={request.namespace}",
@@ -82,7 +84,7 @@ def _kubernetes_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[
 
 
 def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    role = f"auth/{auth.mount}/role/{auth.role or policy}"
+    role = f"auth/{auth.mount}/role/{auth.role}"
     write = shell_command("bao", "write", role, *_token_parameters(request, policy))
     credentials = (
         "umask 077",
@@ -110,7 +112,7 @@ def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Pol
 
 
 def _userpass_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    user = auth.role or policy
+    user = auth.role
     path = f"auth/{auth.mount}/users/{user}"
     commands = (
         "umask 077",
@@ -127,7 +129,7 @@ def _userpass_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Po
 
 
 def _ldap_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    user = auth.role or policy
+    user = auth.role
     config = shell_command("bao", "write", f"auth/{auth.mount}/config", "url=<LDAP_URL>", "userdn=<USER_DN>")
     grant = shell_command("bao", "write", f"auth/{auth.mount}/users/{user}", f"policies={policy}")
     why = (
@@ -141,7 +143,7 @@ def _cert_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Policy
     role = shell_command(
         "bao",
         "write",
-        f"auth/{auth.mount}/certs/{auth.role or policy}",
+        f"auth/{auth.mount}/certs/{auth.role}",
         "certificate=@<CA_FILE>",
         "allowed_common_names=<COMMON_NAME>",
         *_token_parameters(request, policy),
@@ -167,7 +169,7 @@ def _aws_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
     role = shell_command(
         "bao",
         "write",
-        f"auth/{auth.mount}/role/{auth.role or policy}",
+        f"auth/{auth.mount}/role/{auth.role}",
         "auth_type=iam",
         f"bound_iam_principal_arn={principal or '<ROLE_ARN>'}",
         *_token_parameters(request, policy),
@@ -186,7 +188,7 @@ def _azure_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Polic
     role = shell_command(
         "bao",
         "write",
-        f"auth/{auth.mount}/role/{auth.role or policy}",
+        f"auth/{auth.mount}/role/{auth.role}",
         "bound_service_principal_ids=<OBJECT_ID>",
         *_token_parameters(request, policy),
     )
@@ -201,7 +203,7 @@ def _gcp_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
     role = shell_command(
         "bao",
         "write",
-        f"auth/{auth.mount}/role/{auth.role or policy}",
+        f"auth/{auth.mount}/role/{auth.role}",
         "type=iam",
         "max_jwt_exp=1h",
         "bound_service_accounts=<SERVICE_ACCOUNT>",
