@@ -125,6 +125,12 @@ def find_condition(conditions: Iterable[ObjectCondition] | None, type_: str) -> 
     return next((condition for condition in conditions or () if condition.type == type_), None)
 
 
+def find_true_condition(conditions: Iterable[ObjectCondition] | None, type_: str) -> ObjectCondition | None:
+    """Return the condition of this type if its status is True."""
+    condition = find_condition(conditions, type_)
+    return condition if condition is not None and condition.status == "True" else None
+
+
 def is_reserved_key(key: str) -> bool:
     """Return whether the manager sets this label or annotation, so that a template must not."""
     return key.startswith("openbao.org/") or key in {MANAGED_BY, APP_NAME, INSTANCE}

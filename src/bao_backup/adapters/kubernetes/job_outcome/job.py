@@ -13,7 +13,7 @@ from bao_backup.adapters.kubernetes.api.objects import (
     ObjectCondition,
     ObjectMetadata,
     ObjectPart,
-    find_condition,
+    find_true_condition,
 )
 from bao_backup.adapters.kubernetes.job_outcome.pod import Container, Pod, PodSpec
 
@@ -66,8 +66,7 @@ class Job(ObjectPart, frozen=True, kw_only=True):
 
     def true_condition(self, type_: str) -> ObjectCondition | None:
         """Return the condition of this type if its status is True."""
-        condition = find_condition(self.status.conditions, type_)
-        return condition if condition is not None and condition.status == "True" else None
+        return find_true_condition(self.status.conditions, type_)
 
 
 class InvolvedObject(ObjectPart, frozen=True, kw_only=True):

@@ -125,7 +125,7 @@ def _explain_volumes(job: Job, pod: Pod | None, events: Iterable[Event]) -> Star
     preferred to a newer, generic one.
     """
     events = tuple(events)
-    if pod is not None and _is_condition_true(pod, "PodReadyToStartContainers"):
+    if pod is not None and pod.true_condition("PodReadyToStartContainers"):
         return None
     failures = [event for event in events if event.reason == "FailedMount"]
     if not failures:
@@ -227,11 +227,6 @@ def _explain_missing_pod(job: Job, events: Iterable[Event]) -> StartFailure | No
 
 def _earliest_container_start(pod: Pod) -> datetime:
     """Return the earliest time at which the Pod's container could have started."""
-    ready = pod.condition("PodReadyToStartContainers")
-    ready_at = ready.last_transition_time if ready is not None and ready.status == "True" else None
+    ready = pod.true_condition("PodReadyToStartContainers")
+    ready_at = ready.last_transition_time if ready is not None else None
     return ready_at or pod.status.start_time or pod.metadata.creation_timestamp or EPOCH
-
-
-def _is_condition_true(pod: Pod, type_: str) -> bool:
-    condition = pod.condition(type_)
-    return condition is not None and condition.status == "True"

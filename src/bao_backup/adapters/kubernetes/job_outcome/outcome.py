@@ -182,7 +182,7 @@ def run_from_job(
             parsed, owned_pods, related_events, now
         )
         silent_pods = _pods_without_result(parsed, owned_pods)
-        deleted_pods = _deleted_started_pods(parsed, owned_pods, events)
+        deleted_pods = _deleted_started_pods(job, owned_pods, events)
         if _is_restore(parsed) and not _is_final(result) and (silent_pods or deleted_pods):
             inferred = _infer_result(parsed, silent_pods, related_events if silent_pods else (), now)
             result = _unknown_result(result, inferred)
@@ -270,13 +270,11 @@ def _pods_without_result(job: Job, pods: Sequence[Pod]) -> tuple[Pod, ...]:
     return tuple(pod for pod in started if _read_reported_result(job, [pod]) is None)
 
 
-def _deleted_started_pods(job: Job, pods: Sequence[Pod], events: Sequence[JsonObject]) -> frozenset[str]:
+def _deleted_started_pods(
+    job: JsonObject, pods: Sequence[Pod], events: Sequence[JsonObject]
+) -> frozenset[str]:
     """Return the names of the Job's Pods that started and no longer exist."""
-    created = {
-        event_messages.parse_created_pod(event.message)
-        for event in parse_related_events(job, (), events)
-        if event.reason == "SuccessfulCreate"
-    }
+    created = set(created_pod_names(job, events))
     started = {event["involvedObject"]["name"] for event in events if event.get("reason") == "Started"}
     existing = {pod.metadata.name for pod in pods}
     return frozenset((created & started) - existing)

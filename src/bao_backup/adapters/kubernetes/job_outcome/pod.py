@@ -10,6 +10,7 @@ from bao_backup.adapters.kubernetes.api.objects import (
     ObjectMetadata,
     ObjectPart,
     find_condition,
+    find_true_condition,
 )
 
 
@@ -147,6 +148,10 @@ class Pod(ObjectPart, frozen=True, kw_only=True):
     def condition(self, type_: str) -> ObjectCondition | None:
         """Return the condition of this type, regardless of its status."""
         return find_condition(self.status.conditions, type_)
+
+    def true_condition(self, type_: str) -> ObjectCondition | None:
+        """Return the condition of this type if its status is True."""
+        return find_true_condition(self.status.conditions, type_)
 
     def container_image(self, name: str) -> str:
         """Return the image of the named container or init container."""

@@ -115,9 +115,7 @@ def _explain_pod(job: Job, pod: Pod, now: datetime) -> RunExplanation | None:
     """Explain a Pod that lost its node, was evicted, or was rejected by the kubelet."""
     run = job.metadata.name
     node = pod.spec.node_name or "unknown"
-    disruption = pod.condition("DisruptionTarget")
-    if disruption is not None and disruption.status != "True":
-        disruption = None
+    disruption = pod.true_condition("DisruptionTarget")
     disruption_reason = disruption.reason if disruption is not None else ""
     disruption_message = disruption.message if disruption is not None else ""
     if (
