@@ -131,6 +131,16 @@ def find_true_condition(conditions: Iterable[ObjectCondition] | None, type_: str
     return condition if condition is not None and condition.status == "True" else None
 
 
+def labels_of(metadata: JsonObject) -> dict[str, str]:
+    """Return the labels in an object's metadata, where they may be missing or null."""
+    return metadata.get("labels") or {}
+
+
+def annotations_of(metadata: JsonObject) -> dict[str, str]:
+    """Return the annotations in an object's metadata, where they may be missing or null."""
+    return metadata.get("annotations") or {}
+
+
 def is_reserved_key(key: str) -> bool:
     """Return whether the manager sets this label or annotation, so that a template must not."""
     return key.startswith("openbao.org/") or key in {MANAGED_BY, APP_NAME, INSTANCE}

@@ -15,7 +15,11 @@ from typing import Any, NamedTuple, Self
 import msgspec
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind
-from bao_backup.adapters.kubernetes.api.objects import GATE_ANNOTATION, STATE_ANNOTATION
+from bao_backup.adapters.kubernetes.api.objects import (
+    GATE_ANNOTATION,
+    STATE_ANNOTATION,
+    annotations_of,
+)
 from bao_backup.adapters.kubernetes.api.status_patch import encode_saved_state
 from bao_backup.core.admission.allowlist import with_plain_http
 from bao_backup.core.bounds import is_bounded
@@ -88,7 +92,7 @@ class CachedCluster(NamedTuple):
     def from_json(cls, body: Mapping[str, Any]) -> Self:
         """Create the entry from the API server's object."""
         metadata = body["metadata"]
-        annotations = metadata.get("annotations") or {}
+        annotations = annotations_of(metadata)
         trigger_key = annotation_key(annotations, _TRIGGER)
         hold_key = annotation_key(annotations, RESTORE_HOLD)
         second_trigger_key = annotation_key({**annotations, trigger_key: ""}, _TRIGGER)

@@ -16,7 +16,9 @@ from bao_backup.adapters.kubernetes.api.objects import (
     RESTORE_COMPONENT,
     RESTORE_UID,
     UPGRADE_COMPONENT,
+    annotations_of,
     label_value,
+    labels_of,
 )
 from bao_backup.adapters.kubernetes.cache.cluster import is_newer_version
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_managed
@@ -82,24 +84,24 @@ class JobCache:
 
 def cluster_uid(job: Mapping[str, Any]) -> str:
     """Return the uid of the Job's cluster; empty for Jobs of other managers."""
-    uid: str = (job["metadata"].get("annotations") or {}).get(CLUSTER_UID, "")
+    uid = annotations_of(job["metadata"]).get(CLUSTER_UID, "")
     return uid if is_managed(job) else ""
 
 
 def is_watched(job: Mapping[str, Any]) -> bool:
     """Return whether `JOB_SELECTOR` matches the Job, so that the watch receives its events."""
-    component = (job["metadata"].get("labels") or {}).get(COMPONENT)
+    component = labels_of(job["metadata"]).get(COMPONENT)
     return component in {BACKUP_COMPONENT, RESTORE_COMPONENT, UPGRADE_COMPONENT}
 
 
 def is_restore_job(job: Mapping[str, Any]) -> bool:
     """Return whether the Job is a restore, of any manager."""
-    return (job["metadata"].get("labels") or {}).get(COMPONENT) == RESTORE_COMPONENT
+    return labels_of(job["metadata"]).get(COMPONENT) == RESTORE_COMPONENT
 
 
 def is_task_job(job: Mapping[str, Any]) -> bool:
     """Return whether the Job is one of our tasks, such as a check. Its component is that of a backup."""
-    return is_managed(job) and (job["metadata"].get("labels") or {}).get(BACKUP_TYPE) in set(Task)
+    return is_managed(job) and labels_of(job["metadata"]).get(BACKUP_TYPE) in set(Task)
 
 
 def is_backup_job(job: Mapping[str, Any]) -> bool:
@@ -109,7 +111,7 @@ def is_backup_job(job: Mapping[str, Any]) -> bool:
 
 def restore_uid(job: Mapping[str, Any]) -> str:
     """Return the uid of the Job's restore; empty unless it is one of our restore Jobs."""
-    uid: str = (job["metadata"].get("annotations") or {}).get(RESTORE_UID, "")
+    uid = annotations_of(job["metadata"]).get(RESTORE_UID, "")
     return uid if is_managed(job) and is_restore_job(job) else ""
 
 
@@ -119,11 +121,7 @@ def is_recorded(job: Mapping[str, Any]) -> bool:
     Only `RECORDED_ANNOTATION` shows this. `ttlSecondsAfterFinished` does not, since another controller may
     have set it.
     """
-    return (
-        is_managed(job)
-        and is_finished(job)
-        and RECORDED_ANNOTATION in (job["metadata"].get("annotations") or {})
-    )
+    return is_managed(job) and is_finished(job) and RECORDED_ANNOTATION in annotations_of(job["metadata"])
 
 
 def finished_at(job: Mapping[str, Any]) -> str:
@@ -133,7 +131,7 @@ def finished_at(job: Mapping[str, Any]) -> str:
 
 
 def _cluster_key(metadata: Mapping[str, Any]) -> tuple[str, str]:
-    return metadata["namespace"], (metadata.get("labels") or {}).get(CLUSTER_LABEL, "")
+    return metadata["namespace"], labels_of(metadata).get(CLUSTER_LABEL, "")
 
 
 def _trim_job(body: Mapping[str, Any]) -> Json:

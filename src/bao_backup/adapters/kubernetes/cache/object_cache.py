@@ -17,7 +17,7 @@ from bao_backup.adapters.kubernetes.api.client import (
     Kind,
     KubernetesApi,
 )
-from bao_backup.adapters.kubernetes.api.objects import CLUSTER_LABEL, label_value
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER_LABEL, label_value, labels_of
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, is_newer_version, merge_twins
 from bao_backup.adapters.kubernetes.cache.jobs import JobCache, cluster_uid, restore_uid
 from bao_backup.adapters.kubernetes.cache.listing import Listing, Scope
@@ -323,7 +323,7 @@ class ObjectCache:
     def notify_job_owners(self, job: Mapping[str, Any]) -> None:
         """Call the change callbacks for the cluster and the restores that this Job affects."""
         metadata = job["metadata"]
-        label = (metadata.get("labels") or {}).get(CLUSTER_LABEL, "")
+        label = labels_of(metadata).get(CLUSTER_LABEL, "")
         uid = cluster_uid(job)
         if uid not in self.clusters:
             # A Job of another manager, or of an earlier cluster of this name: the new cluster waits for it.

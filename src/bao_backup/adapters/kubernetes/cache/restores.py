@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, Self
 import msgspec
 
 from bao_backup.adapters.kubernetes.api.client import RESTORES, Kind
-from bao_backup.adapters.kubernetes.api.objects import EPOCH
+from bao_backup.adapters.kubernetes.api.objects import EPOCH, annotations_of, labels_of
 from bao_backup.adapters.kubernetes.cache.cluster import decode_object, is_newer_version
 from bao_backup.core.admission.allowlist import with_plain_http
 from bao_backup.core.documents.api_groups import API_VERSIONS
@@ -70,8 +70,8 @@ class CachedRestore(NamedTuple):
             resource_version=metadata["resourceVersion"],
             created=datetime.fromisoformat(created) if created else EPOCH,
             is_deleting=bool(metadata.get("deletionTimestamp")),
-            is_copy=RESTORED_BY_VELERO in (metadata.get("labels") or {})
-            or MOVED_BY_OPERATOR in (metadata.get("annotations") or {}),
+            is_copy=RESTORED_BY_VELERO in labels_of(metadata)
+            or MOVED_BY_OPERATOR in annotations_of(metadata),
             cluster_key=(metadata["namespace"], cluster_under_restore(body)),
             spec=msgspec.json.encode(body.get("spec")),
             status=msgspec.json.encode(body.get("status")),
@@ -118,7 +118,7 @@ class CachedRestore(NamedTuple):
 
 def _decode_last_applied(metadata: Mapping[str, Any]) -> object:
     try:
-        return msgspec.json.decode((metadata.get("annotations") or {}).get(LAST_APPLIED, "null"))
+        return msgspec.json.decode(annotations_of(metadata).get(LAST_APPLIED, "null"))
     except (msgspec.DecodeError, RecursionError):
         return None  # anybody may write the annotation
 

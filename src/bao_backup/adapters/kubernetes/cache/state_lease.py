@@ -16,6 +16,7 @@ from bao_backup.adapters.kubernetes.api.objects import (
     STATE_ANNOTATION,
     STATE_MANAGER_NAME,
     STATE_REPLACES_ANNOTATION,
+    annotations_of,
     label_value,
 )
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
@@ -37,7 +38,7 @@ class StateLease(NamedTuple):
     def from_json(cls, body: Mapping[str, Any]) -> Self:
         """Create the entry from the API server's object."""
         metadata = body["metadata"]
-        annotations = metadata.get("annotations") or {}
+        annotations = annotations_of(metadata)
         uid = metadata["name"].removeprefix(state_lease_name(""))
         return cls(
             uid,

@@ -74,15 +74,15 @@ def is_finished(job: JsonObject) -> bool:
 
 def is_managed(job: JsonObject) -> bool:
     """Return whether bao-backup created the Job."""
-    labels = job["metadata"].get("labels") or {}
-    return bool(labels.get(objects.MANAGED_BY) == objects.MANAGER_NAME)
+    labels = objects.labels_of(job["metadata"])
+    return labels.get(objects.MANAGED_BY) == objects.MANAGER_NAME
 
 
 def is_held(job: JsonObject) -> bool:
     """Return whether this is our restore Job, still suspended and not released. It has never had a pod."""
     metadata = job["metadata"]
-    is_restore = (metadata.get("labels") or {}).get(objects.COMPONENT) == objects.RESTORE_COMPONENT
-    is_released = objects.RELEASED_ANNOTATION in (metadata.get("annotations") or {})
+    is_restore = objects.labels_of(metadata).get(objects.COMPONENT) == objects.RESTORE_COMPONENT
+    is_released = objects.RELEASED_ANNOTATION in objects.annotations_of(metadata)
     return is_managed(job) and is_restore and not is_released and _is_suspended(job)
 
 

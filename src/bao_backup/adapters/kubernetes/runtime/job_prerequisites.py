@@ -15,7 +15,7 @@ from bao_backup.adapters.kubernetes.api.client import (
     Kind,
     KubernetesApi,
 )
-from bao_backup.adapters.kubernetes.api.objects import MANAGED_BY, MANAGER_NAME
+from bao_backup.adapters.kubernetes.api.objects import MANAGED_BY, MANAGER_NAME, annotations_of, labels_of
 from bao_backup.adapters.kubernetes.manifests import RunObjects
 from bao_backup.core.errors.kubernetes import KubernetesConflictError, KubernetesMissingError
 from bao_backup.core.storage.providers import Provider
@@ -103,10 +103,7 @@ class JobPrerequisites:
             if kind == SERVICE_ACCOUNTS
             else _without_other_selectors(body, actual)
         )
-        if (
-            not _contains(actual, desired)
-            and (actual["metadata"].get("labels") or {}).get(MANAGED_BY) == MANAGER_NAME
-        ):
+        if not _contains(actual, desired) and labels_of(actual["metadata"]).get(MANAGED_BY) == MANAGER_NAME:
             version = {"resourceVersion": actual["metadata"]["resourceVersion"]}
             patch = desired | {"metadata": desired["metadata"] | version}
             await self._api.patch(kind, namespace, name, patch)
@@ -115,7 +112,7 @@ class JobPrerequisites:
 def _without_other_identities(body: Json) -> Json:
     """Return the ServiceAccount as a merge patch that removes the annotations of other cloud identities."""
     metadata = body["metadata"]
-    annotations = dict.fromkeys(IDENTITY_ANNOTATIONS) | (metadata.get("annotations") or {})
+    annotations = dict.fromkeys(IDENTITY_ANNOTATIONS) | annotations_of(metadata)
     return body | {"metadata": metadata | {"annotations": annotations}}
 
 

@@ -16,6 +16,8 @@ from bao_backup.adapters.kubernetes.api.objects import (
     MANAGED_BY,
     MANAGED_NAMESPACES,
     MANAGER_NAME,
+    annotations_of,
+    labels_of,
 )
 from bao_backup.core.errors.kubernetes import KubernetesConflictError, KubernetesError, KubernetesMissingError
 from bao_backup.core.health.finding import Finding
@@ -163,8 +165,8 @@ class LeaderElector:
             FINDINGS_ANNOTATION: encode_findings(self._findings()),
         }
         return metadata | {
-            "labels": (metadata.get("labels") or {}) | {MANAGED_BY: MANAGER_NAME},
-            "annotations": (metadata.get("annotations") or {}) | annotations,
+            "labels": labels_of(metadata) | {MANAGED_BY: MANAGER_NAME},
+            "annotations": annotations_of(metadata) | annotations,
         }
 
     def _build_lease(self) -> Json:

@@ -25,6 +25,7 @@ from bao_backup.adapters.kubernetes.api.objects import (
     MANAGED_BY,
     MANAGED_NAMESPACES,
     MANAGER_NAME,
+    annotations_of,
 )
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.reader import list_clusters_with_creation_time
@@ -126,7 +127,7 @@ async def _find_crd_release(api: KubernetesApi) -> str:
         crd = await api.get(CUSTOM_RESOURCE_DEFINITIONS, "", f"{CLUSTERS[1]}.{CLUSTERS[0].partition('/')[0]}")
     except (KubernetesDeniedError, KubernetesMissingError):
         return ""
-    annotations = crd["metadata"].get("annotations") or {}
+    annotations = annotations_of(crd["metadata"])
     return (
         f"{annotations.get(_RELEASE_NAMESPACE, '')}/{annotations[_RELEASE_NAME]}"
         if _RELEASE_NAME in annotations
@@ -187,7 +188,7 @@ def _parse_deployment(body: Json) -> ObservedDeployment:
     return ObservedDeployment(
         namespace=metadata["namespace"],
         name=metadata["name"],
-        release=(metadata.get("annotations") or {}).get(_RELEASE_NAME, ""),
+        release=annotations_of(metadata).get(_RELEASE_NAME, ""),
         version=metadata["labels"].get("app.kubernetes.io/version", ""),
         namespaces=tuple(value for option, value in pairwise(tokens) if option == "--namespace"),
         account=pod.get("serviceAccountName") or "default",
@@ -202,7 +203,7 @@ def _parse_deployment(body: Json) -> ObservedDeployment:
 def _parse_lease(body: Json) -> ObservedLease:
     metadata = body["metadata"]
     spec = body.get("spec") or {}
-    annotations = metadata.get("annotations") or {}
+    annotations = annotations_of(metadata)
     renewed = datetime.fromisoformat(spec.get("renewTime") or metadata["creationTimestamp"])
     return ObservedLease(
         name=f"{metadata['namespace']}/{metadata['name']}",
