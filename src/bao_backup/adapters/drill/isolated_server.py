@@ -81,14 +81,14 @@ def _require_unshare(doing: str) -> None:
 class NamespacedServer:
     """A server that only this machine's user reaches, through `address`."""
 
-    def __init__(self, program: ServerProgram, parent: Path | None = None) -> None:
-        """Create the server's folder, in `parent` or the temporary folder, and start its supervisor.
+    def __init__(self, program: ServerProgram) -> None:
+        """Create the server's folder, in the temporary folder, and start its supervisor.
 
         Raises NotIsolatedError if the `unshare` command is missing.
         """
         _require_unshare("start a server for the drill")
         executable = find_executable(program.path)
-        parent = parent or Path(tempfile.gettempdir())
+        parent = Path(tempfile.gettempdir())
         supervisor.delete_abandoned(parent, _FOLDER_PREFIX)
         self.program = program
         self._monitor: ServerMonitor | None = None

@@ -202,8 +202,6 @@ class OrphanedRuns:
 
     def remove_ended(self) -> set[Path]:
         """Delete the orphaned runs that ended since the last call. Return their clusters' folders."""
-        if not self._folders:
-            return set()
         ended = [folder for folder in self._folders if _remove_if_ended(folder)]
         self._folders = [folder for folder in self._folders if folder not in ended]
         return {folder.path.parent for folder in ended}

@@ -55,7 +55,7 @@ class RunTable:
 
     def list_names(self) -> list[tuple[str, str]]:
         """Return the cluster uid and name of every run in the database."""
-        return [(uid, name) for uid, name in self._database.fetch_all("SELECT uid, name FROM run")]
+        return self._database.fetch_all("SELECT uid, name FROM run")
 
     def move_to_history(
         self, uid: str, name: str, result: Result, history_limit: int, *, update_counters: bool = True

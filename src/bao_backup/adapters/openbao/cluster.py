@@ -173,10 +173,12 @@ class HttpBao:
         ServerUntrustedError.
         """
         token, self._token = self._token, None
-        if token is not None and self._settings.auth.method is AuthMethod.TOKEN:
+        if token is None:
+            return
+        if self._settings.auth.method is AuthMethod.TOKEN:
             self._token_lifetime.look_up_and_renew(lambda: self._connection(leader), token.value)
             return
-        if token is None or not token.revocable:
+        if not token.revocable:
             return
         connection = self._connection(leader)
         doing = f"revoke the login token at {connection.address}"

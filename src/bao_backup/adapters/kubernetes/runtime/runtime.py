@@ -239,10 +239,12 @@ class KubernetesRuntime:
             self._count_run(uid, rejected)
         cached = self.cache.get_cluster(uid)
         job = self.cache.jobs.get(cached.namespace, cached.name, run.name)
-        if job is not None and cluster_uid(job) == uid and is_held(job):
+        if job is None or cluster_uid(job) != uid:
+            return
+        if is_held(job):
             await self.runs.delete(job)
             return
-        if job is None or cluster_uid(job) != uid or not is_finished(job):
+        if not is_finished(job):
             return
         finished_run = await self.runs.mark_recorded(job)
         if is_backup_job(job):
