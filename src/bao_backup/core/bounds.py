@@ -74,3 +74,13 @@ def bounded_time(moment: datetime) -> datetime:
     if moment.year not in _VALID_YEARS:
         raise ValueError("the time is out of range")
     return moment.astimezone(UTC)
+
+
+def assume_utc(moment: datetime) -> datetime:
+    """Return the time with UTC as its zone, unless it has one."""
+    return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
+
+
+def bounded_fields(fields: Mapping[str, object]) -> dict[str, object]:
+    """Return the fields that are neither null nor out of range."""
+    return {name: value for name, value in fields.items() if value is not None and is_bounded(value)}

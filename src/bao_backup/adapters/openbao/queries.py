@@ -10,7 +10,7 @@ from email.utils import parsedate_to_datetime
 from bao_backup.adapters.openbao.calls import ApiResponse, call, default_headers, send_once
 from bao_backup.adapters.openbao.connection import ServerConnection, as_leader_lost
 from bao_backup.adapters.openbao.responses import classify_error_response, is_unknown_token
-from bao_backup.core.bounds import bounded_time
+from bao_backup.core.bounds import assume_utc, bounded_time
 from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
 from bao_backup.core.server.auth_methods import TokenInfo
 from bao_backup.core.server.nodes import NodeResponse
@@ -71,7 +71,7 @@ def fetch_server_time(connection: ServerConnection) -> datetime | None:
         if isinstance(seconds, int) and seconds > 0:
             return bounded_time(datetime.fromtimestamp(seconds, UTC))
         date = parsedate_to_datetime(response.headers.get("date", ""))
-        return bounded_time(date.replace(tzinfo=date.tzinfo or UTC))
+        return bounded_time(assume_utc(date))
     except (ValueError, OverflowError, OSError):
         return None
 

@@ -16,7 +16,7 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
-from bao_backup.core.bounds import is_bounded
+from bao_backup.core.bounds import bounded_fields
 from bao_backup.core.documents.api_groups import API_VERSIONS
 from bao_backup.core.documents.auth import SINGLE_LOGIN_RULES, Auth, JwtAuthRole, TokenSecretRef
 from bao_backup.core.documents.backup import JobTemplate
@@ -300,7 +300,7 @@ def parse_restore_status(status: object) -> RestoreStatus:
     """Parse a restore's status. A malformed one counts as unfinished, unless its phase is final."""
     if not isinstance(status, Mapping):
         return RestoreStatus()
-    fields = {name: value for name, value in status.items() if value is not None and is_bounded(value)}
+    fields = bounded_fields(status)
     try:
         return msgspec.convert(fields, RestoreStatus)
     except msgspec.ValidationError:

@@ -22,7 +22,7 @@ from bao_backup.adapters.kubernetes.api.objects import (
 )
 from bao_backup.adapters.kubernetes.api.status_patch import encode_saved_state
 from bao_backup.core.admission.allowlist import with_plain_http
-from bao_backup.core.bounds import is_bounded
+from bao_backup.core.bounds import bounded_fields
 from bao_backup.core.documents.api_groups import API_VERSIONS, annotation_key
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster, parse_operation_lock, with_status
 from bao_backup.core.documents.restore import OpenBaoRestore
@@ -249,7 +249,7 @@ def is_newer_version(version: str, cached: str) -> bool:
 
 def read_backup_status(backup: Mapping[str, Any]) -> BackupStatus:
     """Parse `status.backup`, ignoring invalid fields."""
-    present = {name: value for name, value in backup.items() if value is not None and is_bounded(value)}
+    present = bounded_fields(backup)
     try:
         return msgspec.convert(present, BackupStatus)
     except msgspec.ValidationError:

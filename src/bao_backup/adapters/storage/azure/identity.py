@@ -12,7 +12,7 @@ import base64
 import binascii
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 from shutil import which
 from typing import NamedTuple
@@ -20,6 +20,7 @@ from urllib.parse import parse_qsl
 
 from bao_backup.adapters.storage.credentials.user_login import home_file, is_user_login_allowed
 from bao_backup.adapters.storage.http.connection import ENDPOINT_FIELD, split_endpoint
+from bao_backup.core.bounds import assume_utc
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -82,7 +83,7 @@ class SharedAccess(NamedTuple):
             if name in {"se", "ske"}:
                 with suppress(ValueError):  # the service will reject an invalid time, with a reason
                     expiry = datetime.fromisoformat(value)
-                    expiries.append(expiry.replace(tzinfo=expiry.tzinfo or UTC))
+                    expiries.append(assume_utc(expiry))
         return min(expiries, default=None)
 
 

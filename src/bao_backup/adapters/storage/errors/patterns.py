@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
 from typing import NamedTuple
 
 from obstore import exceptions
 
 from bao_backup.adapters.storage.http.connection import BLACKHOLE_PROXY_URL
+from bao_backup.core.bounds import assume_utc
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageError
 
@@ -317,7 +318,7 @@ def _find_timestamp(pattern: re.Pattern[str], text: str) -> datetime | None:
         moment = datetime.fromisoformat(match[1])
     except ValueError:
         return None
-    return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
+    return assume_utc(moment)
 
 
 def _parse_http_date(text: str) -> datetime | None:
@@ -325,4 +326,4 @@ def _parse_http_date(text: str) -> datetime | None:
         moment = parsedate_to_datetime(text)
     except ValueError:
         return None
-    return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
+    return assume_utc(moment)

@@ -53,6 +53,7 @@ from bao_backup.adapters.storage.s3.identity import (
 )
 from bao_backup.adapters.storage.s3.profile import fetch_profile_keys, read_profile
 from bao_backup.adapters.storage.s3.settings import load_ca_certificates
+from bao_backup.core.bounds import assume_utc
 from bao_backup.core.errors.storage import (
     StorageError,
     StorageLoginError,
@@ -292,4 +293,4 @@ def _parse_keys(
         return IssuedKeys(keys, None)
     if not isinstance(expires, datetime):
         expires = parse_timestamp(expires)
-    return IssuedKeys(keys, expires.replace(tzinfo=expires.tzinfo or UTC).astimezone(UTC))
+    return IssuedKeys(keys, assume_utc(expires).astimezone(UTC))

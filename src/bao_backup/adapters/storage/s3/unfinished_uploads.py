@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.s3.client import S3Requests
-from bao_backup.core.bounds import bounded_time
+from bao_backup.core.bounds import assume_utc, bounded_time
 from bao_backup.core.catalog.names import backup_key_of_receipt, parse_key
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError
@@ -176,6 +176,6 @@ def _last_part_time(parts: _Parts) -> datetime:
 def _parse_time(text: str) -> datetime | None:
     try:
         moment = datetime.fromisoformat(text)
-        return bounded_time(moment if moment.tzinfo else moment.replace(tzinfo=UTC))
+        return bounded_time(assume_utc(moment))
     except ValueError:
         return None
