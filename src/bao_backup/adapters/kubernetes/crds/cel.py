@@ -33,7 +33,7 @@ from bao_backup.core.documents.schema.rules import (
     Rule,
     Same,
 )
-from bao_backup.core.documents.schema.scalars import accepted_spellings, struct_info
+from bao_backup.core.documents.schema.scalars import accepted_spellings, optional_type, struct_info
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.values import Value
 
@@ -199,8 +199,8 @@ def _unwrap_type(kind: inspect.Type) -> inspect.Type:
     match kind:
         case inspect.Metadata(type=inner):
             return _unwrap_type(inner)
-        case inspect.UnionType(types=types):
-            return _unwrap_type(next(member for member in types if not isinstance(member, inspect.NoneType)))
+        case inspect.UnionType():
+            return _unwrap_type(optional_type(kind))
     return kind
 
 

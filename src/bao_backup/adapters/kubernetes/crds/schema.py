@@ -22,7 +22,12 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.maintenance import RestoreTestSpec
 from bao_backup.core.documents.restore import RestoreSpec
 from bao_backup.core.documents.schema.checks import TextRule
-from bao_backup.core.documents.schema.scalars import SIZE_PATTERN, accepted_spellings, struct_info
+from bao_backup.core.documents.schema.scalars import (
+    SIZE_PATTERN,
+    accepted_spellings,
+    optional_type,
+    struct_info,
+)
 from bao_backup.core.documents.status import Condition, OperationLock
 from bao_backup.core.documents.target import SecretName
 from bao_backup.core.errors.base import InternalError
@@ -116,8 +121,8 @@ class _SchemaBuilder:
                     if (extra or {}).get("size")
                     else _with_string_validations(schema, extra or {})
                 )
-            case inspect.UnionType(types=types):
-                inner = next(member for member in types if not isinstance(member, inspect.NoneType))
+            case inspect.UnionType():
+                inner = optional_type(kind)
                 return self._type_schema(inner, strict=strict)
             case inspect.StructType(cls=struct) if issubclass(struct, Value):
                 return self.struct_schema(struct, strict=strict)

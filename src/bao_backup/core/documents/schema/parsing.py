@@ -22,6 +22,7 @@ from bao_backup.core.documents.schema.part import DocumentPart
 from bao_backup.core.documents.schema.scalars import (
     ScalarParser,
     describe_type,
+    optional_type,
     parse_any_text,
     scalar_parser,
     size_to_bytes,
@@ -285,8 +286,8 @@ def _build_reader(type_info: inspect.Type) -> ValueReader:  # noqa: PLR0911 - on
             return (
                 _build_reader(inner) if rule is None else partial(_read_with_rule, _build_reader(inner), rule)
             )
-        case inspect.UnionType(types=types):
-            return _build_reader(next(member for member in types if not isinstance(member, inspect.NoneType)))
+        case inspect.UnionType():
+            return _build_reader(optional_type(type_info))
         case inspect.StructType(cls=cls) if issubclass(cls, DocumentPart):
             return partial(_read_part, cls)
         case inspect.VarTupleType(item_type=item, max_length=max_length):

@@ -167,6 +167,11 @@ def accepted_spellings(choice: str) -> tuple[str, ...]:
     )
 
 
+def optional_type(union: inspect.UnionType) -> inspect.Type:
+    """Return the type `T` of an optional field, `T | None`."""
+    return next(member for member in union.types if not isinstance(member, inspect.NoneType))
+
+
 def struct_info(struct: type[Struct]) -> inspect.StructType:
     """Return the struct's fields and their types, cached.
 
