@@ -10,6 +10,7 @@ from tempfile import mkstemp
 from typing import BinaryIO
 
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.host.ownership import describe_os_error
 
 _WRITE_HINT = "choose a writable location with enough free space"
 
@@ -58,7 +59,7 @@ def create_atomically(file: Path, *, overwrite: bool) -> Iterator[tuple[BinaryIO
             os.fsync(out.fileno())
         _publish(temporary, file, overwrite=overwrite)
     except OSError as error:
-        why = (error.strerror or "failed").lower()
+        why = describe_os_error(error)
         raise ConfigurationError(f"write {file}", why, hint=_WRITE_HINT) from error
     finally:
         if temporary is not None:

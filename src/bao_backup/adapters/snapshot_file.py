@@ -11,6 +11,7 @@ from typing import BinaryIO
 
 from bao_backup.core.errors.storage import ObjectChangedError, ObjectNotFoundError, StorageError
 from bao_backup.core.storage.objects import Stored
+from bao_backup.host.ownership import describe_os_error
 
 CHUNK_BYTES = 1 << 20
 _SNAPSHOT_FILE_HINT = "pass a complete snapshot file, such as one written by the download command"
@@ -81,7 +82,7 @@ class SnapshotFile:
 
 
 def _storage_error(doing: str, error: OSError) -> StorageError:
-    why = (error.strerror or "failed").lower()
+    why = describe_os_error(error)
     if isinstance(error, FileNotFoundError):
         return ObjectNotFoundError(doing, why, hint=_SNAPSHOT_FILE_HINT)
     return StorageError(doing, why, hint=_SNAPSHOT_FILE_HINT)

@@ -29,6 +29,7 @@ from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, command_warn
 from bao_backup.core.resolve.run import connection_addresses
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, Result
 from bao_backup.core.server.connection import parse_address
+from bao_backup.host.ownership import describe_os_error
 
 #: The maximum number of attempts to write a cluster's row, which the manager may write concurrently.
 MAX_WRITE_ATTEMPTS = 20
@@ -75,10 +76,7 @@ class RestoreLocks:
 
         Raises ConfigurationError, which names the holder of a lock that is taken.
         """
-        if not self._database_exists():
-            return 0
-        with closing(Database(self._state / DATABASE_FILE, Access.READ)) as database:
-            rows = self._matching_clusters(ClusterTable(database))
+        rows = self._read_matching_clusters()
         for row in rows:
             if restore_claim(self._state, row.uid).is_claimed():
                 raise self._concurrent_restore_error(row.uid)
@@ -90,10 +88,7 @@ class RestoreLocks:
 
         Raises ConfigurationError if the manager's database cannot be read.
         """
-        if not self._database_exists():
-            return ""
-        with closing(Database(self._state / DATABASE_FILE, Access.READ)) as database:
-            rows = self._matching_clusters(ClusterTable(database))
+        rows = self._read_matching_clusters()
         claims = (restore_claim(self._state, row.uid) for row in rows)
         claim = next((claim for claim in claims if claim.is_claimed()), None)
         if claim is None:
@@ -223,9 +218,15 @@ class RestoreLocks:
         try:
             return file.is_file()
         except OSError as error:
-            why = (error.strerror or "failed").lower()
+            why = describe_os_error(error)
             hint = "run this command as the manager's user, or choose another folder with --state"
             raise ConfigurationError(f"open the manager's state {file}", why, hint=hint) from error
+
+    def _read_matching_clusters(self) -> list[ClusterRow]:
+        if not self._database_exists():
+            return []
+        with closing(Database(self._state / DATABASE_FILE, Access.READ)) as database:
+            return self._matching_clusters(ClusterTable(database))
 
     def _matching_clusters(self, clusters: ClusterTable) -> list[ClusterRow]:
         """Return the clusters that match the target by name, or share a server with it."""
