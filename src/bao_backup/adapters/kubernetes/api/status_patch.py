@@ -49,8 +49,7 @@ def backup_patch(raw: Mapping[str, Any], status: BackupStatus, unsupported: Abst
         status: the desired `status.backup`.
         unsupported: the fields of `status.backup` that the installed CRD does not have.
     """
-    stored = raw.get("backup")
-    stored = stored if isinstance(stored, Mapping) else {}
+    stored = _section(raw, "backup")
     desired = {name: value for name, value in status_as_json(status).items() if name not in unsupported}
     owned = {name: value for name, value in stored.items() if name in BACKUP_STATUS_FIELDS}
     patch = _merge_patch(owned, desired)
@@ -109,8 +108,7 @@ def lock_patch(raw: Mapping[str, Any], lock: OperationLock | None) -> Json | Non
     """
     if lock is None:
         return None
-    stored = raw.get("operationLock")
-    return _merge_patch(stored if isinstance(stored, Mapping) else {}, _to_json(lock))
+    return _merge_patch(_section(raw, "operationLock"), _to_json(lock))
 
 
 def conditions_patch(raw: Mapping[str, Any], ready: Condition | None) -> list[Any] | None:
@@ -140,9 +138,14 @@ def pruned_backup_fields(raw: Mapping[str, Any], status: BackupStatus) -> frozen
 
     `status` is what was written, and `raw` is the object's whole status as the API server stored it.
     """
-    stored = raw.get("backup")
-    stored = stored if isinstance(stored, Mapping) else {}
+    stored = _section(raw, "backup")
     return frozenset(name for name in status_as_json(status) if name not in stored)
+
+
+def _section(raw: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+    """Return this field of the status; empty if it is missing or not an object."""
+    section = raw.get(name)
+    return section if isinstance(section, Mapping) else {}
 
 
 def _merge_patch(old: Mapping[str, Any], new: Mapping[str, Any]) -> Json:
