@@ -191,15 +191,7 @@ def _credential_fetcher(
 def _delete_blob(requests: AzureRequests, key: str, etag: str | None = None) -> None:
     """Delete a blob. Raises ObjectChangedError if `etag` is given and does not match."""
     request = BlobRequest("DELETE", _blob_url(requests, key), etag=etag or "")
-
-    def attempt() -> None:
-        response = _send_once(requests, "delete", key, request)
-        if response.status >= 300:
-            raise requests.translator.response_error(
-                response.status, response.text, "delete", key, response.headers
-            )
-
-    call_with_retries(attempt, requests.target)
+    _send_checked(requests, "delete", key, request)
 
 
 def _list_page(requests: AzureRequests, folder: str, token: str) -> ListingPage:
@@ -218,6 +210,11 @@ def _send_with_retries(
     errors, such as "list", and `method` is the HTTP method.
     """
     request = BlobRequest(method, _blob_url(requests, key).rstrip("/"), query, body=body)
+    return _send_checked(requests, verb, key, request)
+
+
+def _send_checked(requests: AzureRequests, verb: str, key: str, request: BlobRequest) -> HttpResponse:
+    """Send `request` with retries. Raises StorageError unless it succeeds."""
 
     def attempt() -> HttpResponse:
         response = _send_once(requests, verb, key, request)
