@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.auth import ServerAccess
-from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.base import BaoBackupError, wrap_if_unexpected
 from bao_backup.core.restore.init_outcome import InitStage
 from bao_backup.core.restore.initialization import CompletedInit
 from bao_backup.core.restore.proposal import Proposal
@@ -61,9 +61,7 @@ def execute_init(
         if isinstance(error, KeyboardInterrupt | SystemExit):
             raise
         doing = f"restore {settings.namespace}/{settings.name}"
-        failure = flow.explain_failure(
-            error if isinstance(error, BaoBackupError) else InternalError.from_exception(doing, error)
-        )
+        failure = flow.explain_failure(wrap_if_unexpected(doing, error))
         result = build_failure_result(
             failure,
             started=flow.started,

@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.base import wrap_if_unexpected
 from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import BackupLocation, OwnBackups
@@ -121,6 +121,4 @@ class NextBackup:
 def _describe_error(error: Exception) -> str:
     if isinstance(error, TimeoutError):
         return f"no response within {STEP_TIMEOUT:g} s"
-    if isinstance(error, BaoBackupError):
-        return error.why
-    return InternalError.from_exception("restore", error).why
+    return wrap_if_unexpected("restore", error).why

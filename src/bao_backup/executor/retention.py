@@ -8,7 +8,7 @@ from datetime import timedelta
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import receipt_key
-from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.base import BaoBackupError, wrap_if_unexpected
 from bao_backup.core.formatting import format_count
 from bao_backup.core.retention.plan import count_deferred_deletions, spare_backup
 from bao_backup.core.retention.policy import RetentionPolicy
@@ -62,10 +62,8 @@ def apply_retention(
             evidence_days=policy.evidence_days,
             warn=warn,
         )
-    except BaoBackupError as error:
-        return RetentionOutcome(kept=0, failed=(error.why,))
     except Exception as error:  # noqa: BLE001 - a defect in retention does not undo the backup
-        return RetentionOutcome(kept=0, failed=(InternalError.from_exception("prune", error).why,))
+        return RetentionOutcome(kept=0, failed=(wrap_if_unexpected("prune", error).why,))
     if outcome.dropped:
         reporter.report(f"retention: {outcome.kept} kept, {outcome.dropped_count} dropped")
     return outcome

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.system import keep_freed_memory
-from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.base import BaoBackupError, InternalError, wrap_if_unexpected
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, Result
 from bao_backup.core.run.result import build_failure_result, encode_result
@@ -106,10 +106,7 @@ def run_with_result(  # noqa: PLR0913 - most are keywords
             if isinstance(error, KeyboardInterrupt | SystemExit):
                 raise
             # A library in another language may raise a BaseException. The result must be written anyway.
-            wrapped = (
-                error if isinstance(error, BaoBackupError) else InternalError.from_exception(doing, error)
-            )
-            outcome = build_failure(wrapped, started, clock.now())
+            outcome = build_failure(wrap_if_unexpected(doing, error), started, clock.now())
         result = replace(publish_warnings(outcome.result), by=current_user())
         outcome = outcome._replace(result=result)
         if result_file is not None:

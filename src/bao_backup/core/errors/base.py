@@ -95,6 +95,11 @@ class InternalError(BaoBackupError):
         return wrapped
 
 
+def wrap_if_unexpected(doing: str, error: BaseException) -> BaoBackupError:
+    """Return one of this program's errors unchanged, and any other exception as an InternalError."""
+    return error if isinstance(error, BaoBackupError) else InternalError.from_exception(doing, error)
+
+
 def error_type_for_reason(reason: str) -> type[BaoBackupError]:
     """Return the most general error type with this reason, or InternalError if there is none."""
     pending = [*BaoBackupError.__subclasses__()]

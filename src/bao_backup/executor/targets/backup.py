@@ -15,7 +15,11 @@ from msgspec.structs import replace
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.documents.secondary_targets import PRIMARY
-from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InternalError, InterruptedRunError
+from bao_backup.core.errors.base import (
+    DeadlineError,
+    InterruptedRunError,
+    wrap_if_unexpected,
+)
 from bao_backup.core.run.outcome import Result, TargetFailure
 from bao_backup.core.run.result import build_failure_result, may_be_target_failure
 from bao_backup.core.run.settings import RunSettings
@@ -181,9 +185,7 @@ def _copy_all(
         except Exception as error:  # noqa: BLE001 - the backup has succeeded, and the next target waits
             if isinstance(error, InterruptedRunError) and not isinstance(error, DeadlineError):
                 return
-            cause = (
-                error if isinstance(error, BaoBackupError) else InternalError.from_exception("copy", error)
-            )
+            cause = wrap_if_unexpected("copy", error)
             result = build_failure_result(cause, started=started, finished=context.clock.now())
             failed_targets.add(name)
         yield name, result

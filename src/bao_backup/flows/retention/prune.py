@@ -24,7 +24,7 @@ from bao_backup.core.catalog.names import (
     receipt_key,
 )
 from bao_backup.core.catalog.receipt import parse_lock_expiry
-from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.base import BaoBackupError, wrap_if_unexpected
 from bao_backup.core.errors.storage import (
     ObjectExistsError,
     ObjectLockedError,
@@ -200,7 +200,9 @@ def _delete_batch(
         delete_errors = _delete_snapshots_and_attestations(store, deletable, receipt_errors, pinned)
         history.write_after_deletion(unwritten)
     except Exception as error:  # noqa: BLE001 - the receipts must be written back after any error
-        delete_errors = dict.fromkeys((backup.key for backup in deletable), _wrap_error(error))
+        delete_errors = dict.fromkeys(
+            (backup.key for backup in deletable), wrap_if_unexpected("prune", error)
+        )
     undeleted = _write_back_receipts(store, receipts, delete_errors, lost, stop)
     timed_locks = {
         key: error
@@ -218,12 +220,8 @@ def _stale_plan_error(store: Store, plan: Plan) -> BaoBackupError | None:
     try:
         check_newest_kept(store, plan)
     except Exception as error:  # noqa: BLE001 - never delete if the check fails
-        return _wrap_error(error)
+        return wrap_if_unexpected("prune", error)
     return None
-
-
-def _wrap_error(error: Exception) -> BaoBackupError:
-    return error if isinstance(error, BaoBackupError) else InternalError.from_exception("prune", error)
 
 
 def _delete_snapshots_and_attestations(
