@@ -23,7 +23,7 @@ from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, Result
 from bao_backup.core.run.result import build_failure_result, encode_result
 from bao_backup.flows.run_context import RunContext
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
-from bao_backup.host.ownership import open_file
+from bao_backup.host.ownership import describe_os_error, open_file
 from bao_backup.ports import Clock, Reporter
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.warnings import WARNING_PREFIX, collected_warnings, is_collecting_warnings
@@ -155,7 +155,7 @@ def save_result(file: Path, result: Result) -> None:
     try:
         call_with_timeout(SMALL_FILE_TIMEOUT, lambda: write_result_file(file, result))
     except OSError as error:
-        why = (error.strerror or "failed").lower()
+        why = describe_os_error(error)
         hint = f"the run itself ended with {result.reason}: {result.message}"
         raise InternalError(f"write the result {file}", why, hint=hint) from error
 

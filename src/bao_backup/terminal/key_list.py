@@ -11,6 +11,7 @@ from typing import Self
 import msgspec
 
 from bao_backup.core.errors.base import InternalError, one_line
+from bao_backup.host.ownership import describe_os_error
 from bao_backup.terminal.output import write_out
 
 #: How many keys are written at once.
@@ -79,6 +80,6 @@ class KeyList:
 
 
 def _temporary_file_error(error: OSError) -> InternalError:
-    why = (error.strerror or "failed").lower()
+    why = describe_os_error(error)
     hint = "set TMPDIR to a folder with enough space, or omit --keys"
     return InternalError("write the snapshot's keys to a temporary file", why, hint=hint)

@@ -22,6 +22,7 @@ import msgspec
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line, printable
 from bao_backup.core.formatting import escape_controls
 from bao_backup.host.blocking import call_with_timeout
+from bao_backup.host.ownership import describe_os_error
 from bao_backup.terminal.errors import (
     format_error,
     format_run_error,
@@ -106,7 +107,7 @@ def _write_exactly(text: str | bytes, *, colour: bool | None = True) -> None:
         raise
     except OSError as error:
         discard_output()
-        why = (error.strerror or "failed").lower()
+        why = describe_os_error(error)
         hint = "check where the output is redirected; the command itself has finished its work"
         raise InternalError("write to standard output", why, hint=hint) from error
 

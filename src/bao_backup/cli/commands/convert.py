@@ -24,6 +24,7 @@ from bao_backup.core.documents.connection import check_address
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
+from bao_backup.host.ownership import describe_os_error
 from bao_backup.terminal.output import print_message, write_data
 from bao_backup.user_input import load_toml, read_text
 
@@ -178,7 +179,7 @@ def _write_secret(file: Path, text: str) -> None:
         if file.exists() and file.read_bytes() == content:
             return
     except OSError as error:
-        raise ConfigurationError(f"write {file}", (error.strerror or "failed").lower()) from error
+        raise ConfigurationError(f"write {file}", describe_os_error(error)) from error
     if file.exists():
         why = "the file already exists with different content"
         raise ConfigurationError(f"write {file}", why, hint="move the file, or choose another --name")

@@ -9,6 +9,7 @@ import click
 from bao_backup.adapters.kubernetes.crds.crds import build_crds, to_yaml
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.host.ownership import describe_os_error
 from bao_backup.terminal.output import write_data
 
 EPILOG = """\b
@@ -39,6 +40,6 @@ def crds_command(*, output_folder: Path | None) -> None:
         for name, text in texts.items():
             (output_folder / name).write_text(text, encoding="utf-8")
     except OSError as error:
-        why = (error.strerror or "failed").lower()
+        why = describe_os_error(error)
         hint = "choose a writable folder"
         raise ConfigurationError(f"write the CRDs to {output_folder}", why, hint=hint) from error

@@ -15,6 +15,7 @@ from bao_backup.adapters.devserver import serve_development
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.host.file_names import redact_path
+from bao_backup.host.ownership import describe_os_error
 from bao_backup.terminal.output import write_out
 
 EPILOG = """\b
@@ -86,5 +87,5 @@ def dev_server_command(
         raise ConfigurationError("serve TLS", why, hint="check --certificate and --key") from error
     except OSError as error:
         hint = "choose another --port" if error.errno == errno.EADDRINUSE else "check --certificate and --key"
-        why = (error.strerror or "failed").lower()
+        why = describe_os_error(error)
         raise ConfigurationError(f"listen on local port {port}", why, hint=hint) from error

@@ -10,6 +10,7 @@ import click
 from bao_backup.adapters.keys.ed25519 import generate_key
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.host.ownership import describe_os_error
 from bao_backup.terminal.output import output_option, print_message, print_result
 
 EPILOG = """\b
@@ -55,7 +56,7 @@ def _create_file(file: Path, content: bytes, mode: int) -> None:
         with open(descriptor, "wb") as out:
             out.write(content)
     except OSError as error:
-        why = (error.strerror or "failed").lower()
+        why = describe_os_error(error)
         raise ConfigurationError(
             f"write {file}", why, hint="choose an unused name in an existing folder"
         ) from error

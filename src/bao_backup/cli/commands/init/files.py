@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.host.ownership import make_folder, open_file, open_folder, share_with_group
+from bao_backup.host.ownership import describe_os_error, make_folder, open_file, open_folder, share_with_group
 
 #: The mode of new folders: they may hold Secrets.
 _FOLDER_MODE = 0o700
@@ -84,4 +84,4 @@ class NewFiles:
 
 
 def _file_error(doing: str, error: OSError) -> ConfigurationError:
-    return ConfigurationError(doing, (error.strerror or "failed").lower())
+    return ConfigurationError(doing, describe_os_error(error))
