@@ -44,10 +44,10 @@ from bao_backup.executor.tasks import drill
 from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
 from bao_backup.flows.catalog.discard_filter import DiscardFilter, select_by_filter
 from bao_backup.flows.catalog.last_good import find_last_good, last_good_error
-from bao_backup.flows.retention.discard import check_not_held, discard, head_snapshot
+from bao_backup.flows.retention.discard import check_not_held, discard
 from bao_backup.flows.retention.prune import BATCH_SIZE
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.read import read_small
+from bao_backup.flows.storage.read import head_if_exists, read_small
 from bao_backup.flows.transfer.age import AGE_MAGIC
 from bao_backup.flows.verify.damage import CORRUPTION_ERRORS, find_content_damage
 from bao_backup.flows.verify.reader import check_backup, read_contents
@@ -198,7 +198,7 @@ def _check_backup(
     """Find out why the backup may be deleted. Raises if it may not."""
     receipt = find_receipt(target.store, backup.key)
     check_not_held(backup, backups, receipt, context.clock.now())
-    snapshot = head_snapshot(target.store, backup.key)
+    snapshot = head_if_exists(target.store, backup.key)
     if snapshot is None:
         cause = DiscardCause(ObjectNotFoundError.reason, "the snapshot is missing")
     elif request.allow_good or backup.kind in _NEVER_PRUNED_CLASSES:

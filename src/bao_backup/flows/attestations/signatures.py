@@ -18,7 +18,7 @@ from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, Receipt
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.flows.attestations.statements import ValidAttestation, attest, read_attestation
-from bao_backup.flows.storage.read import Readable, read_small
+from bao_backup.flows.storage.read import Readable, read_receipt, read_small
 from bao_backup.ports import Store
 
 
@@ -39,6 +39,17 @@ def verify_receipt_signature(store: Readable, receipt: Receipt, trusted: Sequenc
     Raises UntrustedBackupError if none did, and StorageError if the store does not respond.
     """
     return _read_signed_receipt(store, receipt, trusted).signed_by[0]
+
+
+def read_trusted_receipt(store: Readable, key: str, trusted: Sequence[PublicKey]) -> Receipt:
+    """Read the receipt of the backup `key`, and verify its signature if there are trusted keys.
+
+    Raises like `read_receipt` and `verify_receipt_signature`.
+    """
+    receipt = read_receipt(store, key)
+    if trusted:
+        verify_receipt_signature(store, receipt, trusted)
+    return receipt
 
 
 def describe_previous(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> str:

@@ -24,7 +24,7 @@ from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT, losses_since_peaks, lost_areas
-from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.attestations.signatures import read_trusted_receipt
 from bao_backup.flows.attestations.statements import read_attestation
 from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.retention.holds import describe_fork
@@ -172,10 +172,7 @@ def _first_valid_receipt(
     """Return the first receipt that is valid and trusted. Raises StorageError."""
     for backup in backups:
         with suppress(ObjectNotFoundError, VerificationError):
-            receipt = read_receipt(store, backup.key)
-            if trusted:
-                verify_receipt_signature(store, receipt, trusted)
-            return receipt
+            return read_trusted_receipt(store, backup.key, trusted)
     return None
 
 

@@ -22,7 +22,6 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
     ObjectLockedError,
-    ObjectNotFoundError,
     StorageError,
     StorageFullError,
 )
@@ -33,6 +32,7 @@ from bao_backup.flows.attestations.history import collect_history_entry, write_h
 from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.retention.plan import check_deleted
 from bao_backup.flows.retention.prune import find_pinned
+from bao_backup.flows.storage.read import head_if_exists
 from bao_backup.ports import Store
 
 
@@ -64,14 +64,6 @@ def check_not_held(
         )
 
 
-def head_snapshot(store: Store, key: str) -> Stored | None:
-    """Return the metadata of the backup's snapshot object, or None if it is gone. Raises StorageError."""
-    try:
-        return store.head(key)
-    except ObjectNotFoundError:
-        return None
-
-
 def discard(  # noqa: PLR0913 - what the caller has read already
     store: Store,
     key: str,
@@ -94,7 +86,7 @@ def discard(  # noqa: PLR0913 - what the caller has read already
     """
     doing = f"discard {store.location}/{key}"
     backup = next((candidate for candidate in backups if candidate.key == key), None)
-    if backup is None or head_snapshot(store, key) != checked:
+    if backup is None or head_if_exists(store, key) != checked:
         raise ObjectChangedError(doing, "the backup was replaced or deleted after it was checked")
     check_not_held(backup, backups, receipt, predicate.time)
     if find_pinned(store, [key], predicate.time):

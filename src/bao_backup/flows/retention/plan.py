@@ -33,7 +33,7 @@ from bao_backup.core.storage.objects import probe_keys
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.storage.read import map_concurrently
+from bao_backup.flows.storage.read import find_concurrently, map_concurrently, read_small
 from bao_backup.ports import Clock, Store
 
 #: If the clocks differ by more than this, nothing is deleted: with a fast clock, every backup looks old.
@@ -151,8 +151,7 @@ def _signature_doubts(
             return Doubt(why=f"its signature cannot be read now: {error.why}", keep=True)
         return None
 
-    results = map_concurrently(check_signature, list(by_key))
-    return {key: doubt for key, doubt in results.items() if doubt is not None}
+    return find_concurrently(check_signature, list(by_key))
 
 
 def _loss_doubts(store: Store, receipts: Sequence[Receipt], cluster_id: str) -> dict[str, Doubt]:
@@ -169,8 +168,7 @@ def _loss_doubts(store: Store, receipts: Sequence[Receipt], cluster_id: str) -> 
             return Doubt(why="its snapshot is not listed, but may exist", keep=True)
         return None if by_key[key].cluster.id in {"", cluster_id} else Doubt(why="lost, of another cluster")
 
-    results = map_concurrently(check_loss, list(by_key))
-    return {key: doubt for key, doubt in results.items() if doubt is not None}
+    return find_concurrently(check_loss, list(by_key))
 
 
 def _decode_or_doubt(key: str, body: bytes | None, error: BaoBackupError | None) -> Receipt | Doubt:
@@ -286,16 +284,14 @@ def check_deleted(store: Store, key: str) -> None:
 
 def _read_receipt_body(store: Store, key: str) -> bytes | BaoBackupError | None:
     """Return the bytes of a backup's receipt, None if it does not exist, or the error of a failed read."""
-    body = bytearray()
     try:
-        for chunk in store.get(receipt_key(key)):
-            body += chunk
-            if len(body) > MAX_RECEIPT_BYTES:
-                why = f"not a receipt: larger than {MAX_RECEIPT_BYTES} bytes"
-                hint = "check the object; bao-backup did not write it, and does not delete it"
-                return VerificationError(f"read {store.location}/{receipt_key(key)}", why, hint=hint)
-        return bytes(body)
+        body = read_small(store, receipt_key(key), MAX_RECEIPT_BYTES)
     except ObjectNotFoundError:
         return None
     except StorageError as error:
         return error
+    if len(body) > MAX_RECEIPT_BYTES:
+        why = f"not a receipt: larger than {MAX_RECEIPT_BYTES} bytes"
+        hint = "check the object; bao-backup did not write it, and does not delete it"
+        return VerificationError(f"read {store.location}/{receipt_key(key)}", why, hint=hint)
+    return body

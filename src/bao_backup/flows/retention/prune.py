@@ -40,7 +40,7 @@ from bao_backup.core.storage.objects import Stored, stale_probes
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.retention.plan import check_deleted, read_receipts
 from bao_backup.flows.retention.save_history import HistoryWriter
-from bao_backup.flows.storage.read import map_concurrently
+from bao_backup.flows.storage.read import find_concurrently, map_concurrently
 from bao_backup.ports import Store
 
 #: The number of backups per batch. If a prune is killed, those in the running batches lose their receipts.
@@ -307,8 +307,7 @@ def _find_undeleted(store: Store, keys: Sequence[str]) -> dict[str, StorageError
             return error
         return None
 
-    results = map_concurrently(deletion_error, [key for key in keys if key in listed])
-    return {key: error for key, error in results.items() if error is not None}
+    return find_concurrently(deletion_error, [key for key in keys if key in listed])
 
 
 def _write_back_receipts(
@@ -335,8 +334,7 @@ def _write_back_receipts(
             failures.append(write_error)
             return _write_back_error(delete_errors[key], write_error)
 
-    results = map_concurrently(write_back, list(delete_errors))
-    return {key: error for key, error in results.items() if error is not None}
+    return find_concurrently(write_back, list(delete_errors))
 
 
 def _write_back_receipt(store: Store, key: str, receipt: bytes | None, *, is_lost: bool) -> bool:

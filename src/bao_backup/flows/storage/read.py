@@ -18,6 +18,7 @@ from bao_backup.core.catalog.receipt import (
     stored_fingerprint,
 )
 from bao_backup.core.catalog.unmanaged import is_backup_key
+from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
@@ -68,6 +69,14 @@ def read_small(store: Readable, key: str, max_bytes: int) -> bytes:
         if len(body) > max_bytes:
             break
     return bytes(body)
+
+
+def head_if_exists(store: Readable, key: str) -> Stored | None:
+    """Return an object's metadata, or None if there is no such object. Raises StorageError."""
+    try:
+        return store.head(key)
+    except ObjectNotFoundError:
+        return None
 
 
 def stored_chunks(store: Readable, stored: Stored, context: RunContext) -> Iterator[bytes]:
@@ -152,3 +161,8 @@ def map_concurrently(function: Callable[[str], T], keys: Sequence[str]) -> dict[
 
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         return dict(zip(keys, pool.map(function, keys), strict=True))
+
+
+def find_concurrently(check: Callable[[str], T | None], keys: Sequence[str]) -> dict[str, T]:
+    """Call `check` for each key in a thread pool, and return what it found by key. None means nothing."""
+    return {key: found for key, found in map_concurrently(check, keys).items() if found is not None}

@@ -41,6 +41,7 @@ from bao_backup.flows.retention.release import was_released
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import (
     check_against_receipt,
+    head_if_exists,
     read_fingerprint,
     read_receipt,
     read_small,
@@ -278,11 +279,7 @@ class CopyFlow:
 
     def _has_receipt(self, key: str) -> bool:
         """Whether the backup's receipt is still in the source. Retention deletes the receipt first."""
-        try:
-            self._source.head(receipt_key(key))
-        except ObjectNotFoundError:
-            return False
-        return True
+        return head_if_exists(self._source, receipt_key(key)) is not None
 
     def copy(self, backup: StoredBackup) -> VerifiedBackup:
         """Copy one backup: the snapshot first, then its attestations, and its receipt last.
@@ -301,7 +298,7 @@ class CopyFlow:
             self._copy_decrypting(backup, receipt)
         else:
             self._record_relay(backup, key, receipt)
-            existing = self._head_in_destination(key)
+            existing = head_if_exists(self._destination, key)
             if existing is None or not self._verify_copy(receipt, existing):
                 self._upload(receipt)
                 # The object that it replaced may be recorded as damaged.
@@ -348,8 +345,8 @@ class CopyFlow:
         No two encryptions are identical, so an existing object is replaced, together with its receipt.
         """
         key = self._writer.key_for(original.key)
-        existing = self._head_in_destination(key)
-        existing_receipt = self._head_in_destination(receipt_key(key))
+        existing = head_if_exists(self._destination, key)
+        existing_receipt = head_if_exists(self._destination, receipt_key(key))
         if existing_receipt is not None:
             if read_receipt(self._destination, key).before_encryption() != original:
                 raise ObjectExistsError(
@@ -371,7 +368,7 @@ class CopyFlow:
         ):
             raise ObjectChangedError(f"copy {original.key}", "another run has replaced the new copy")
         # Check again: a concurrent run may have written a receipt.
-        existing_receipt = self._head_in_destination(receipt_key(key))
+        existing_receipt = head_if_exists(self._destination, receipt_key(key))
         if existing_receipt:
             self._destination.replace(existing_receipt, encode_receipt(receipt))
         else:
@@ -387,8 +384,8 @@ class CopyFlow:
     def _copy_decrypting(self, backup: StoredBackup, encrypted: Receipt) -> None:
         """Store a plaintext copy of an encrypted backup. The destination may still have its receipt."""
         plain = encrypted.before_encryption()
-        existing = self._head_in_destination(plain.key)
-        existing_receipt = self._head_in_destination(receipt_key(plain.key))
+        existing = head_if_exists(self._destination, plain.key)
+        existing_receipt = head_if_exists(self._destination, receipt_key(plain.key))
         if existing_receipt is not None and read_receipt(self._destination, plain.key) != plain:
             raise ObjectExistsError(
                 f"copy {encrypted.key}", "the target has a different receipt for this backup"
@@ -403,12 +400,6 @@ class CopyFlow:
         self._write_companions(backup, plain)
         if existing_receipt is None:
             self._write_small(receipt_key(plain.key), encode_receipt(plain))
-
-    def _head_in_destination(self, key: str) -> Stored | None:
-        try:
-            return self._destination.head(key)
-        except ObjectNotFoundError:
-            return None
 
     def _verify_copy(self, receipt: Receipt, stored: Stored, *ruled_out: type[VerificationError]) -> bool:
         """Read an object in the destination, and return whether it matches the receipt.

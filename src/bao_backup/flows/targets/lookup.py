@@ -35,7 +35,7 @@ from bao_backup.core.errors.verification import (
     VerificationError,
 )
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.attestations.signatures import read_trusted_receipt
 from bao_backup.flows.catalog.find import LATEST, find_foreign_object, require_single_match
 from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.catalog.latest_checks import (
@@ -46,7 +46,7 @@ from bao_backup.flows.catalog.latest_checks import (
     find_replacement,
 )
 from bao_backup.flows.storage.long_wait import report_long_wait
-from bao_backup.flows.storage.read import read_fingerprint, read_receipt
+from bao_backup.flows.storage.read import read_fingerprint
 from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.targets.failover import BackupCopy, CopyFault, FailoverCopies
 from bao_backup.flows.targets.listings import ListedTarget, TargetListings
@@ -446,10 +446,7 @@ class Lookup:
         with report_long_wait(
             self._context.reporter, lambda: f"the target {copy.target.name} to send the receipt of {key}"
         ):
-            receipt = read_receipt(store, key)
-            if self._trusted:
-                verify_receipt_signature(store, receipt, self._trusted)
-        return receipt
+            return read_trusted_receipt(store, key, self._trusted)
 
     def _trusted_receipt_or_none(self, copy: BackupCopy) -> Receipt | None:
         with suppress(VerificationError, StorageError):
