@@ -14,6 +14,7 @@ from typing import NamedTuple
 from bao_backup import __version__
 from bao_backup.core.attestations.predicates import DiscardedBackup
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import is_broken
 from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix
 from bao_backup.core.catalog.names import (
     BREAK_GLASS_KIND,
@@ -183,9 +184,7 @@ def _resolve_name(request: DiscardRequest, name: str) -> Iterator[str]:
         yield from (stored_key(backup.key, encrypted=encrypted) for encrypted in (False, True))
     else:
         # The plain and the encrypted form share an ID. If one of them is broken, that one is meant.
-        yield next(
-            (form for form in find_backups(target.backups(), name) if form.damaged or form.lost), backup
-        ).key
+        yield next((form for form in find_backups(target.backups(), name) if is_broken(form)), backup).key
 
 
 def _check_backup(

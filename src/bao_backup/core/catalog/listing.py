@@ -200,9 +200,14 @@ def _is_damage_mark_outdated(
     )
 
 
+def is_broken(backup: StoredBackup) -> bool:
+    """Whether the backup is marked as damaged, or lost."""
+    return backup.damaged or backup.lost
+
+
 def count_damaged(backups: Iterable[StoredBackup]) -> int:
     """Count the backups that are marked as damaged, or lost."""
-    return sum(backup.damaged or backup.lost for backup in backups)
+    return sum(is_broken(backup) for backup in backups)
 
 
 def age_sort_key(backup: StoredBackup) -> tuple[datetime, datetime, str]:

@@ -9,7 +9,7 @@ from itertools import chain
 
 from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.listing import build_catalog, count_damaged, is_broken
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import newest_good
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
@@ -102,7 +102,7 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
         backup for backup in route.wanted if not backup.good and plain_key(backup.key) not in good_copy_keys
     ]
     # An object without a receipt never was a backup, and may stay for ever.
-    broken = sum(backup.damaged or backup.lost for backup in skipped)
+    broken = count_damaged(skipped)
     warnings = []
     if broken:
         warnings.append(f"skipped: {format_count(broken, 'damaged or lost backup')} (see bao-backup list)")
@@ -181,7 +181,7 @@ def _describe_broken_plain_copies(route: Route, copied: Sequence[str]) -> Iterat
     """
     replaced = set(map(plain_key, copied)) if route.destination.target.recipients else set()
     for broken in route.copies:
-        if broken.key in replaced and (broken.damaged or broken.lost):
+        if broken.key in replaced and is_broken(broken):
             name = broken.key.rpartition("/")[2]
             yield (
                 f"{route.destination.location} received an encrypted copy of {name}, but still "

@@ -16,6 +16,7 @@ from bao_backup.core.attestations.history import (
 )
 from bao_backup.core.attestations.statement import MAX_ATTESTATION_BYTES, AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import is_broken
 from bao_backup.core.catalog.names import (
     HistoryName,
     attestation_key,
@@ -56,7 +57,7 @@ def collect_history_entry(
         for name in parse_attestation_keys(backup.attestations, _MAX_BYTES_BY_KIND)
     }
     bodies = {} if receipt is None else {receipt_key(backup.key): receipt}
-    if receipt is None and (backup.proven or backup.damaged or backup.lost):
+    if receipt is None and (backup.proven or is_broken(backup)):
         size_limits[receipt_key(backup.key)] = MAX_RECEIPT_BYTES
     errors = []
     for key, max_bytes in size_limits.items():

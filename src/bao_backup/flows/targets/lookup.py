@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import is_broken
 from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix, parse_backup_path
 from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, display_id, is_encrypted, plain_key
 from bao_backup.core.catalog.receipt import Fingerprint, Receipt
@@ -336,8 +337,9 @@ class Lookup:
         key = newer[0].backup.key
         # A check uses no failover, so it skips a broken backup even if its copy is good.
         for original in _find_copies(key, self.targets.wait_for(self.targets.authoritative)):
-            is_broken = original.backup.damaged or original.backup.lost
-            if is_broken and (repair := self.describe_repair(original.backup.key, original.target.name)):
+            if is_broken(original.backup) and (
+                repair := self.describe_repair(original.backup.key, original.target.name)
+            ):
                 return f"{original.backup.key} is damaged or lost, and {repair}"
         return (
             f"the target {name} has a newer backup, {key}, but only the primary and the fallback targets "
@@ -358,7 +360,7 @@ class Lookup:
             original, self._failover_copies(original, by_name=True), self._warn_about_failover
         )
         fault = CopyFault(describe_fault(backup), repairable=True)
-        if backup.damaged or backup.lost:
+        if is_broken(backup):
             copies.try_failover(fault)
         elif not backup.proven:
             # It can be read without a receipt, so a copy that has one is not worth a long wait.
@@ -393,11 +395,7 @@ class Lookup:
             if damage_reason != DecryptedDiffersError.reason:
                 return
             bad_ciphertext = reference.stored
-        if (
-            reference is None
-            and not (by_name or is_confirmed)
-            and (broken.backup.lost or broken.backup.damaged)
-        ):
+        if reference is None and not (by_name or is_confirmed) and is_broken(broken.backup):
             return
         skipped = {(copy.target.name, copy.backup.key) for copy in (broken, exclude) if copy}
         for copy in _find_copies(key, targets.as_completed(targets.names)):
@@ -574,7 +572,7 @@ def _unique_backups(targets: Sequence[ListedTarget]) -> list[BackupCopy]:
     """
 
     def rank(copy: BackupCopy) -> tuple[bool, bool]:
-        has_receipt = copy.backup.proven or copy.backup.damaged or copy.backup.lost
+        has_receipt = copy.backup.proven or is_broken(copy.backup)
         return copy.target.authoritative, has_receipt
 
     chosen: dict[str, BackupCopy] = {}

@@ -35,9 +35,10 @@ from bao_backup.core import shell
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key, build_cluster_catalogs
-from bao_backup.core.catalog.names import display_id, parse_attestation_key, parse_attestation_keys, plain_key
+from bao_backup.core.catalog.names import display_id, parse_attestation_keys, plain_key
 from bao_backup.core.catalog.selection import Selection, find_slot_duplicates, good_backups
 from bao_backup.core.catalog.unmanaged import foreign_snapshots
+from bao_backup.core.catalog.unsigned import is_signed
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -73,24 +74,18 @@ def format_backup_state(backup: StoredBackup, now: datetime, *, signed_only: boo
     "stored", "pinned", "archived", "shrunk" and "forked" backups count as good. With `signed_only`, a backup
     without any signature is "unsigned". Signatures are not verified.
     """
-    pinned = backup.pinned_until is not None and backup.pinned_until > now
     states = {
         "lost": backup.lost,
         "damaged": backup.damaged,
         "unproven": not backup.proven,
         "misdated": backup.misdated,
-        "unsigned": signed_only and not any(map(_is_signature, backup.attestations)),
+        "unsigned": signed_only and not is_signed(backup),
         "forked": backup.forked,
         "shrunk": backup.shrunk,
         "archived": backup.archived,
-        "pinned": pinned,
+        "pinned": backup.is_pinned(now),
     }
     return next((state for state, applies in states.items() if applies), Level.STORED)
-
-
-def _is_signature(key: str) -> bool:
-    parsed = parse_attestation_key(key)
-    return parsed is not None and parsed.kind == AttestationKind.TAKEN
 
 
 LIST_EPILOG = """\b
