@@ -51,6 +51,7 @@ from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
 from bao_backup.host.file_names import absolute_unless_secret
+from bao_backup.terminal.confirm import is_terminal
 from bao_backup.wiring import read_trusted_keys
 
 DOING = "restore a backup"
@@ -191,6 +192,13 @@ def check_choice(choice: RestoreChoice) -> None:
         parse_address(address)
     parse_restore_deadline(choice)
     _check_init_options(choice)
+
+
+def check_can_confirm(*, yes: bool, dry_run: bool) -> None:
+    """Raise ConfigurationError if the restore needs a confirmation that nobody can give."""
+    if not (yes or dry_run or is_terminal()):
+        hint = "confirm with --yes, or see what would happen with --dry-run"
+        raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
 
 
 def _check_init_options(choice: RestoreChoice) -> None:

@@ -66,6 +66,11 @@ def backup_product(inventory: Inventory, version: str = "") -> str:
     return inventory.product or product_from_version(version or inventory.server_version)
 
 
+def has_automatic_seal(inventory: Inventory) -> bool:
+    """Whether the backup is known to come from a server that unseals itself."""
+    return inventory.seal is not None and inventory.seal.automatic
+
+
 def _size_to_str(size: int | None) -> str:
     return "" if size is None else str(size)
 
@@ -328,7 +333,7 @@ def compare_keys(
     Raises OtherKeysError if the backup is from this cluster, but from before a rekey: the server would
     continue to work until its next start, and then need the old keys.
     """
-    if contents.inventory.seal is not None and contents.inventory.seal.automatic:
+    if has_automatic_seal(contents.inventory):
         return ()  # `compare_seals` covers automatic seals
     backup_keys = contents.inventory.key_generation
     if not server_keys or not backup_keys:

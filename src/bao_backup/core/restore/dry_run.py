@@ -5,7 +5,7 @@ from __future__ import annotations
 from bao_backup.core.errors.restore import RestoreRefusedError
 from bao_backup.core.restore.initialization import InitProposal
 from bao_backup.core.restore.outcome import explain_rejection
-from bao_backup.core.restore.proposal import Proposal
+from bao_backup.core.restore.proposal import Proposal, time_taken
 from bao_backup.core.values import Moment, Value
 
 
@@ -35,7 +35,7 @@ def build_restore_plan(proposal: Proposal) -> RestorePlan:
     return RestorePlan(
         cluster=f"{proposal.namespace}/{proposal.name}",
         backup=proposal.location,
-        taken=proposal.receipt.taken if proposal.receipt else None,
+        taken=time_taken(proposal),
         server=proposal.leader.address,
         initialize=bool(new_nodes),
         joining=tuple(node.address for node in new_nodes[1:]),

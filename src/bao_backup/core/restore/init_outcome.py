@@ -18,8 +18,8 @@ from bao_backup.core.errors.restore import (
     RestoreUnknownError,
 )
 from bao_backup.core.errors.server import LeaderLostError
-from bao_backup.core.products import VAULT
 from bao_backup.core.restore.initialization import UNCHANGED_HINT, InitProposal, describe_needed_keys
+from bao_backup.core.restore.node_commands import cli_name
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
@@ -231,7 +231,7 @@ def _join_command(proposal: InitProposal, node: NodeStatus) -> str:
 
 def _format_command(proposal: InitProposal, command: str, node: NodeStatus, *arguments: str) -> str:
     """Format a `bao` or `vault` command line for `node`, in backticks."""
-    program = "vault" if proposal.leader.product == VAULT else "bao"
+    program = cli_name(proposal.leader.product)
     words = [*_connection_flags(proposal, node), *arguments]
     return f"`{program} {command} {shell.join(words)}`"
 

@@ -14,8 +14,8 @@ from bao_backup.core.errors.server import (
     ServerAddressError,
     ServerUntrustedError,
 )
-from bao_backup.core.formatting import format_count, format_size, format_time
-from bao_backup.core.restore.proposal import CompletedRestore, Proposal
+from bao_backup.core.formatting import format_count, format_size
+from bao_backup.core.restore.proposal import CompletedRestore, Proposal, describe_backup
 from bao_backup.core.server.client_tls import ClientTls
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
@@ -63,14 +63,12 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
     def lines(self) -> tuple[str, ...]:
         """Describe the restore for a log, one fact per line, warnings last."""
         first, *others = self.new_nodes
-        taken = self.receipt.taken if self.receipt else None
-        taken_note = f", taken {format_time(taken)}" if taken else ""
         details = f"{format_size(self.contents.size)}, Raft index {self.contents.meta.index}"
         version = self.version or "unknown"
         return (
             f"initialises: {first.name}, version {first.version or 'unknown'}",
             *(f"joins it:    {node.name}" for node in others),
-            f"with:        {self.location}{taken_note}, {details}, version {version}, verified",
+            f"with:        {describe_backup(self)}, {details}, version {version}, verified",
             f"keys:        {self.keys_in_words}",
             *(f"warning:     {warning}" for warning in self.warnings),
         )

@@ -60,7 +60,7 @@ def find_pod(address: str, *, node_id: str = "", namespace: str = "") -> Pod | N
 
 def unseal_pod_commands(pod: Pod, product: str) -> tuple[str, ...]:
     """Return commands that wait for the server, prompt for unseal keys, and wait until the pod is Ready."""
-    program = _cli_name(product)
+    program = cli_name(product)
     status = f"{pod.kubectl} exec {shell.quote(pod.name)} -- {program} status"
     # Poll the server itself: a sealed server is never Ready, and a running container may not listen yet.
     wait_for_server = f"for i in $(seq 150); do {status} 2>/dev/null | grep Sealed && break; sleep 2; done"
@@ -82,7 +82,7 @@ def restart_unsealed_pods_command(pod: Pod, product: str) -> str:
     only in memory, so it must keep running.
     """
     siblings = shell.quote(f"pod/{pod.name.rpartition('-')[0]}-[0-9]*")
-    is_unsealed = f"{pod.kubectl} exec $pod -- {_cli_name(product)} status >/dev/null 2>&1"
+    is_unsealed = f"{pod.kubectl} exec $pod -- {cli_name(product)} status >/dev/null 2>&1"
     pods = f"$({pod.kubectl} get pods -o name | grep -x {siblings})"
     return f"for pod in {pods}; do if {is_unsealed}; then {pod.kubectl} delete $pod; fi; done"
 
@@ -94,7 +94,7 @@ def restart_service_commands(
 
     If the API `address` is empty, the commands use the address from the shell's environment.
     """
-    program = _cli_name(product)
+    program = cli_name(product)
     address_flag = f" -address={shell.quote(address)}" if address else ""
     flags = address_flag + "".join(f" {shell.quote(flag)}" for flag in tls.flags)
     status = f"{program} status{flags}"
@@ -125,7 +125,8 @@ def parse_host(address: str) -> str:
         return address
 
 
-def _cli_name(product: str) -> str:
+def cli_name(product: str) -> str:
+    """Return the name of the command-line program of this product."""
     return "vault" if product == VAULT else "bao"
 
 

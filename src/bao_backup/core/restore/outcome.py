@@ -10,7 +10,7 @@ from bao_backup.core.errors.restore import (
     RestoreSealedError,
     RestoreUnknownError,
 )
-from bao_backup.core.restore.compatibility import CONFIGURE_SEAL_HINT
+from bao_backup.core.restore.compatibility import CONFIGURE_SEAL_HINT, has_automatic_seal
 from bao_backup.core.restore.data_origin import Evidence
 from bao_backup.core.restore.preconditions import MARKER_PATH
 from bao_backup.core.restore.settling import HealthSample, SubmittedSnapshot
@@ -79,7 +79,7 @@ def explain_rejection(error: RestoreRefusedError, inventory: Inventory) -> Resto
     destroy the server's data, so the hint is replaced with a warning against force. In all other cases,
     `error` is returned unchanged.
     """
-    if error.hint != error.default_hint or inventory.seal is None or not inventory.seal.automatic:
+    if error.hint != error.default_hint or not has_automatic_seal(inventory):
         return error
     hint = (
         "nothing was applied; restore into a server whose seal uses the same key as the backup's"

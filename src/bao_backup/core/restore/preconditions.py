@@ -86,7 +86,7 @@ def decide_safety_backup(
     if not any(node.state is NodeState.ACTIVE for node in nodes):
         states = ", ".join(f"{node.address} is {node.state.value}" for node in nodes) or "no node responds"
         return SafetyDecision(Safety.NONE, (f"the old data cannot be backed up first: {states}",))
-    if capabilities is not None and not capabilities.get(SNAPSHOT_PATH, frozenset()) & {"read", "root"}:
+    if has_capability(capabilities, SNAPSHOT_PATH, "read") is False:
         raise SafetyBackupError(
             f"take a safety backup of {leader.address}",
             f"the token lacks permission to read {SNAPSHOT_PATH}",

@@ -2,9 +2,16 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.formatting import format_count, format_size, format_time
-from bao_backup.core.restore.compatibility import is_from_other_cluster, snapshot_version, unseal_keys_differ
+from bao_backup.core.restore.compatibility import (
+    has_automatic_seal,
+    is_from_other_cluster,
+    snapshot_version,
+    unseal_keys_differ,
+)
 from bao_backup.core.restore.preconditions import restore_path
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
 from bao_backup.core.snapshot.contents import Contents, Seal
@@ -55,7 +62,7 @@ class Proposal(Value, frozen=True, kw_only=True):
     def other_keys(self) -> bool:
         """Whether the server is known to need different unseal keys after the restore."""
         inventory = self.contents.inventory
-        if not self.force or (inventory.seal is not None and inventory.seal.automatic):
+        if not self.force or has_automatic_seal(inventory):
             return False
         return bool(self.server_keys and inventory.key_generation) and (
             self.server_keys != inventory.key_generation
@@ -155,8 +162,6 @@ class Proposal(Value, frozen=True, kw_only=True):
         """Describe the restore for a log, one fact per line, warnings last."""
         leader = self.leader
         cluster_name = f" ({leader.cluster_name})" if leader.cluster_name else ""
-        taken = self.receipt.taken if self.receipt else None
-        taken_note = f", taken {format_time(taken)}" if taken else ""
         size = format_size(self.contents.size)
         index = self.contents.meta.index
         safety = f"it is backed up first, to {self.safety}" if self.safety else "it is NOT backed up first"
@@ -164,12 +169,23 @@ class Proposal(Value, frozen=True, kw_only=True):
         details = f"{size}, Raft index {index}, version {self.version or 'unknown'}, verified"
         return (
             f"overwrites: {self.namespace}/{self.name}{cluster_name}, all of its data: {server}",
-            f"with:       {self.location}{taken_note}, {details}",
+            f"with:       {describe_backup(self)}, {details}",
             f"before:     {safety}",
             f"keys:       {self.keys_in_words}",
             f"sent to:    {self.path}",
             *(f"warning:    {warning}" for warning in self.warnings),
         )
+
+
+def time_taken(proposal: Proposal) -> datetime | None:
+    """Return when the backup was taken, or None if no receipt says so."""
+    return proposal.receipt.taken if proposal.receipt else None
+
+
+def describe_backup(proposal: Proposal) -> str:
+    """Return the backup's location, and when it was taken if that is known."""
+    taken = time_taken(proposal)
+    return f"{proposal.location}, taken {format_time(taken)}" if taken else proposal.location
 
 
 def seal_after_restore(proposal: Proposal) -> Seal:

@@ -10,6 +10,7 @@ from bao_backup.core.restore.compatibility import (
     compare_members,
     compare_seals,
     compare_versions,
+    has_automatic_seal,
     is_from_other_cluster,
     may_be_from_other_nodes,
     safety_backup_warnings,
@@ -63,7 +64,7 @@ def propose_restore(
     version = snapshot_version(backup.contents, backup.receipt)
     products = (backup_product(backup.contents.inventory, version), leader.product)
     inventory = backup.contents.inventory
-    automatic_seal = inventory.seal is not None and inventory.seal.automatic
+    automatic_seal = has_automatic_seal(inventory)
     warnings = [
         *backup.warnings,
         *compare_clusters(

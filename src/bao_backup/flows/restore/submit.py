@@ -12,7 +12,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreCutOffError, RestoreError, RestoreUnknownError
 from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
-from bao_backup.core.restore.compatibility import compare_versions
+from bao_backup.core.restore.compatibility import compare_versions, has_automatic_seal
 from bao_backup.core.restore.preconditions import always_reaches_leader, uncertain_node_error
 from bao_backup.core.restore.proposal import Proposal, seal_after_restore
 from bao_backup.core.restore.settings import RestoreSettings
@@ -71,7 +71,7 @@ class Submission:
             leader=leader,
             accepted=accepted,
             may_seal=proposal.seals,
-            automatic_seal=inventory.seal_in_words if inventory.seal and inventory.seal.automatic else "",
+            automatic_seal=inventory.seal_in_words if has_automatic_seal(inventory) else "",
             other_seal=seal_after_restore(proposal).type != proposal.seal.type,
             marker_expiry=marker_expiry,
         )

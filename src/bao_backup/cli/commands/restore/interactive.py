@@ -36,6 +36,7 @@ from bao_backup.cli.selection.restore import (
     DOING,
     RestoreChoice,
     build_restore_settings,
+    check_can_confirm,
     check_choice,
     with_resolved_target,
     with_server_from_environment,
@@ -90,9 +91,7 @@ class InteractiveRestoreRequest(RestoreRequest):
 
     def load_settings(self) -> RestoreSettings:
         check_choice(self.choice)
-        if not (self.yes or self.dry_run or is_terminal()):
-            hint = "confirm with --yes, or see what would happen with --dry-run"
-            raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
+        check_can_confirm(yes=self.yes, dry_run=self.dry_run)
         self.choice = with_server_from_environment(self.source, self.choice, no_login_hint=_NEW_SERVERS_HINT)
         settings = with_other_logins(
             build_restore_settings(self.source, self.choice), self.source, self.choice

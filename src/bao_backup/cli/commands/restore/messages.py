@@ -9,7 +9,7 @@ from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.formatting import format_age, format_size, format_time
 from bao_backup.core.restore.initialization import CompletedInit, InitProposal
-from bao_backup.core.restore.proposal import CompletedRestore, Proposal
+from bao_backup.core.restore.proposal import CompletedRestore, Proposal, time_taken
 
 _LABEL_WIDTH = 14
 #: Line prefixes for the suggested commands, and for the requirements of the undo command.
@@ -66,7 +66,7 @@ def format_field(name: str, value: str) -> str:
 
 
 def _format_time_taken(proposal: Proposal, now: datetime) -> str:
-    taken = proposal.receipt.taken if proposal.receipt else None
+    taken = time_taken(proposal)
     moment = taken or proposal.stored.modified
     when = f"{format_time(moment)}, {format_age(moment, now)}"
     return when if taken else f"unknown; stored {when}"

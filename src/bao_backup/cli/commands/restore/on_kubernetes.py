@@ -27,6 +27,7 @@ from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import (
     DOING,
     RestoreChoice,
+    check_can_confirm,
     check_choice,
     parse_restore_deadline,
     resolve_restore_key,
@@ -51,7 +52,7 @@ from bao_backup.core.restore.rewording import fields_to_options
 from bao_backup.core.restore.standbys import RESTART_ALL_NODES_HINT, RESTART_ANY_STANDBYS_HINT
 from bao_backup.core.run.outcome import DRY_RUN_NOTICE, NOT_CHECKED_PREFIX
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
+from bao_backup.terminal.confirm import prompt_confirmation
 from bao_backup.terminal.output import print_json, print_message, print_run_error, write_out
 from bao_backup.wiring import cancel_on_signals
 
@@ -94,9 +95,7 @@ def restore(
         raise ConfigurationError(
             DOING, "--kubernetes requires --cluster", hint="add --cluster NAMESPACE/NAME"
         )
-    if not (yes or dry_run or is_terminal()):
-        hint = "confirm with --yes, or see what would happen with --dry-run"
-        raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
+    check_can_confirm(yes=yes, dry_run=dry_run)
     now = datetime.now(UTC)
     cluster = _fetch_cluster(manager, source.cluster)
     draft = build_restore_document(cluster.document, choice, now, source.target_name)
