@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 
 SIZE_UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
@@ -24,6 +25,12 @@ def escape_controls(text: str) -> str:
 def format_count(count: int, noun: str) -> str:
     """Format a count with its noun: "0 backups", "1 backup", "2 backups"."""
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
+
+
+def format_names(names: Sequence[str], limit: int) -> str:
+    """Join the first `limit` names, and count the others: "a, b and 3 more"."""
+    more = f" and {len(names) - limit} more" if len(names) > limit else ""
+    return ", ".join(names[:limit]) + more
 
 
 def shorten_recipient(recipient: str) -> str:

@@ -28,8 +28,13 @@ def prompt_confirmation(question: str, accepted_answers: Container[str], cancell
     with suppress(termios.error, OSError, ValueError):  # standard input is not a terminal
         termios.tcflush(sys.stdin, termios.TCIFLUSH)
     print_lines(question)
+    return read_answer(cancellation) in accepted_answers
+
+
+def read_answer(cancellation: Cancellation) -> str:
+    """Wait for a line on standard input, and return it stripped. Raises InterruptedRunError if cancelled."""
     while not select.select([sys.stdin], [], [], POLL_INTERVAL)[0]:
         cancellation.raise_if_cancelled()
     answer = sys.stdin.readline().strip()
     cancellation.raise_if_cancelled()
-    return answer in accepted_answers
+    return answer

@@ -30,7 +30,7 @@ from bao_backup.terminal.errors import (
     stderr_is_terminal,
 )
 from bao_backup.terminal.table import Layout, format_table
-from bao_backup.terminal.warnings import filter_message
+from bao_backup.terminal.warnings import WARNING_PREFIX, filter_message
 
 _COLLECTED_JSON: ContextVar[list[Any] | None] = ContextVar("collected JSON", default=None)
 _HINT_COMPLETER: ContextVar[Callable[[str], str]] = ContextVar("completes the commands in hints", default=str)
@@ -143,6 +143,12 @@ def write_err(text: str) -> None:
 def print_message(text: str, write: Callable[[str], None] = write_err) -> None:
     """Print a message on standard error, as one line: a value in it cannot pose as another message."""
     print_lines(printable(text), write)
+
+
+def print_warnings(warnings: Iterable[str]) -> None:
+    """Print each text as a warning on standard error."""
+    for warning in warnings:
+        print_message(WARNING_PREFIX + warning)
 
 
 def print_lines(text: str, write: Callable[[str], None] = write_err) -> None:

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import select
 import sys
 import termios
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.terminal.confirm import POLL_INTERVAL
+from bao_backup.terminal.confirm import read_answer
 from bao_backup.terminal.output import print_message
 
 #: Index of the local modes in what `tcgetattr` returns.
@@ -20,11 +19,7 @@ def prompt_secret(question: str, cancellation: Cancellation) -> str:
     """Prompt without echo, and return the stripped answer. Raises InterruptedRunError if cancelled."""
     with _no_echo():
         print_message(question)
-        while not select.select([sys.stdin], [], [], POLL_INTERVAL)[0]:
-            cancellation.raise_if_cancelled()
-        answer = sys.stdin.readline().strip()
-    cancellation.raise_if_cancelled()
-    return answer
+        return read_answer(cancellation)
 
 
 @contextmanager

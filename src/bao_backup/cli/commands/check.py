@@ -66,6 +66,7 @@ from bao_backup.terminal.output import (
     print_json,
     print_message,
     print_table,
+    print_warnings,
     quiet_option,
     result_option,
 )
@@ -293,8 +294,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
     reject_server_options(server)
     reject_encrypt_to(source)
     settings, schedule, spec = _load_settings_and_schedule(source)
-    for warning in settings.warnings:
-        print_message(f"warning: {warning}")
+    print_warnings(settings.warnings)
     if source.config is not None:
         with suppress(BaoBackupError):  # the check itself reports a store that cannot be opened
             if nesting := describe_nesting(open_run_store(settings), settings):

@@ -30,7 +30,7 @@ from bao_backup.flows.storage.read import Readable
 from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
 from bao_backup.flows.verify.reader import verify_on_error, verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource, find_object, open_source
-from bao_backup.terminal.output import print_message, quiet_option
+from bao_backup.terminal.output import print_message, print_warnings, quiet_option
 from bao_backup.terminal.progress import create_reporter
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.wiring import cancel_on_signals, load_identities
@@ -229,5 +229,4 @@ def attest_snapshot(
 ) -> None:
     """Write an attestation next to a stored backup. If the store rejects it, only print a warning."""
     if snapshot.selected is not None:
-        for warning in record_attestation(snapshot.selected, snapshot.stored.key, kind, sha256, predicate):
-            print_message(f"warning: {warning}")
+        print_warnings(record_attestation(snapshot.selected, snapshot.stored.key, kind, sha256, predicate))

@@ -32,6 +32,7 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
+from bao_backup.core.formatting import format_names
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.objects import Stored
 from bao_backup.executor.targets.enclosing import find_enclosing_target, infer_original_target
@@ -39,7 +40,7 @@ from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_foreign_object
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.long_wait import report_long_wait
-from bao_backup.terminal.output import print_message
+from bao_backup.terminal.output import print_message, print_warnings
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import open_run_store, parse_trusted_keys, read_trusted_keys
 
@@ -273,7 +274,7 @@ def open_target(source: ClusterSelection) -> OpenTarget:
     if source.target is None:
         return _open_run_target(_load_target_settings(source))
     opened = open_target_url(source)
-    _print_target_warnings(opened.target)
+    print_warnings(opened.target.warnings)
     return opened
 
 
@@ -282,14 +283,8 @@ def readable_signing_file(run: RunSettings) -> str:
     return run.signing_key if run.signing_key and os.access(run.signing_key, os.R_OK) else ""
 
 
-def _print_target_warnings(target: Target) -> None:
-    """Print the warnings about this store."""
-    for warning in target.warnings:
-        print_message(f"warning: {warning}")
-
-
 def _open_run_target(settings: RunSettings) -> OpenTarget:
-    _print_target_warnings(settings.target)
+    print_warnings(settings.target.warnings)
     return OpenTarget(open_run_store(settings), settings.target, settings.credentials)
 
 
@@ -398,13 +393,11 @@ def _describe_available_clusters(target: OpenTarget, clusters: Sequence[ClusterB
     if names:
         if len(names) == 1:
             return f"there is {names[0]}", f"select it with --cluster {shell.quote(names[0])}"
-        return f"there are {_format_names(names)}", "name one of them with --cluster"
+        return f"there are {format_names(names, MAX_LISTED_NAMES)}", "name one of them with --cluster"
     urls = nested_target_urls(target, clusters)
     if urls:
-        return (
-            "the target itself has no backups",
-            f"backups are below {_format_names([*map(shell.quote, urls)])}: give that as --target",
-        )
+        nested = format_names([*map(shell.quote, urls)], MAX_LISTED_NAMES)
+        return "the target itself has no backups", f"backups are below {nested}: give that as --target"
     hint = foreign_snapshots_hint(target) or "check the bucket and the prefix"
     return "the target has no backups of any cluster", hint
 
@@ -423,8 +416,3 @@ def foreign_snapshots_hint(target: OpenTarget) -> str:
         f"there are snapshots with other names, such as {first.key}: list --others shows them, "
         "inspect, download and restore --key take their keys, and retention never deletes them"
     )
-
-
-def _format_names(names: Sequence[str]) -> str:
-    more = f" and {len(names) - MAX_LISTED_NAMES} more" if len(names) > MAX_LISTED_NAMES else ""
-    return ", ".join(names[:MAX_LISTED_NAMES]) + more

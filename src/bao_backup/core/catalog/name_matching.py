@@ -20,7 +20,7 @@ from bao_backup.core.catalog.names import (
     plain_key,
 )
 from bao_backup.core.catalog.selection import parse_instant
-from bao_backup.core.formatting import format_time
+from bao_backup.core.formatting import format_names, format_time
 
 #: The shortest prefix of a file name that selects a backup. A year alone ("2026") is too short.
 _MIN_NAME_PREFIX = 5
@@ -131,8 +131,7 @@ def describe_candidates(backups: Sequence[StoredBackup]) -> str:
         f"{display_id(key)} ({format_time(backup.taken)})" if ids_are_unique else key.rpartition("/")[2]
         for key, backup in by_key.items()
     ]
-    more = f" and {len(names) - _MAX_CANDIDATES} more" if len(names) > _MAX_CANDIDATES else ""
-    return ", ".join(names[:_MAX_CANDIDATES]) + more
+    return format_names(names, _MAX_CANDIDATES)
 
 
 def similar_backups(backups: Sequence[StoredBackup], text: str) -> tuple[StoredBackup, ...]:

@@ -45,7 +45,7 @@ from bao_backup.core.errors.storage import (
     StorageError,
 )
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
-from bao_backup.core.formatting import format_count
+from bao_backup.core.formatting import format_count, format_names
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.catalog.latest_checks import describe_missing_data, find_fork
@@ -396,10 +396,9 @@ def describe_nearby_folders(store: Readable, prefix: str, name: str = "") -> str
     if not folders:
         return ""
     locations = [f"{store.location}/{folder}".removesuffix("/") for folder in folders]
-    more = f" and {len(locations) - _MAX_NAMED_FOLDERS} more" if len(locations) > _MAX_NAMED_FOLDERS else ""
     subject = "a backup of this name is" if name else "there are backups"
     if folders == [path_prefix]:
         return (
             f"{subject} directly in {locations[0]}: remove NAMESPACE/NAME from the end of the target's path"
         )
-    return f"{subject} in {', '.join(locations[:_MAX_NAMED_FOLDERS])}{more}: select that cluster and target"
+    return f"{subject} in {format_names(locations, _MAX_NAMED_FOLDERS)}: select that cluster and target"

@@ -13,7 +13,7 @@ from bao_backup.core.attestations.opened import OpenedBackup
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.formatting import format_count, format_size
 from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
-from bao_backup.terminal.output import output_option, print_json, print_message, print_pairs
+from bao_backup.terminal.output import output_option, print_json, print_pairs, print_warnings
 
 EPILOG = """\b
 Examples:
@@ -46,8 +46,7 @@ def prove_command(*, opening: SnapshotOpener, output: str, what: str) -> None:
                     print_json(opened)
                 else:
                     _print_summary(opened)
-                for warning in opened.records.warnings:
-                    print_message(f"warning: {warning}")
+                print_warnings(opened.records.warnings)
             finally:  # damage is recorded even if nobody reads the output
                 raise_if_unreadable(snapshot.source, proven.records)
 

@@ -35,7 +35,7 @@ from bao_backup.flows.barrier.reseal import (
 from bao_backup.flows.barrier.unseal import unseal
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.flows.verify.source import SnapshotSource
-from bao_backup.terminal.output import output_option, print_message, print_result
+from bao_backup.terminal.output import output_option, print_message, print_result, print_warnings
 
 EPILOG = """\b
 Examples:
@@ -159,8 +159,7 @@ def _reseal_with_warnings(opened: OpenSnapshot, seal: ShamirSeal) -> ResealedArc
     if archive.records.closed_namespaces or opened.unsealed.namespaces:
         warnings.append("sealed namespaces keep their own keys in the copy")
     with opened.reporter.hide_progress():
-        for warning in warnings:
-            print_message(f"warning: {warning}")
+        print_warnings(warnings)
     return archive
 
 

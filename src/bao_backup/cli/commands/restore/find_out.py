@@ -30,7 +30,7 @@ from bao_backup.executor.targets.restore_source import locate_restore
 from bao_backup.flows.restore.find_out import find_out as compare
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
-from bao_backup.terminal.output import print_json, print_message, write_out
+from bao_backup.terminal.output import print_json, print_warnings, write_out
 from bao_backup.terminal.progress import create_reporter
 from bao_backup.wiring import cancel_on_signals, load_identities, parse_trusted_keys
 
@@ -89,8 +89,7 @@ def find_out(
             trusted=parse_trusted_keys(settings.trusted_keys),
             retry=retry,
         )
-    for warning in (*located.warnings, *result.warnings):
-        print_message(f"warning: {warning}")
+    print_warnings((*located.warnings, *result.warnings))
     if output == "json":
         print_json(result)
         return

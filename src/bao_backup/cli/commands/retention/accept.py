@@ -22,7 +22,7 @@ from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.flows.catalog.unmanaged import find_mismatches, read_cluster_id
 from bao_backup.flows.retention.release import accept_everywhere, unique_backup_names
 from bao_backup.ports import Store
-from bao_backup.terminal.output import output_option, print_message, print_result
+from bao_backup.terminal.output import output_option, print_message, print_result, print_warnings
 from bao_backup.terminal.progress import LogReporter
 
 EPILOG = """\b
@@ -57,8 +57,7 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
         now=now,
         signing_key=selected.signing_key,
     )
-    for warning in result.warnings:
-        print_message(f"warning: {warning}")
+    print_warnings(result.warnings)
     targets = list(dict.fromkeys(entry.target for entry in result.released))
     in_targets = "" if targets == [source.target_name or PRIMARY] else f" in {', '.join(targets)}"
     if result.remaining:

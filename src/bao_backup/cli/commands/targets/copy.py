@@ -35,7 +35,13 @@ from bao_backup.executor.tasks.copy import CopyRequest, check_same_prefix, open_
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import COPY
 from bao_backup.flows.verify.verify import VerifyVerdict
-from bao_backup.terminal.output import output_option, print_message, quiet_option, result_option
+from bao_backup.terminal.output import (
+    output_option,
+    print_message,
+    print_warnings,
+    quiet_option,
+    result_option,
+)
 from bao_backup.terminal.progress import create_reporter
 from bao_backup.wiring import load_identities
 
@@ -116,8 +122,7 @@ def copy_command(
         if settings is not None and settings.secondary is not None:
             destination_names.append(settings.secondary.name)
         destination = open_copy_destination(settings)
-        for warning in destination.target.warnings:
-            print_message(f"warning: {warning}")
+        print_warnings(destination.target.warnings)
         rules = settings.secondary if settings else None
         return _build_request(source, replace(selected, settings=settings), destination, wanted, rules)
 
