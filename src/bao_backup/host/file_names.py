@@ -84,6 +84,11 @@ def absolute_unless_secret(file: Path | str) -> str:
     return str(path if path.is_absolute() or may_be_secret(file) else path.absolute())
 
 
+def absolute_or_empty(file: Path | str | None) -> str:
+    """Return what `absolute_unless_secret` does, or "" if no file is given."""
+    return absolute_unless_secret(file) if file else ""
+
+
 def redact_error_filenames(error: BaseException | None) -> None:
     """Redact the file names of all OSErrors in the exception's chain, because tracebacks print them."""
     seen = set()

@@ -226,6 +226,12 @@ def check_option_conflicts(source: ClusterSelection) -> None:
         raise ConfigurationError(doing, "--credentials needs --target", hint=hint)
 
 
+def split_cluster_name(cluster: str) -> tuple[str, str]:
+    """Split `[NAMESPACE/]NAME` into the namespace, which is "default" unless given, and the name."""
+    namespace, _, name = cluster.rpartition("/")
+    return namespace or "default", name
+
+
 def load_settings(config: Path | None, cluster: str | None, secrets: Path | None) -> RunSettings:
     """Load the settings of the selected cluster."""
     if config is not None:

@@ -10,7 +10,12 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from bao_backup.cli.printed_commands import standby_hint
-from bao_backup.cli.selection.cluster import ClusterSelection, open_document, resolve_secrets_folder
+from bao_backup.cli.selection.cluster import (
+    ClusterSelection,
+    open_document,
+    resolve_secrets_folder,
+    split_cluster_name,
+)
 from bao_backup.cli.selection.encryption import reject_encrypt_to, with_environment_recipients
 from bao_backup.cli.selection.server_options import (
     ServerOptions,
@@ -50,7 +55,7 @@ from bao_backup.core.run.tasks import document_for_target
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
-from bao_backup.host.file_names import absolute_unless_secret
+from bao_backup.host.file_names import absolute_or_empty
 from bao_backup.terminal.confirm import is_terminal
 from bao_backup.wiring import read_trusted_keys
 
@@ -366,13 +371,11 @@ def _apply_server_options(document: OpenBaoCluster, choice: RestoreChoice) -> Op
     """Replace the document's servers and login by those of the options."""
     overrides = ConnectionSpec(
         addresses=choice.to,
-        ca_file=absolute_unless_secret(choice.ca_file) if choice.ca_file is not None else "",
+        ca_file=absolute_or_empty(choice.ca_file),
         server_name=choice.server_name,
         allow_insecure=choice.allow_insecure,
     )
-    return override_server(
-        document, overrides, absolute_unless_secret(choice.token_file) if choice.token_file else ""
-    )
+    return override_server(document, overrides, absolute_or_empty(choice.token_file))
 
 
 def _restore_access(document: OpenBaoCluster, run: RunSettings, choice: RestoreChoice) -> ServerAccess:
@@ -421,12 +424,12 @@ def _settings_without_document(source: ClusterSelection, choice: RestoreChoice) 
 
 
 def _access_from_options(choice: RestoreChoice) -> ServerAccess:
-    token = absolute_unless_secret(choice.token_file) if choice.token_file is not None else ""
+    token = absolute_or_empty(choice.token_file)
     certificate, key = client_certificate_files(os.environ)
     return ServerAccess(
         connection=ConnectionSpec(
             addresses=choice.to,
-            ca_file=absolute_unless_secret(choice.ca_file) if choice.ca_file is not None else "",
+            ca_file=absolute_or_empty(choice.ca_file),
             client_cert_file=certificate,
             client_key_file=key,
             server_name=choice.server_name,
@@ -452,9 +455,9 @@ def _locate_cluster(
     if source.target is None:
         if source.credentials is not None:
             raise ConfigurationError(DOING, "--credentials needs --target", hint="give --target URL")
-        return None, *_split_cluster_name(cluster or UNNAMED_CLUSTER)
+        return None, *split_cluster_name(cluster or UNNAMED_CLUSTER)
     if "/" in choice.key.strip("/") or (choice.file is not None and cluster):
-        namespace, name = _split_cluster_name(
+        namespace, name = split_cluster_name(
             cluster or _cluster_from_key(parse_backup_path(choice.key) or choice.key)
         )
         resolved = resolve_target_root(
@@ -495,11 +498,6 @@ def _cluster_from_key(key: str) -> str:
         )
         raise ConfigurationError(DOING, f"the key {key!r} does not name a cluster", hint=hint)
     return "/".join(folder.split("/")[-2:])
-
-
-def _split_cluster_name(cluster: str) -> tuple[str, str]:
-    namespace, _, name = cluster.rpartition("/")
-    return namespace or "default", name
 
 
 def _cluster_location(target: OpenTarget, namespace: str, name: str) -> BackupLocation:

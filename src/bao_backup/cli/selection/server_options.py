@@ -25,7 +25,7 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import BROWSING_VARIABLE, parse_address
-from bao_backup.host.file_names import absolute_unless_secret, may_be_secret, redact_path
+from bao_backup.host.file_names import absolute_or_empty, may_be_secret, redact_path
 from bao_backup.user_input import read_text
 
 #: The file in which `bao login` and `vault login` store their token.
@@ -131,16 +131,12 @@ def select_connection(options: ServerOptions, environment: Mapping[str, str]) ->
     certificate, key = client_certificate_files(environment)
     return ConnectionSpec(
         addresses=options.addresses or tuple(filter(None, [variables.get("ADDR")])),
-        ca_file=_absolute_or_empty(options.ca_file or variables.get("CACERT") or variables.get("CAPATH")),
-        client_cert_file=_absolute_or_empty(certificate),
-        client_key_file=_absolute_or_empty(key),
+        ca_file=absolute_or_empty(options.ca_file or variables.get("CACERT") or variables.get("CAPATH")),
+        client_cert_file=absolute_or_empty(certificate),
+        client_key_file=absolute_or_empty(key),
         server_name=options.server_name or variables.get("TLS_SERVER_NAME"),
         allow_insecure=options.allow_insecure,
     )
-
-
-def _absolute_or_empty(path: Path | str) -> str:
-    return absolute_unless_secret(path) if path else ""
 
 
 def require_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
@@ -168,7 +164,7 @@ def select_login(
     """
 
     def access(source: str, file: Path | str = "") -> ServerAccess:
-        auth = Auth(method=AuthMethod.TOKEN, file=_absolute_or_empty(file))
+        auth = Auth(method=AuthMethod.TOKEN, file=absolute_or_empty(file))
         return ServerAccess(
             connection=connection,
             auth=auth,

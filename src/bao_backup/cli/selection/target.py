@@ -17,6 +17,7 @@ from bao_backup.cli.selection.cluster import (
     load_all_settings,
     load_document,
     load_settings,
+    split_cluster_name,
 )
 from bao_backup.cli.selection.lookup import open_document_lookup, open_lookup
 from bao_backup.cli.selection.prune_credentials import deleting_as_prune, prune_location
@@ -117,8 +118,8 @@ def select_backups(
             and allow_foreign
             and isinstance(error, ObjectNotFoundError | StorageDeniedError | ConfigurationError)
         ):
-            namespace, _, name = (source.cluster or "unnamed").rpartition("/")
-            empty = SelectedBackups(target, namespace or "default", name, trusted=trusted, listed=())
+            namespace, name = split_cluster_name(source.cluster or "unnamed")
+            empty = SelectedBackups(target, namespace, name, trusted=trusted, listed=())
             if _is_cluster_name(source.cluster or name):
                 foreign = find_foreign_object(target.store, empty.prefix, key)
                 if foreign and not _is_in_cluster_folder(target, foreign):
@@ -335,8 +336,8 @@ def _list_all_clusters(target: OpenTarget) -> tuple[ClusterBackups, ...]:
 
 def _select_named_cluster(target: OpenTarget, cluster: str) -> SelectedBackups:
     """Select a cluster by name. An unknown name is an error: a typo must not look like an empty catalog."""
-    namespace, _, name = cluster.rpartition("/")
-    selected = SelectedBackups(target, namespace or "default", name)
+    namespace, name = split_cluster_name(cluster)
+    selected = SelectedBackups(target, namespace, name)
     listed = selected.backups() if _is_cluster_name(cluster) else ()
     if not listed:
         doing = f"find the cluster {selected.namespace}/{name} in {target.location}"
@@ -350,8 +351,8 @@ def _select_named_cluster(target: OpenTarget, cluster: str) -> SelectedBackups:
 
 
 def _is_cluster_name(cluster: str) -> bool:
-    namespace, _, name = cluster.rpartition("/")
-    return is_object_name(namespace or "default") and is_object_name(name)
+    namespace, name = split_cluster_name(cluster)
+    return is_object_name(namespace) and is_object_name(name)
 
 
 def nested_target_urls(target: OpenTarget, clusters: Sequence[ClusterBackups]) -> tuple[str, ...]:

@@ -23,7 +23,7 @@ from bao_backup.executor.targets.enclosing import (
 from bao_backup.executor.targets.selected import OpenTarget
 from bao_backup.flows.catalog.find import backups_by_folder
 from bao_backup.host.blocking import call_with_timeout
-from bao_backup.host.file_names import absolute_unless_secret
+from bao_backup.host.file_names import absolute_or_empty
 from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 def open_target_url(source: ClusterSelection) -> OpenTarget:
     """Open --target exactly as given. No request is sent yet."""
     target = parse_target_url(source.target or "").encrypting_to(source.recipients)
-    folder = "" if source.credentials is None else absolute_unless_secret(source.credentials)
+    folder = absolute_or_empty(source.credentials)
     credentials = read_secret_folder(folder) if folder else os.environ
     if folder and target.provider.facts.remote and not find_credentials(credentials):
         # The environment's credentials may belong to another store, so do not fall back to them.

@@ -81,10 +81,15 @@ def parse_timeout(timeout: str | None) -> float | None:
     """Parse `--timeout` into seconds, or return None if unset. Raises ConfigurationError if invalid."""
     if timeout is None:
         return None
-    duration = parse_duration(timeout)
+    return parse_positive_duration("--timeout", timeout).total_seconds()
+
+
+def parse_positive_duration(option: str, text: str) -> timedelta:
+    """Parse the value of an option. Raises ConfigurationError unless it is a duration above zero."""
+    duration = parse_duration(text)
     if duration <= timedelta():
-        raise ConfigurationError(f"read --timeout {timeout!r}", "expected a positive duration")
-    return duration.total_seconds()
+        raise ConfigurationError(f"read {option} {text!r}", "expected a positive duration")
+    return duration
 
 
 def load_stall_timeout(source: ClusterSelection) -> float:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from bao_backup.cli.selection.cluster import ClusterSelection
+from bao_backup.cli.selection.cluster import ClusterSelection, split_cluster_name
 from bao_backup.cli.selection.server_options import SelectedServer, ServerOptions, select_server
 from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.core.catalog.backups import Trigger
@@ -13,7 +13,7 @@ from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.host.file_names import absolute_unless_secret
+from bao_backup.host.file_names import absolute_or_empty
 from bao_backup.terminal.output import print_message
 
 #: The cluster of `backup` and `check` with --target, if --cluster is not given. The target may be empty yet.
@@ -22,8 +22,7 @@ DEFAULT_CLUSTER = "default/openbao"
 
 def cluster_name_for_target(source: ClusterSelection) -> tuple[str, str]:
     """Return the namespace and name of the cluster that is backed up to `--target`."""
-    namespace, _, name = (source.cluster or DEFAULT_CLUSTER).rpartition("/")
-    return namespace or "default", name
+    return split_cluster_name(source.cluster or DEFAULT_CLUSTER)
 
 
 def settings_from_options(source: ClusterSelection, options: ServerOptions) -> RunSettings:
@@ -37,7 +36,7 @@ def settings_from_options(source: ClusterSelection, options: ServerOptions) -> R
         raise ConfigurationError("back up a server", why, hint="set BAO_ADDR, or give --address URL")
     source = resolve_target_root(source, writes=True)
     namespace, name = cluster_name_for_target(source)
-    folder = "" if source.credentials is None else absolute_unless_secret(source.credentials)
+    folder = absolute_or_empty(source.credentials)
     return RunSettings(
         namespace=namespace,
         name=name,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -14,9 +13,8 @@ from bao_backup.cli.notifications import record_run_result, with_notifications
 from bao_backup.cli.selection.all_targets import for_each_target
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
-from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
+from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_positive_duration, parse_timeout
 from bao_backup.core.catalog.names import Task, display_id
-from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_size, format_time
 from bao_backup.core.resolve.overrides import override_retention
 from bao_backup.core.retention.leftovers import describe_leftovers
@@ -24,7 +22,6 @@ from bao_backup.core.retention.plan import Plan
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.tasks import KILL_MARGIN_SECONDS, PRUNE_SECONDS
 from bao_backup.core.schedule.cron import check_time_zone
-from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.executor.tasks.prune import PruneRequest
 from bao_backup.executor.tasks.runner import plan_task, run_task
 from bao_backup.executor.tasks.table import PRUNE
@@ -69,7 +66,7 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
         rules = {name: options.pop(name) for name in _COUNT_OPTIONS}
         overrides: dict[str, Any] = {name: count for name, count in rules.items() if count is not None}
         if max_age is not None:
-            overrides["max_age"] = _parse_max_age(max_age)
+            overrides["max_age"] = parse_positive_duration("--max-age", max_age)
         if time_zone is not None:
             check_time_zone(time_zone)
             overrides["time_zone"] = time_zone
@@ -99,13 +96,6 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
             help=help_texts.get(name, f"Keep the newest backup of each of the last N {unit}s that have one."),
         )(with_policy)
     return with_policy
-
-
-def _parse_max_age(text: str) -> timedelta:
-    age = parse_duration(text)
-    if age <= timedelta():
-        raise ConfigurationError(f"read --max-age {text!r}", "expected a positive duration")
-    return age
 
 
 @click.command("prune", epilog=EPILOG)
