@@ -187,12 +187,14 @@ def _relocate_receipt(receipt: Receipt, folder: str) -> Receipt:
 
 def build_cluster_identity(namespace: str, name: str, leader: Leader | None) -> ClusterIdentity:
     """Build a cluster's identity, with the ID, name and version from its leader if there is one."""
+    if leader is None:
+        return ClusterIdentity(namespace=namespace, name=name)
     return ClusterIdentity(
         namespace=namespace,
         name=name,
-        id=leader.cluster_id if leader else "",
-        cluster_name=leader.cluster_name if leader else "",
-        server_version=leader.version if leader else "",
+        id=leader.cluster_id,
+        cluster_name=leader.cluster_name,
+        server_version=leader.version,
     )
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 
+from msgspec.structs import replace
+
 from bao_backup.core.catalog.listing import build_catalog, count_damaged
 from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.errors.base import InterruptedRunError
@@ -51,23 +53,32 @@ def result_from_verdicts(
 ) -> Result:
     """Build the result from the first failed backup, or from `reason` and `message` if none failed."""
     failures = [backup for backup in verified if backup.verdict is VerifyVerdict.FAILED]
-    first_failure = failures[0] if failures else None
-    more_failures = f"; {len(failures) - 1} more failed" if len(failures) > 1 else ""
     # The note that a snapshot comes from another tool is not a warning.
     relevant = (verdict for verdict in verified if verdict in failures or is_backup_key(verdict.key))
     verdict_warnings = [
         f"{verdict.key}: {verdict.message}"
         for verdict in relevant
-        if verdict.message and verdict != first_failure
+        if verdict.message and verdict not in failures[:1]
     ]
-    return Result(
-        outcome=Outcome.FAILED if first_failure else Outcome.SUCCEEDED,
-        reason=first_failure.reason if first_failure else reason,
-        message=f"{first_failure.key}: {first_failure.message}{more_failures}" if first_failure else message,
-        exit_code=first_failure.exit_code if first_failure else 0,
-        key=first_failure.key if first_failure else "",
+    result = Result(
+        outcome=Outcome.SUCCEEDED,
+        reason=reason,
+        message=message,
+        exit_code=0,
         size=sum(backup.size for backup in verified),
         started=started,
         finished=finished,
         warnings=(*verdict_warnings, *warnings),
+    )
+    if not failures:
+        return result
+    first, *others = failures
+    more_failures = f"; {len(others)} more failed" if others else ""
+    return replace(
+        result,
+        outcome=Outcome.FAILED,
+        reason=first.reason,
+        message=f"{first.key}: {first.message}{more_failures}",
+        exit_code=first.exit_code,
+        key=first.key,
     )
