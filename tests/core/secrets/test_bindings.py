@@ -11,12 +11,19 @@ from bao_backup.core.secrets.bindings import (
 )
 from bao_backup.core.secrets.identities import Alias, Identity, MfaRule, StoredIdentities
 
-METHOD = RestoredAuthMethod("auth/sso/", "jwt", "old", "new", policies=("staff",))
+METHOD = RestoredAuthMethod("auth/sso/", "jwt", "old", "new", role_policies=[frozenset({"staff"})])
 POLICIES = {
     "staff": 'path "kv/*" { capabilities = ["read"] }',
     "more": 'path "ssh/*" { capabilities = ["read"] }',
     "less": 'path "kv/prod" { capabilities = ["deny"] }',
     "by-team": 'path "kv/{{identity.entity.metadata.team}}" { capabilities = ["deny"] }',
+    "own": 'path "kv/{{identity.entity.aliases.old.name}}/*" { capabilities = ["list"] }',
+    "nested": """
+        path "ssh/{{identity.entity.aliases.old.name}}/*" { capabilities = ["read", "update"] }
+        path "ssh/{{identity.entity.aliases.old.name}}/ca" { capabilities = ["read"] }
+    """,
+    "lists-prod": 'path "kv/prod" { capabilities = ["list"] }',
+    "reads-prod": 'path "kv/prod" { capabilities = ["read"] }',
 }
 EVE, TEMPS = Alias("a1", "eve", "old", "e1"), Alias("a2", "temps", "old", "g1", is_group_alias=True)
 
@@ -94,10 +101,51 @@ def test_an_alias_is_bound_or_its_restriction_is_lost(alias, server, method, why
 )
 def test_only_a_restriction_is_a_loss(entity, lost):
     """A lost grant is counted."""
-    method = METHOD._replace(policies=("staff", "by-team"))
+    method = METHOD._replace(role_policies=[frozenset({"staff", "by-team"})])
     found = plan(stored([EVE], **entity), [EVE], method=method, denied="denied")
     assert found.losses == ([f"eve (entity eve) could log in without {lost}: denied"] if lost else [])
     assert found.unbound == ({} if lost else {"denied": 1})
+
+
+@pytest.mark.parametrize(
+    ("alias", "entity", "server", "denied", "needed"),
+    [
+        (EVE, {"policies": ("more",)}, None, "", True),
+        (EVE, {"policies": ("more",)}, [EVE], "denied", True),
+        (EVE, {"groups": ("g4",)}, None, "", True),
+        (TEMPS._replace(owner="g4"), {}, None, "", True),
+        (EVE, {"groups": ()}, None, "", False),
+        (EVE, {"policies": ("more",)}, [EVE], "", False),
+        # It is bound already, or no token could bind it.
+        (EVE, {"policies": ("more",)}, [EVE, EVE._replace(id="a3", accessor="new")], "denied", False),
+        (EVE, {"policies": ("more",)}, [], "denied", False),
+    ],
+)
+def test_grants_wait_for_a_token_that_can_bind_them(alias, entity, server, denied, needed):
+    """Entities that only record logins do not."""
+    found = plan(stored([alias], **entity), server, denied=denied)
+    assert (found.needs_permissions, found.losses) == (needed, [])
+
+
+@pytest.mark.parametrize(
+    ("roles", "of_entity", "lost"),
+    [
+        (["own staff"], "more", True),
+        (["own", "staff"], "more", False),
+        (["staff"], "more", False),
+        (["staff"], "own", True),
+        (["own", "staff"], "staff", True),
+        (["nested"], "more", False),
+        (["nested more"], "more", False),
+        (["staff", "reads-prod"], "lists-prod", True),
+        (["staff reads-prod"], "lists-prod", False),
+    ],
+)
+def test_a_narrow_path_hides_only_what_the_same_token_has(roles, of_entity, lost):
+    """A token has the policies of one role, and those of its entity."""
+    method = METHOD._replace(role_policies=[frozenset(role.split()) for role in roles])
+    found = plan(stored([EVE], policies=(of_entity,)), [EVE], method=method, denied="denied")
+    assert bool(found.losses) == lost
 
 
 BY_ACCESSOR, BY_TYPE = MfaRule("all", ("old",)), MfaRule("all", types=("jwt",))

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
 from typing import NamedTuple, Protocol
 
 from bao_backup.core.formatting import format_count
@@ -37,8 +37,8 @@ class RestoredAuthMethod(NamedTuple):
     local: bool = False
     #: Why its logins may belong to different users than in the backup. If set, nothing is bound to it.
     mismatch: str = ""
-    #: The policies that the restored roles grant.
-    policies: Collection[str] = ()
+    #: The policies of each restored role. A token has those of one role, its entity and its groups.
+    role_policies: Collection[frozenset[str]] = ()
     #: AppRole only: the restored role IDs, which serve as alias names. They are never shown.
     role_ids: Collection[str] | None = None
     #: The accessors of all auth methods in the backup.
@@ -93,6 +93,9 @@ class Bindings:
     losses: list[str] = field(default_factory=list)
     #: The number of unrestricted aliases that are not rebound, by reason.
     unbound: dict[str, int] = field(default_factory=dict)
+    #: Whether only the token's permissions keep an alias with policies or groups from being bound. A login
+    #: would take an alias's name for a new entity, and no later restore could undo that.
+    needs_permissions: bool = False
     #: Why the server may have restrictions that the plan does not know.
     unchecked_reason: str = ""
 
@@ -126,6 +129,8 @@ def plan_bindings(method: RestoredAuthMethod, stored: StoredIdentities, server: 
             )
         else:
             bindings.unbound[obstacle] = bindings.unbound.get(obstacle, 0) + 1
+            is_denied = obstacle in (server.aliases_error, server.denial_reason(alias))
+            bindings.needs_permissions |= is_denied and finder.grants(alias)
             if not bindings.unchecked_reason and finder.exists_on_server(alias):
                 bindings.unchecked_reason = server.directory.unreadable_reason(alias)
     for rule, obstacle in _match_mfa_rules(method, stored, server, later_accessors):
@@ -166,7 +171,10 @@ def binding_warnings(method: RestoredAuthMethod, bindings: Bindings) -> Iterator
         yield f"{method.path}: {omitted:,} more could log in without their restrictions"
     for reason, count in bindings.unbound.items():
         aliases = "1 alias is" if count == 1 else f"{count:,} aliases are"
-        yield f"{method.path}: {aliases} not rebound, so logins lose their entities or groups: {reason}"
+        yield (
+            f"{method.path}: {aliases} not rebound by this restore, so logins may lose their entities or "
+            f"groups: {reason}"
+        )
     if reason := bindings.unchecked_reason:
         yield (
             f"{method.path} has a new accessor, and restrictions that were added after the backup "
@@ -302,12 +310,13 @@ class _RestrictionFinder:
         self._method = method
         self._stored = stored
         self._directory = server.directory
+        self._role_policies = frozenset[str]().union(*method.role_policies)
         self._mfa_rules = [*stored.mfa_rules, *(server.mfa_rules or ())]
         self._server = server
         self._own_accessors = {method.old_accessor, method.accessor, *later_accessors} - {""}
         self._live_alias_ids = {alias.id for alias in server.aliases or ()}
-        self._rules_cache: dict[str, list[Rule]] = {}
-        self._restricts_cache: dict[str, bool] = {}
+        self._parse_policy = cache(lambda name: parse_rules(server.directory.policy(name)))
+        self._restricts = cache(self._restricts_a_role)
 
     def describe_user(self, alias: Alias) -> str:
         """Describe who logs in under an alias, such as "mallory (entity m.smith)"."""
@@ -326,6 +335,11 @@ class _RestrictionFinder:
             *(f"the MFA rule {name}" for name in sorted(_mfa_rules_covering(self._mfa_rules, identities))),
             *(f"the templates of the policy {name}" for name in self._templated_policies(alias, identities)),
         ]
+
+    def grants(self, alias: Alias) -> bool:
+        """Return whether the alias belongs to a group, or to an entity that has policies or groups."""
+        owner = self._owner(alias)
+        return alias.is_group_alias or bool(owner and (owner.policies or owner.groups))
 
     def deleted_restrictions(self, alias: Alias) -> list[str]:
         """Describe the restrictions that a bound alias loses because a group, policy or MFA rule is gone.
@@ -353,9 +367,8 @@ class _RestrictionFinder:
             return []
         live_policies = _policy_names(live_identities)
         policies -= live_policies
-        policies |= live_policies & {
-            *deleted_restricting_policies({*self._method.policies, *live_policies}, server)
-        }
+        for role in self._method.role_policies:
+            policies |= live_policies & {*deleted_restricting_policies(role | live_policies, server)}
         live_rules = stored.mfa_rules if self._server.mfa_rules is None else self._server.mfa_rules
         if _mfa_rules_covering(live_rules, live_identities) or any(map(self._covers_method, live_rules)):
             rules = set()
@@ -372,7 +385,7 @@ class _RestrictionFinder:
         """Return the policies whose restrictions use a template that contains the old accessor."""
         marker = f"aliases.{self._method.old_accessor}."
         backed_up = (name for name, text in self._stored.policies.items() if marker in text)
-        return sorted(self._policies_restricting_by(marker, {*backed_up, *self._method.policies}))
+        return sorted(self._policies_restricting_by(marker, {*backed_up, *self._role_policies}))
 
     def _templated_policies(self, alias: Alias, identities: Sequence[Identity]) -> list[str]:
         """Return the policies whose templated restrictions would change if the alias were not rebound.
@@ -393,13 +406,9 @@ class _RestrictionFinder:
             {
                 name
                 for marker in markers
-                for name in self._policies_restricting_by(marker, self._method.policies)
+                for name in self._policies_restricting_by(marker, self._role_policies)
             }
         )
-
-    @cached_property
-    def _granted_rules(self) -> list[Rule]:
-        return [rule for name in self._method.policies for rule in self._rules(name)]
 
     @cached_property
     def _deleted_mfa_rules(self) -> list[MfaRule]:
@@ -418,23 +427,32 @@ class _RestrictionFinder:
     def _policies_restricting_by(self, marker: str, policies: Iterable[str]) -> Iterator[str]:
         """Yield the policies that have a restricting rule whose path contains `marker`.
 
-        A policy's other rules still apply if the template does not resolve.
+        If the template does not resolve, only the rules without it still apply.
         """
         for name in policies:
-            templated = [rule for rule in self._rules(name) if marker in rule.path]
-            if templated and any(restricting_rules(templated, [*self._granted_rules, *self._rules(name)])):
-                yield name
+            if templated := [rule for rule in self._rules(name) if marker in rule.path]:
+                remaining = [rule for rule in self._rules(*self._companions(name)) if marker not in rule.path]
+                if any(restricting_rules(templated, remaining)):
+                    yield name
 
-    def _restricts(self, policy: str) -> bool:
-        """Return whether the named policy denies or limits anything that the restored roles may grant."""
-        if policy not in self._restricts_cache:
-            self._restricts_cache[policy] = any(restricting_rules(self._rules(policy), self._granted_rules))
-        return self._restricts_cache[policy]
+    def _companions(self, policy: str) -> frozenset[str]:
+        """Return `policy`, and those policies of the restored roles that one token can have with it.
 
-    def _rules(self, policy: str) -> list[Rule]:
-        if policy not in self._rules_cache:
-            self._rules_cache[policy] = parse_rules(self._directory.policy(policy))
-        return self._rules_cache[policy]
+        Policies of different roles never meet, unless an entity or a group has one of them, too.
+        """
+        attached = self._stored.attached_policies
+        if policy in attached:
+            return self._role_policies | {policy}
+        roles = (role for role in self._method.role_policies if policy in role)
+        return (self._role_policies & attached).union({policy}, *roles)
+
+    def _restricts_a_role(self, policy: str) -> bool:
+        """Return whether the named policy denies or limits anything that a restored role may grant."""
+        rules = self._rules(policy)
+        return any(any(restricting_rules(rules, self._rules(*role))) for role in self._method.role_policies)
+
+    def _rules(self, *policies: str) -> list[Rule]:
+        return [rule for name in policies for rule in self._parse_policy(name)]
 
     def _owner(self, alias: Alias) -> Identity | None:
         """Return the alias's entity or group: from the server if it has the alias, else from the backup."""

@@ -99,6 +99,11 @@ def lockout_item(mount: Mount, entry: Mapping[str, Any]) -> Item | None:
     return Item(path, fields, stage=Stage.RESTRICTION, guards=mount.full_path)
 
 
+def is_configured(config: Mapping[str, Any] | None) -> bool:
+    """Return whether somebody has written a mount's `config`. A new LDAP method returns its defaults."""
+    return config is not None and (config.get("url"), config.get("userdn")) != ("ldap://127.0.0.1", "")
+
+
 def mount_api_path(mount: Mount) -> str:
     """Return the API path that enables a mount, including its namespace."""
     return f"{mount.namespace}sys/{'' if is_auth(mount) else 'mounts/'}{mount.path[:-1]}"

@@ -33,7 +33,7 @@ from bao_backup.core.secrets.bindings import (
 from bao_backup.core.secrets.identities import MfaRule
 from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv import parse_json_object
-from bao_backup.core.secrets.mount_requests import lockout_item, mount_api_path
+from bao_backup.core.secrets.mount_requests import is_configured, lockout_item, mount_api_path
 from bao_backup.core.secrets.plan import Presence
 from bao_backup.core.secrets.quotas import QUOTAS, Quota
 from bao_backup.core.secrets.roles import (
@@ -51,8 +51,14 @@ from bao_backup.flows.secrets.bindings import StoredBindings, read_bindings, rea
 from bao_backup.ports.secrets import Destination
 
 _ACCEPT_RISK_HINT = "or accept the risk with --allow-lost-restrictions"
-_SEE_WARNINGS_HINT = f"as the warnings explain; fix that, {_ACCEPT_RISK_HINT}"
-_WITHHELD_REASON = f"logins would lose restrictions, {_SEE_WARNINGS_HINT}"
+_WITHHELD_REASON = (
+    "logins would lose restrictions, as the warnings explain; fix that and run the same command again, which "
+    f"finishes the restore, {_ACCEPT_RISK_HINT}"
+)
+_DENIED_REASON = (
+    "logins would lose their entities and groups, because the token cannot rebind aliases; run the same "
+    f"command again with permissions on identity/*, which finishes the restore, {_ACCEPT_RISK_HINT}"
+)
 #: The maximum number of paths in the warning about templates.
 _MAX_TEMPLATES = 20
 
@@ -71,8 +77,8 @@ class BindingPlanner:
     Attributes:
         folders: the destinations of its items, by full path prefix.
         restores_policies: whether the request also restores the policies of its namespaces.
-        lost_restrictions: a message about the first auth method whose logins lose restrictions. Empty if
-            there is none, or if that is allowed.
+        lost_restrictions: a message about the first auth method whose logins lose restrictions or groups.
+            Empty if there is none, or if that is allowed.
     """
 
     def __init__(
@@ -139,7 +145,10 @@ class BindingPlanner:
             live.accessor,
             local=live.local,
             mismatch=self._trust_mismatch(OpenEngine(self._backup, mount), target),
-            policies={"default"}.union(*(role.get("token_policies") or () for role in role_fields)),
+            # A method without roles gives its users the default policy, too.
+            role_policies={
+                frozenset({"default", *(role.get("token_policies") or ())}) for role in role_fields or [{}]
+            },
             role_ids={role.get(ROLE_ID, "") for role in role_fields} if mount.type == APPROLE else None,
             backup_accessors={other.accessor for other in self._mounts().auth_mounts},
         )
@@ -152,8 +161,6 @@ class BindingPlanner:
                 self._warn(f"{item.note} ({item.name}) does not apply to {target.full_path}")
         if self._options.allow_lost_restrictions:
             return [*roles]
-        if withheld and not self.lost_restrictions:
-            self.lost_restrictions = f"logins at {method.path} have lost restrictions, {_SEE_WARNINGS_HINT}"
         return [
             replace(role, withheld=withheld or role.withheld, needs=(*role.needs, *needs))
             if role.stage == Stage.ITEM
@@ -231,7 +238,7 @@ class BindingPlanner:
     ) -> tuple[str, list[str]]:
         """Add the aliases and MFA rules that must be rebound to an auth method's new accessor.
 
-        Return why the method's roles must be withheld ("" if no restriction is lost), and the paths of the
+        Return why the method's roles must be withheld ("" if they need not be), and the paths of the
         MFA rules that must be written before those roles.
         """
         live_identities = self._directory(mount, namespace).read_identities()
@@ -251,7 +258,14 @@ class BindingPlanner:
         for rule in bindings.mfa_rules:
             self._mfa_rules.setdefault((namespace, rule), []).append(method)
         rule_paths = [mfa_item(namespace, [method], rule).name for rule in bindings.mfa_rules]
-        withheld = _WITHHELD_REASON if bindings.losses else ""
+        if not (bindings.losses or bindings.needs_permissions):
+            return "", rule_paths
+        withheld = _WITHHELD_REASON if bindings.losses else _DENIED_REASON
+        # A token that cannot list aliases does not see whether an earlier restore has bound them. That alone
+        # fails a restore only if it has a role to write.
+        may_be_bound = method.accessor and live_identities.aliases is None
+        if blocks and (bindings.losses or not may_be_bound):
+            self.lost_restrictions = self.lost_restrictions or f"{method.path}: {withheld}"
         return withheld, rule_paths
 
     def _trust_mismatch(self, stored: OpenEngine, target: Mount) -> str:
@@ -274,7 +288,7 @@ class BindingPlanner:
         if config_part is None:
             if target.type in ROLE_FOLDERS or not any(name.startswith("config") for name in stored.names()):
                 return ""
-            unconfigured = enable and self._session.read(f"{target.full_path}config") is None
+            unconfigured = enable and not is_configured(self._session.read(f"{target.full_path}config"))
             return "" if unconfigured else f"the configuration of a {target.type} method cannot be compared"
         for item in config_part.load(stored, None):
             if item.absent_reason:
