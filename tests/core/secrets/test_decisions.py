@@ -77,14 +77,12 @@ def test_action_and_writes(case: str) -> None:
         (1, 13, ""),
         (13, 1, ""),
         (1, 0, "destroys versions 1 to 12"),
-        (13, None, ""),
-        (0, None, "may destroy versions 1 to 12"),
     ],
 )
-def test_what_a_write_destroys(own: int, engine: int | None, loss: str) -> None:
-    """The higher limit counts. If the engine's is not known, the plan names the worst case."""
+def test_what_a_write_destroys(own: int, engine: int, loss: str) -> None:
+    """The higher limit counts."""
     answer = {"current_version": 12, "versions": {number: {} for number in range(1, 13)}, "max_versions": own}
-    config = None if engine is None else EngineConfig(engine)
+    config = EngineConfig(engine)
     found = compare_secret(
         ITEM, msgspec.convert(answer, ServerMetadata), ValueMatch.DIFFERENT, config, overwrite=False
     )
@@ -143,7 +141,9 @@ def test_what_was_alive(state: dict, fields: dict | None, action: str) -> None:
     item = secret_item("db", fields, metadata, datetime(2026, 11, 23, tzinfo=UTC))
     assert (
         decide_action(
-            item, compare_secret(item, None, ValueMatch.ABSENT, None, overwrite=False), overwrite=False
+            item,
+            compare_secret(item, None, ValueMatch.ABSENT, EngineConfig(), overwrite=False),
+            overwrite=False,
         )
         == action
     )

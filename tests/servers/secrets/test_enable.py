@@ -128,6 +128,33 @@ def test_auth_methods_come_back_with_their_configuration(site):
 
 
 @pytest.mark.parametrize(
+    ("path", "call", "kind", "item", "body"),
+    [
+        ("auth/people/", "sys/auth/people", "userpass", "users/ada", {"password": "hunter2"}),
+        ("codes/", "sys/mounts/codes", "totp", "keys/a", {"key": "GEZDGNBVGY3TQOJQ"}),
+    ],
+)
+def test_a_mount_that_cannot_be_restored_fails_only_while_it_lacks_something(
+    site, path, call, kind, item, body
+):
+    """So a second run confirms a repair by hand."""
+
+    def outcome():
+        answer = site.restore(path, *WHOLE)
+        return answer.code, answer.plan[path]
+
+    site.ask("PUT", call, {"type": kind})
+    site.ask("PUT", path + item, body)
+    site.back_up()
+    assert outcome() == (0, "not compared")
+    for lost in (path + item, call):
+        site.ask("DELETE", lost)
+        assert outcome() == (1, "left out")
+        site.ask("PUT", path + item, body)
+        assert outcome() == (0, "not compared")
+
+
+@pytest.mark.parametrize(
     ("path", "call", "kind"), [("ca/", "sys/mounts/ca", "pki"), ("auth/apps/", "sys/auth/apps", "approle")]
 )
 def test_a_mount_that_was_enabled_by_hand_has_other_lifetimes(site, path, call, kind):

@@ -120,14 +120,18 @@ def test_one_secret_needs_no_right_on_its_metadata(accident: Accident) -> None:
     assert accident.secret("db") == ({"v": 1}, NO_SETTINGS, 1)
 
 
-def test_without_the_engine_s_limit_the_worst_case_is_named(accident: Accident) -> None:
+def test_without_the_engine_s_limit_the_backup_s_is_used(accident: Accident) -> None:
     """The right on `config` is optional."""
+    accident.ask("PUT", "two/config", {"max_versions": 2})
     accident.put("db", {"v": 1})
     accident.back_up()
     accident.put("db", {"v": 2})
     grant(accident, RIGHTS)
+    accident.ask("PUT", "two/config", {"max_versions": 3})
     said = accident.restore("two/db", "--dry-run").err
-    assert ("may destroy versions 1 to 2" in said, "stays" in said) == (True, False), said
+    assert ("destroys version 1 " in said, "will be kept" in said) == (True, True), said
+    folder = accident.restore("two/", "-r", "--overwrite", "--dry-run", "-o", "json")
+    assert "destroys version 1 " in folder.notes["two/db"]
     grant(accident, RIGHTS | {"two/config": ["read"]})
     said = accident.restore("two/db", "--dry-run").err
     assert ("destroy" in said, "will be kept" in said) == (False, True), said

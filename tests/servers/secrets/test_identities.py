@@ -288,6 +288,52 @@ def test_a_token_without_identity_permissions(company):
     assert any("mallory" in text for text in plan.warnings)
 
 
+def test_roles_wait_for_a_token_that_can_bring_back_the_groups(company):
+    """A login before that would get a new entity for good. Afterwards, either token confirms the repair."""
+    site = company.site
+    company.ask("PUT", "auth/sso/role/staff", {"role_type": "jwt", "token_policies": "default"})
+    group = {"name": "sso-temps", "type": "external", "policies": "sso-staff"}
+    alias = {"name": "temps", "canonical_id": company.ask("PUT", "identity/group", group)["id"]}
+    company.ask("PUT", "identity/group-alias", alias | {"mount_accessor": company.accessor()})
+    company.lose()
+    site.use_token(METHOD_RIGHTS)
+    limited = site.token.read_text()
+
+    refused = company.restore(*WHOLE)
+    assert (refused.code, refused.plan["auth/sso/role/staff"], company.has_role()) == (1, "left out", False)
+    assert "identity/" in refused.notes["auth/sso/role/staff"]
+    assert company.restore(*WHOLE, ALLOW, "--dry-run").plan["auth/sso/role/staff"] == "create"
+    for token in (site.cluster.root_token, limited):
+        site.token.write_text(token)
+        done = company.restore(*WHOLE)
+        assert (done.code, company.login("carol"), company.login("alice")) == (0, "reads", "denied"), done.err
+
+
+@pytest.mark.parametrize("site", [VAULT], indirect=True)
+def test_an_ldap_method_is_bound_by_a_second_run(site):
+    """Until it is configured, it returns its defaults. Nobody logs in, so the address is never called."""
+    config = {"url": "ldap://127.0.0.1:9", "userdn": "ou=people"}
+    site.ask("PUT", "sys/auth/sso", {"type": "ldap"})
+    site.ask("PUT", "auth/sso/config", config)
+    company = Company(site)
+    try:
+        entity = company.entity("ada", policies="sso-staff")
+        company.lose()
+        site.use_token(METHOD_RIGHTS)
+        refused = company.restore(*WHOLE)
+        assert (refused.code, "identity/" in refused.err.splitlines()[-1]) == (1, True), refused.err
+        site.token.write_text(site.cluster.root_token)
+        bound = company.restore(*WHOLE)
+        assert (bound.code, bound.plan["auth/sso/"]) == (1, "left out"), bound.err
+        aliases = company.ask("GET", f"identity/entity/id/{entity}")["aliases"]
+        assert company.accessor() in [alias["mount_accessor"] for alias in aliases]
+        site.ask("PUT", "auth/sso/config", config)
+        done = company.restore(*WHOLE)
+        assert (done.code, done.plan) == (0, {"auth/sso/": "not compared"}), done.err
+    finally:
+        tidy(site)
+
+
 @only_openbao
 def test_entities_are_never_merged(company):
     """Two people have logged in since. One matters, until the new entity is disabled, too."""

@@ -65,9 +65,12 @@ def test_a_disabled_engine_signs_again(site):
     before = state()
     assert len(set(before[0].values())) == len(roles)
     site.back_up()
+    whole = ("hosts/", "-r", "--enable", "-o", "json", "--server-binary", str(site.cluster.binary))
+    untouched = site.restore(*whole)
+    assert (untouched.code, "warning" in untouched.err) == (0, False), untouched.err
     site.ask("DELETE", "sys/mounts/hosts")
     site.use_token(RIGHTS)
-    done = site.restore("hosts/", "-r", "--enable", "-o", "json", "--server-binary", str(site.cluster.binary))
+    done = site.restore(*whole)
     assert (done.code, set(done.plan.values())) == (0, {"create"}), done.err
     assert "1 record cannot be restored: unused one-time passwords" in done.err
     assert "PRIVATE" not in done.out + done.err

@@ -119,6 +119,16 @@ def test_it_stays_on_while_a_key_is_missing(site):
     assert_restored(site, old)
 
 
+def test_a_token_that_cannot_read_it_goes_by_the_backup(site):
+    """There it is on, so the plan has no risk to name."""
+    old = fill(site, config=True)
+    delete(site, "a")
+    site.use_token({path: RIGHTS[path] for path in ("cards/keys/*", "cards/restore/*")})
+    done = site.restore("cards/keys/", "-r")
+    assert (done.code, "disable_upsert" in done.err) == (0, False), done.err
+    assert_restored(site, old, closed=True)
+
+
 def test_a_token_without_the_permission_is_warned(site):
     """The restore goes on. If an application then takes a name, that is a failure, also in the next run."""
     old = fill(site)

@@ -58,6 +58,8 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     note: str = ""
     #: Whether it was alive, but no restore can write it. `absent_reason` says why.
     left_out: bool = False
+    #: Whether no restore can write it, but the server may well still have it. `absent_reason` says why.
+    not_compared: bool = False
     stage: int = Stage.ITEM
     #: A name prefix. If this item is not restored, items of later stages with this prefix are held back.
     guards: str = ""

@@ -31,7 +31,7 @@ _DEFAULT_MAX_VERSIONS = 10
 class EngineConfig(msgspec.Struct):
     """The settings of an engine, as the API returns them."""
 
-    max_versions: int
+    max_versions: int = 0
     #: A negative duration disables automatic deletion.
     delete_version_after: str = ""
 
@@ -106,14 +106,14 @@ def compare_secret(
     item: Item,
     metadata: ServerMetadata | None,
     current: ValueMatch,
-    engine: EngineConfig | None,
+    engine: EngineConfig,
     *,
     overwrite: bool,
 ) -> Comparison:
     """Compare an item with the server's KV version 2 secret, and work out what a write would change.
 
     `metadata` is None if the server has no such secret. `current` says whether the server's current version
-    has the item's value. `engine` is None if the engine's settings are unknown.
+    has the item's value.
 
     User-defined metadata is replaced only with `overwrite`. `plan_writes` turns the result into requests.
     """
@@ -180,13 +180,10 @@ def unstored_metadata(item: Item, planned: Comparison, metadata: ServerMetadata)
     return [name for name in differing_keys(item.settings, metadata.settings) if name in written]
 
 
-def evicted_versions(server: ServerMetadata, engine: EngineConfig | None) -> list[int]:
-    """Return the recoverable versions that writing one more version would destroy, due to `max_versions`.
-
-    If the engine's settings are unknown (`engine` is None), assume the lowest possible limit.
-    """
+def evicted_versions(server: ServerMetadata, engine: EngineConfig) -> list[int]:
+    """Return the recoverable versions that writing one more version would destroy, due to `max_versions`."""
     # Servers take the higher of the two limits.
-    limit = max(server.max_versions, engine.max_versions if engine else 1) or _DEFAULT_MAX_VERSIONS
+    limit = max(server.max_versions, engine.max_versions) or _DEFAULT_MAX_VERSIONS
     return [number for number in server.recoverable_versions if number <= server.current_version + 1 - limit]
 
 
@@ -219,23 +216,18 @@ def _describe_version(server: ServerMetadata, current: ValueMatch, *, lost: bool
     return f"version {number} on the server is {mismatch}{state}{undo}"
 
 
-def _describe_evicted(server: ServerMetadata, engine: EngineConfig | None) -> str:
+def _describe_evicted(server: ServerMetadata, engine: EngineConfig) -> str:
     """Return a warning that names the old versions which one more write would destroy, or ""."""
     numbers = evicted_versions(server, engine)
     if not numbers:
         return ""
     versions = f"version {numbers[0]}" if len(numbers) == 1 else f"versions {numbers[0]} to {numbers[-1]}"
-    if engine is None:
-        return (
-            f"the write may destroy {versions}: the token is not allowed to read max_versions in the "
-            "engine's config"
-        )
     return f"the write destroys {versions} (max_versions)"
 
 
-def _effective_lifetime(settings: dict[str, Any], engine: EngineConfig | None) -> int:
+def _effective_lifetime(settings: dict[str, Any], engine: EngineConfig) -> int:
     """Return a new version's lifetime in seconds: the shorter of the secret's and the engine's, or 0."""
-    engine_lifetime = engine.delete_version_after if engine else ""
+    engine_lifetime = engine.delete_version_after
     if engine_lifetime.startswith("-"):
         return 0
     return min(filter(None, (settings.get(_LIFETIME_FIELD, 0), _parse_duration(engine_lifetime))), default=0)

@@ -80,7 +80,7 @@ class Action(StrEnum):
     #: It differs, but is left alone: overwriting was not requested, or it is a key.
     CHANGED = "changed"
     UNCHANGED = "unchanged"
-    #: The server does not return all of it, and the rest is equal.
+    #: It cannot be compared in full, and the rest is equal.
     NOT_COMPARED = "not compared"
     ONLY_ON_SERVER = "only on server"
     #: It was deleted or destroyed in the backup.
@@ -113,6 +113,8 @@ def decide_action(
     server. `overwrite` replaces an item that differs. `force` also replaces an item that cannot be compared,
     but only if it was requested by name: in a bulk restore, that might undo the rotation of a password.
     """
+    if item.not_compared:
+        return Action.NOT_COMPARED
     action = _base_action(item, comparison, overwrite=overwrite, force=force)
     return Action.LEFT_OUT if item.withheld and action.writes else action
 

@@ -165,7 +165,8 @@ def build_engine_branch(
     location = resolve_location(
         mount, name, recursive=selection.recursive, into=selection.into, namespace=selection.namespace
     )
-    engine = _check_ttls(stored, find_engine(session, location, {mount.type}, mount.type))
+    live = find_engine(session, location, {mount.type}, mount.type)
+    engine = _check_ttls(stored, live)
     parts = kind.parts(session, engine)
     target_path = location.path.removeprefix(engine)
     for flag in (part for part in parts if isinstance(part, TemporaryFlag)):
@@ -186,10 +187,8 @@ def build_engine_branch(
     if not name:
         if target_path:
             raise ConfigurationError(doing, "--into names a path inside an engine", hint=f"use {engine}")
-        return branch(
-            chain(*(load_part(stored, part) for part in parts), _report_unrestored_records(stored, kind)),
-            parts,
-        )
+        unrestored = _report_unrestored_records(stored, kind, lost=live.accessor != mount.accessor)
+        return branch(chain(*(load_part(stored, part) for part in parts), unrestored), parts)
     part, wanted = _select_part(parts, name, doing, recursive=selection.recursive)
     new_name = target_path.removeprefix(part.prefix)
     if not target_path.startswith(part.prefix) or bool(new_name) != bool(wanted) or "/" in new_name:
@@ -281,8 +280,14 @@ def _select_part(
     )
 
 
-def _report_unrestored_records(stored: OpenEngine, kind: EngineKind) -> Iterator[Item]:
-    """Warn about records that cannot be restored. Yield a left-out item for each folder of unknown ones."""
+def _report_unrestored_records(stored: OpenEngine, kind: EngineKind, *, lost: bool) -> Iterator[Item]:
+    """Warn about records that cannot be restored. Yield a left-out item for each folder of unknown ones.
+
+    They are `lost` only if the server's engine is not the backup's. Otherwise there is no warning, and the
+    items are not compared.
+    """
+    if not lost:
+        kind = kind._replace(records=dict.fromkeys(kind.records, ""))
     known_prefixes = sorted(kind.records, key=len, reverse=True)
     counts = Counter[str]()
     for name in stored.names():
@@ -295,7 +300,8 @@ def _report_unrestored_records(stored: OpenEngine, kind: EngineKind) -> Iterator
             yield Item(
                 prefix,
                 absent_reason=f"{records} of an unknown kind; secrets list --raw shows more",
-                left_out=True,
+                left_out=lost,
+                not_compared=not lost,
             )
         elif consequence := kind.records[prefix]:
             stored.backup.warn(

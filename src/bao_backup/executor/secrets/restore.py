@@ -22,6 +22,7 @@ from bao_backup.adapters.openbao.secrets.mounts import (
     MountCreator,
     MountTree,
     UserLockout,
+    find_missing_contents,
     has_namespace,
     read_mount_entry,
     read_mount_type,
@@ -37,7 +38,7 @@ from bao_backup.core.formatting import format_count
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv_plan import EngineConfig
-from bao_backup.core.secrets.location import resolve_location
+from bao_backup.core.secrets.location import RestoreLocation, resolve_location
 from bao_backup.core.secrets.mount_requests import (
     TTL_FIELDS,
     differing_tuning,
@@ -172,7 +173,7 @@ class SecretsRestore:
                         mount, name, recursive=False, into=request.into, namespace=request.namespace
                     )
                     secret, item = read_item(source, keyrings, mount, name, request.version, location.name)
-                    destination = find_destination(self._session, location, warn, overwrite=request.overwrite)
+                    destination = planner.find_secrets_folder(mount, location)
                     return SingleRestore(destination, secret, item)
                 branch = (
                     planner.plan_with_enable(mount, name)
@@ -274,6 +275,20 @@ class _Planner:
             )
         verify_whole_snapshot(self._backup.source)
         return build_engine_branch(self._session, stored, KINDS[mount.type], selection)
+
+    def find_secrets_folder(self, mount: Mount, location: RestoreLocation) -> Destination:
+        """Return the KV or policy folder at `location`, which receives items of the backup's `mount`.
+
+        If the engine is that mount, and its settings cannot be read, the plan assumes the backup's.
+        """
+        folder = find_destination(
+            self._session, location, self._backup.warn, overwrite=self._request.overwrite
+        )
+        is_same_engine = mount.version == 2 and location.path.startswith(mount.full_path)
+        if is_same_engine and isinstance(folder, KvV2Folder) and folder.config is None:
+            config = parse_engine_config(OpenEngine(self._backup, mount).record("config") or b"")
+            folder.assumed_config = msgspec.convert(config or {}, EngineConfig)
+        return folder
 
     def plan_existing_mount(self, mount: Mount, name: str) -> Branch:
         """Build the branch for a path in a mount that already exists on the server.
@@ -393,11 +408,7 @@ class _Planner:
         if not (is_supported or name or _is_built_in(mount)) and self._request.recursive:
             if is_auth(mount):
                 self._bindings.add_auth_method(mount)
-            if count := sum(1 for _ in stored.names()):
-                why = f"the contents of a {mount.type} mount cannot be restored"
-                self._leave_out(
-                    mount.full_path, f"{format_count(count, 'record')}: {why}; set it up again by hand"
-                )
+            self._add_unrestorable_contents(stored)
             return
         if enable and not is_auth_config(mount, name) and (config_part := mount_config_part(session, mount)):
             self._folders[mount.full_path + CONFIG_MARKER + config_part.prefix] = config_part
@@ -413,6 +424,21 @@ class _Planner:
             items = (replace(item, stage=Stage.RESTRICTION, blocks=blocks(item.name)) for item in items)
         guards = mount.namespace + AUTH if mount.is_policies else mount.full_path
         self._items.append(_prefix_names(destination.path(""), items, guards))
+
+    def _add_unrestorable_contents(self, stored: OpenEngine) -> None:
+        """Add the row for a mount of a type that cannot be restored. It is left out if something is lost."""
+        path = stored.mount.full_path
+        why = f"the contents of a {stored.mount.type} mount cannot be restored"
+        if not (count := sum(1 for _ in stored.names())):
+            return
+        if self._session.is_absent(path):
+            self._leave_out(path, f"{format_count(count, 'record')}: {why}; set it up again by hand")
+        elif missing := find_missing_contents(self._session, stored):
+            lost = f"the server lacks {format_count(len(missing), 'item')}, such as {missing[0]}"
+            self._leave_out(path, f"{lost}: {why}; set them up again by hand")
+        else:
+            note = f"the server has this mount; {why}, or compared in full"
+            self._items.append([Item(path, absent_reason=note, not_compared=True)])
 
     def _add_password_policies(self, system: Mount) -> None:
         policies = PasswordPolicies(self._session, system.namespace)
@@ -465,10 +491,7 @@ class _Planner:
         location = resolve_location(
             mount, name, recursive=request.recursive, into=request.into, namespace=request.namespace
         )
-        destination = find_destination(self._session, location, backup.warn, overwrite=request.overwrite)
-        if isinstance(destination, KvV2Folder) and self._session.is_absent(location.path):
-            config = parse_engine_config(stored.record("config") or b"")
-            destination.config = msgspec.convert(config, EngineConfig) if config else None
+        destination = self.find_secrets_folder(mount, location)
         if request.recursive:
             return Branch(
                 read_items(source, keyrings, mount, name, backup.warn, enable=selection.enable), destination

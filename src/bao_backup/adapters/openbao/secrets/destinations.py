@@ -24,6 +24,7 @@ class Engine(msgspec.Struct):
     options: dict[str, str] | None = None
     #: Its tuning. Empty until it is enabled.
     config: dict[str, Any] = {}
+    accessor: str = ""
 
 
 def find_destination(
@@ -95,7 +96,7 @@ def find_engine(
         raise not_found
     if not location.folder.startswith(engine):
         raise SecretNotWrittenError(doing, "the path names an engine, not a secret", hint=f"use {engine}")
-    return Engine(engine, mount.type, mount.options, mount.config)
+    return Engine(engine, mount.type, mount.options, mount.config, mount.accessor)
 
 
 def find_namespace(session: Session, location: RestoreLocation, engine: str) -> str:

@@ -48,6 +48,10 @@ class StoredEngine(Protocol):
         """Return one record's plaintext: b"" if it is unreadable, None if it does not exist."""
         ...
 
+    def names(self) -> Iterator[str]:
+        """Yield the storage paths of all records, relative to the engine."""
+        ...
+
     def scratch_session(self) -> Session:
         """Return a root session with a scratch server that holds the backup. The first call starts it."""
         ...

@@ -91,7 +91,8 @@ class KvV2Folder(_KvFolder):
         skip_value_read: write each value without comparing it, so that no read capability is needed.
 
     Attributes:
-        config: the settings of the engine, if they are known.
+        config: the settings of the engine, if they can be read.
+        assumed_config: the settings that the plan uses otherwise. By default, those of a new engine.
     """
 
     def __init__(
@@ -108,6 +109,7 @@ class KvV2Folder(_KvFolder):
         self._overwrite = overwrite
         self._skip_value_read = skip_value_read
         self.config = self._read_config()
+        self.assumed_config = EngineConfig()
 
     def names(self) -> Iterator[str]:
         """Return the names of all secrets, including deleted ones."""
@@ -121,7 +123,9 @@ class KvV2Folder(_KvFolder):
         config = self.config
         if config and metadata and metadata.recoverable_versions and current is not ValueMatch.SAME:
             config = self._read_config()  # the limit may have been lowered since the plan
-        return compare_secret(item, metadata, current, config, overwrite=self._overwrite)
+        return compare_secret(
+            item, metadata, current, config or self.assumed_config, overwrite=self._overwrite
+        )
 
     def required_capabilities(self, item: Item, comparison: Comparison) -> Iterable[PathCapability]:
         """Return `create` for the first write of a new secret, and `update` for every other write."""

@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.openbao.secrets.engine_parts import ConfigPart
+from bao_backup.adapters.openbao.secrets.engine_parts import ConfigPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.folder import EXTERNAL_PATH_MARKER, CompositeFolder, ServerFolder
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.barrier.mounts import POLICIES, Mount
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.secrets.item import Item
-from bao_backup.core.secrets.mount_requests import differing_tuning
+from bao_backup.core.secrets.kv import parse_json_object
+from bao_backup.core.secrets.mount_requests import differing_tuning, is_configured
 from bao_backup.core.secrets.plan import CONFLICT_REASON, Comparison, Incomplete, PathCapability, Presence
-from bao_backup.core.secrets.roles import AUTH, is_auth
+from bao_backup.core.secrets.roles import AUTH, CONFIG, is_auth
 
 #: A key in `Comparison.state` that marks an item whose engine or namespace the plan creates.
 _IN_NEW_MOUNT = "new"
 #: In an item's name, this distinguishes a mount's configuration from a secret that is called "config".
 CONFIG_MARKER = "\0"
+#: A storage folder of mounts that cannot be restored -> the API folder that lists the same names.
+_LISTED_FOLDERS = {"user": "users/", "group": "groups/", "key": "keys/", "role": "roles/", "roles": "roles/"}
 
 
 def read_mount_entry(session: Session, mount: Mount) -> dict[str, Any]:
@@ -32,6 +37,30 @@ def read_mount_entry(session: Session, mount: Mount) -> dict[str, Any]:
 def read_mount_type(session: Session, mount: Mount) -> str:
     """Return the type of the server's mount at the mount's path, or "" if nothing is enabled there."""
     return str(read_mount_entry(session, mount).get("type", "")).removeprefix("ns_")
+
+
+def find_missing_contents(session: Session, stored: StoredEngine) -> list[str]:
+    """Return the paths in a mount of any type that the backup has, and that the server is known to lack.
+
+    Only the names of users, groups, keys and roles are compared, and whether there is a configuration. A
+    path that the mount does not have, or that the token cannot read, is skipped.
+    """
+    mount_path = stored.mount.full_path
+    backed_up = defaultdict[str, set[str]](set)
+    for record in stored.names():
+        if record.count("/") == 1:
+            folder, name = record.split("/")
+            backed_up[folder].add(name)
+    missing = []
+    with suppress(SecretNotWrittenError):
+        was_configured = is_configured(parse_json_object(stored.record(CONFIG) or b""))
+        if was_configured and not is_configured(session.read(mount_path + CONFIG)):
+            missing.append(CONFIG)
+    for folder in backed_up.keys() & _LISTED_FOLDERS:
+        listed = _LISTED_FOLDERS[folder]
+        with suppress(SecretNotWrittenError):
+            missing += (listed + name for name in backed_up[folder] - {*session.list(mount_path + listed)})
+    return sorted(missing)
 
 
 def supports_namespaces(session: Session, item: Item) -> bool:

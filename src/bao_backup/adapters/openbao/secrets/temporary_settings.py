@@ -144,7 +144,8 @@ class TemporaryFlag(ObjectPart):
             self._planned = bool(writes)
             yield f"an interrupted restore left {self.flag} enabled at {path}; this restore resets it"
         elif self._is_on():
-            self._planned = bool(writes)  # the backup's configuration may turn it off first
+            # The backup's configuration may turn it off first.
+            self._planned = bool(writes) and not self._denial_reason()
             if not self._on_in_backup:
                 yield (
                     f"{self.flag} is enabled at {path}, but not in the backup. If an interrupted restore "
@@ -238,7 +239,9 @@ class TemporaryFlag(ObjectPart):
         return rejection or "the server ignored the write"
 
     def _is_on(self) -> bool:
-        return bool((self._session.read(self.path(""), optional=True) or {}).get(self.flag))
+        """Return whether the flag is on. If the token cannot read it, assume the backup's value."""
+        fields = self._session.read(self.path(""), optional=True)
+        return self.is_mounted and self._on_in_backup if fields is None else bool(fields.get(self.flag))
 
     def _denial_reason(self) -> str:
         """Return why the token cannot read and update the flag, or "" if it can."""
