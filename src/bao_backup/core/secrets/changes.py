@@ -57,6 +57,10 @@ class SecretChange(Value, frozen=True, kw_only=True, omit_defaults=False):
     backup: str
     #: The key of the newest backup with this value. After a loss: with the last value.
     restore_from: str | None = None
+    #: The key of the backup that undoes this change. None if no restore does, as for a new secret.
+    undo_from: str | None = None
+    #: The options that `secrets restore` needs for that, such as --overwrite.
+    undo_options: tuple[str, ...] = ()
     note: str = ""
     #: The value, only if it was requested.
     fields: dict[str, Any] | msgspec.UnsetType = msgspec.UNSET

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.secrets.changes import (
     DELETED,
+    PRESENT,
     BackupTimes,
     ChangeKind,
     SecretChange,
@@ -40,6 +41,8 @@ class _TrackedSecret(NamedTuple):
     #: For a deleted or destroyed secret: the key of the backup with its last value. See
     #: `choose_restore_source`.
     last_with_value: str | None
+    #: The options that select that value in that backup, which may have a later, destroyed version.
+    version_options: tuple[str, ...]
 
 
 class _OpenedBackup(NamedTuple):
@@ -117,23 +120,37 @@ class Timeline:
         if difference is None:
             return None
         kind, notes = difference
+        change = self._build_change(backup, kind, state, "")
         last_with_value = None
+        version_options: tuple[str, ...] = ()
         if self._previous is None:
-            kind = ChangeKind.FOUND
+            change = replace(change, change=ChangeKind.FOUND)
         elif old is not None:
             last_with_value = self._emit_pending_change(old)
+            version_options = old.version_options
+            if kind is ChangeKind.CHANGED:
+                # Metadata, and a password that the server does not return, come back only with --overwrite.
+                change = replace(
+                    change, undo_from=last_with_value, undo_options=(*version_options, "--overwrite")
+                )
             if remaining_version := find_newer_version(old.state, state, new.metadata):
                 last_with_value = backup.key if state.state != DELETED else None
+                version_options = (f"--version={remaining_version}",)
                 if remaining_version != state.version:
                     notes.append(f"version {remaining_version} remains")
         elif folder not in self._previous_engines and not mount.is_policies:
             notes.append("new engine")
-        change = self._build_change(backup, kind, state, ", ".join(notes))
+        change = replace(change, note=", ".join(notes))
         if self._keep_values and new.fields is not None and (mount.is_kv or mount.is_policies):
             change = replace(change, fields=new.fields)
-        return msgspec.msgpack.encode(
-            _TrackedSecret(state, msgspec.json.encode(change), _sort_key(backup, change), last_with_value)
+        tracked = _TrackedSecret(
+            state,
+            msgspec.json.encode(change),
+            _sort_key(backup, change),
+            last_with_value,
+            () if state.state == PRESENT else version_options,
         )
+        return msgspec.msgpack.encode(tracked)
 
     def _add_vanished(
         self, backup: _OpenedBackup, old: _TrackedSecret, secret_key: bytes, contents: PathContents
@@ -144,7 +161,9 @@ class Timeline:
         elif not secret_key.startswith(tuple(contents.engines)):
             note = "its engine is gone"
         change = self._build_change(backup, ChangeKind.VANISHED, old.state, note)
-        change = replace(change, state=None, restore_from=self._emit_pending_change(old))
+        source = self._emit_pending_change(old)
+        options = (*old.version_options, "--enable") if note else old.version_options
+        change = replace(change, state=None, restore_from=source, undo_from=source, undo_options=options)
         self._changes.add(_sort_key(backup, change), msgspec.json.encode(change))
 
     def _build_change(
@@ -174,6 +193,8 @@ class Timeline:
             tracked.state, self._previous.key if self._previous else "", tracked.last_with_value
         )
         change = replace(_CHANGE_DECODER.decode(tracked.change), restore_from=source)
+        if tracked.state.state != PRESENT and not change.undo_from:  # a loss is undone by the last value
+            change = replace(change, undo_from=source, undo_options=tracked.version_options)
         self._changes.add(tracked.sort_key, msgspec.json.encode(change))
         return source
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Iterator
 from heapq import merge
 
@@ -9,6 +10,7 @@ import click
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.secrets.formatting import format_value
+from bao_backup.cli.printed_commands import CommandLine, format_command
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.secrets import namespace_option
@@ -38,9 +40,10 @@ Examples:
 """
 COLUMNS = ("AFTER", "BY", "CHANGE", "PATH", "VERSION", "RESTORE FROM", "NOTE")
 _RESTORE_FROM_LEGEND = (
-    "RESTORE FROM is the newest backup that has the row's value, or the last value before it was lost. "
-    "Pass it as BACKUP to bao-backup secrets restore"
+    "RESTORE FROM names the backup that undoes the row; for a change since the last backup, use latest"
 )
+#: The parameters that `secrets restore` lacks, or that concern only this output.
+_NOT_REPEATED = frozenset({"since", "until", "kind", "values", "output"})
 
 
 @click.command("history", epilog=EPILOG)
@@ -93,7 +96,9 @@ def history_command(
             optional=("VERSION", "NOTE", "AFTER"),
         )
         write_lines(_value_lines(history.changes if values else ()))
-    _print_summary(history, show_legend=output != "json" and not opening.quiet)
+        if not opening.quiet:
+            _print_undo_hint(history.changes, namespace)
+    _print_warnings(history)
 
 
 def _chronological_entries(history: History) -> Iterable[SecretChange | UnopenedBackup]:
@@ -127,7 +132,7 @@ def _table_cells(entry: SecretChange | UnopenedBackup) -> tuple[str, ...]:
         entry.change,
         entry.namespace + entry.path,
         str(entry.version or "-"),
-        display_id(entry.restore_from or "-"),
+        display_id(entry.undo_from or "-"),
         ", ".join(filter(None, notes)),
     )
 
@@ -141,11 +146,20 @@ def _value_lines(changes: Iterable[SecretChange]) -> Iterator[str]:
                 yield "\n    ".join(map(printable, f"  {name}: {format_value(value)}".split("\n")))
 
 
-def _print_summary(history: History, *, show_legend: bool) -> None:
+def _print_undo_hint(changes: Iterable[SecretChange], namespace: str) -> None:
+    """Explain RESTORE FROM, and print the command for the last row that has one."""
+    print_message(_RESTORE_FROM_LEGEND)
+    for change in deque((change for change in changes if change.undo_from), maxlen=1):
+        line = CommandLine.current()
+        path = (change.namespace + change.path).removeprefix(namespace)
+        options = [*change.undo_options, *line.options(line.parameters - _NOT_REPEATED)]
+        command = format_command(["secrets", "restore", display_id(str(change.undo_from)), path, *options])
+        print_message(printable(f"to undo the last row that names a backup, run: {command}"))
+
+
+def _print_warnings(history: History) -> None:
     for warning in history.warnings:
         print_message(f"warning: {one_line(warning)}")
-    if show_legend:
-        print_message(_RESTORE_FROM_LEGEND)
     if history.unsigned:
         skipped = format_count(len(history.unsigned), "unsigned backup")
         print_message(f"skipped: {skipped}; to search those too, use --target without --trusted-key")
