@@ -62,7 +62,7 @@ def test_a_folder_comes_back_and_newer_work_stays(accident: Accident) -> None:
         "9 restored; 2 changed on the server and not overwritten",
     )
     assert "two/app itself is not in the folder" in done.err
-    assert "1 other version not restored: see secrets get --version" in done.out
+    assert ("other version" in dry.out, "other version" in done.out) == (True, False)
     assert "grün" not in done.out + done.err + dry.out
     assert {name: accident.secret(name) for name in lost} == {name: (*before[name][:2], 1) for name in lost}
     assert accident.read("two/data/app/set")["metadata"]["deletion_time"]

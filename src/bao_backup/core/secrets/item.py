@@ -79,8 +79,10 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     withheld: str = ""
     #: A message naming its unsupported fields. It is written without them, and never counts as unchanged.
     unknown: str = ""
-    #: A remark that the backup has other versions of it, which are not restored.
-    versions_note: str = ""
+    #: A remark that is the same for most items of its kind and needs no action. A brief plan omits it.
+    detail: str = ""
+    #: A label for many similar items. A brief plan has one row for all of them.
+    group: str = ""
 
     def __repr__(self) -> str:
         """Show only the name."""

@@ -57,7 +57,7 @@ def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
     else:
         caveat = "earlier leases are not restored"
     note = "; ".join(filter(None, (summary, caveat)))
-    return Item(mount_api_path(mount), body, note=note, stage=Stage.MOUNT, guards=mount.full_path)
+    return Item(mount_api_path(mount), body, detail=note, stage=Stage.MOUNT, guards=mount.full_path)
 
 
 def ttl_warnings(mount: Mount, path: str, config: Mapping[str, Any]) -> Iterator[str]:

@@ -55,7 +55,7 @@ def version_item(
         deletion_time,
         note=note,
         unknown=unknown,
-        versions_note=versions_note,
+        detail=versions_note,
     )
 
 

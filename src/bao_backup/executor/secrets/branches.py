@@ -55,6 +55,7 @@ from bao_backup.flows.barrier.entries import raise_if_damaged
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.secrets.get import read_folder, read_records
 from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.ports import Detail
 from bao_backup.ports.secrets import Destination, TemporarySetting
 
 _UNREADABLE_ROLE_REASON = "the server that loaded the backup lists it, but does not return it"
@@ -304,9 +305,9 @@ def _report_unrestored_records(stored: OpenEngine, kind: EngineKind, *, lost: bo
                 not_compared=not lost,
             )
         elif consequence := kind.records[prefix]:
-            stored.backup.warn(
-                f"warning: {stored.mount.full_path}{prefix}: {records} cannot be restored: {consequence}"
-            )
+            folder = stored.mount.full_path + prefix
+            warning = f"warning: {folder}: {records} cannot be restored: {consequence}"
+            stored.backup.warn(Detail(warning) if isinstance(consequence, Detail) else warning)
 
 
 def build_roles_branch(session: Session, stored: OpenEngine, selection: PathSelection) -> Branch:

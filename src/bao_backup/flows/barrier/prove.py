@@ -18,6 +18,7 @@ from bao_backup.flows.barrier.entries import RecordStream
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.verify.damage import clear_damage, record_damage
 from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.ports import Detail
 
 
 class ProvenBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -35,7 +36,7 @@ def prove(source: SnapshotSource, unsealed: Unsealed, *, with_inventory: bool = 
     `with_inventory` adds an inventory to the contents. Records that cannot be decrypted are only counted: see
     `raise_if_unreadable`. Raises the errors of `check_origin` and of `read_chunks`.
     """
-    source.context.reporter.report("the keys open the root key and the keyring; opening every record")
+    source.context.reporter.report(Detail("the keys open the root key and the keyring; opening every record"))
     opener = RecordOpener(unsealed.keyrings)
     stream = RecordStream(source, with_inventory=with_inventory)
     for batch in stream:

@@ -56,7 +56,7 @@ from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.flows.transfer.pipeline import VerifiedStream
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.flows.verify.source import SnapshotSource
-from bao_backup.ports import Store
+from bao_backup.ports import Detail, Store
 
 #: Encrypted values cannot be compressed. Since OpenBao 2.6, servers do not compress snapshots either.
 _NO_COMPRESSION = 0
@@ -120,7 +120,7 @@ def _build_copy(
         batches = RecordStream(source)
         return apply_replacements((entry for batch in batches for entry in batch), replacements)
 
-    source.context.reporter.report("writing the copy under the new seal")
+    source.context.reporter.report(Detail("writing the copy under the new seal"))
     yield from build_archive(
         records,
         index=meta.index,

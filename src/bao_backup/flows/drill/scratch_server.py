@@ -19,6 +19,7 @@ from bao_backup.core.snapshot.record_comparison import RecordComparison, compare
 from bao_backup.core.snapshot.records import read_records
 from bao_backup.flows.drill.resealed_copy import DISK_SPACE_HINT, PreparedCopy, SnapshotCopy
 from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Detail
 from bao_backup.ports.drill import IsolatedServer, ServerSetup
 
 #: Seconds between two polls of the server.
@@ -176,7 +177,7 @@ def load_for_browsing(
     """
 
     def step(name: str) -> None:
-        context.reporter.report(name)
+        context.reporter.report(Detail(name))
         context.reporter.waiting("the throwaway server")
 
     try:

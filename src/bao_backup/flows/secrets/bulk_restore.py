@@ -61,7 +61,10 @@ class _Row(msgspec.Struct, array_like=True):
     """The plan's entry for one item of the backup."""
 
     action: Action
-    note: str
+    note: str = ""
+    #: See `Item`.
+    detail: str = ""
+    group: str = ""
 
 
 _WRITE_DECODER = msgspec.json.Decoder(tuple[Item, Comparison], float_hook=msgspec.Raw)
@@ -152,7 +155,8 @@ class BulkRestore:
             notes = (
                 [item.absent_reason] if comparison is None else self._collect_notes(item, comparison, action)
             )
-            self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
+            row = _Row(action, _join_notes(*notes), item.detail if action.writes else "", item.group)
+            self._rows.add(name, msgspec.json.encode(row))
             if item.unreadable or item.left_out:
                 self._failures.add(item, self._destination.path(item.name))
                 if item.absent_reason.endswith(UPGRADE_HINT) and not self._first_unsupported:
@@ -192,9 +196,24 @@ class BulkRestore:
         path = self._destination.path
         return Repeatable(
             lambda: (
-                Step(action=row.action, path=path(name), note=row.note) for name, row in self._iter_rows()
+                Step(action=row.action, path=path(name), note=_join_notes(row.note, row.detail))
+                for name, row in self._iter_rows()
             )
         )
+
+    def brief_steps(self) -> Iterator[Step]:
+        """Yield the plan for people: without details and repeated notes, and last a step for each group."""
+        groups = Counter[tuple[str, Action]]()
+        previous_note = None
+        for name, row in self._iter_rows():
+            if row.group:
+                groups[row.group, row.action] += 1
+                continue
+            note = "as above" if row.note == previous_note else row.note
+            previous_note = row.note or None
+            yield Step(action=row.action, path=self._destination.path(name), note=note)
+        for (group, action), count in sorted(groups.items()):
+            yield Step(action=action, path=group, note=f"{count:,} in all; --verbose lists them")
 
     def check_capabilities(self) -> None:
         """Raise SecretNotWrittenError if the token is missing a capability for any planned write."""
@@ -270,7 +289,7 @@ class BulkRestore:
         if item.unknown:
             self._add_warnings(_UNKNOWN_FIELDS_WARNING)
         if action.writes:
-            notes += [comparison.loss, comparison.warning, item.note, item.versions_note]
+            notes += [comparison.loss, comparison.warning, item.note]
             if comparison.loss:
                 self.destructive += 1
             self._add_warnings(item.plan_warning, comparison.plan_warning)
@@ -352,7 +371,7 @@ class BulkRestore:
         """Yield (name, row) for each item in the backup or on the server, sorted by name."""
         for name, pairs in groupby(self._rows, key=lambda pair: pair[0]):
             _, row = next(pairs)  # the backup's rows were added first
-            yield name.decode(), _ROW_DECODER.decode(row) if row else _Row(Action.ONLY_ON_SERVER, "")
+            yield name.decode(), _ROW_DECODER.decode(row) if row else _Row(Action.ONLY_ON_SERVER)
 
     def _iter_writes(self) -> Iterator[tuple[Item, Comparison]]:
         return (_WRITE_DECODER.decode(value) for _, value in self._writes)
@@ -361,6 +380,10 @@ class BulkRestore:
         if (now := self._context.clock.monotonic()) - self._last_progress_time >= _PROGRESS_INTERVAL:
             self._last_progress_time = now
             self._context.reporter.report(message)
+
+
+def _join_notes(*notes: str) -> str:
+    return "; ".join(filter(None, notes))
 
 
 def _unwritten_step(comparison: Comparison, path: str, why: str) -> Step:

@@ -8,7 +8,7 @@ from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWritten
 from bao_backup.core.errors.restore import SecretWriteUnknownError
 from bao_backup.core.secrets.item import Item
 from bao_backup.core.secrets.kv import Secret
-from bao_backup.core.secrets.plan import CONFLICT_REASON, Action, Comparison, Presence, Step
+from bao_backup.core.secrets.plan import CONFLICT_REASON, UNVERSIONED_LOSS, Action, Comparison, Presence, Step
 from bao_backup.ports.secrets import Destination
 
 
@@ -23,6 +23,7 @@ class SingleRestore:
         deletion: whether that version is destroyed, or as of when it is deleted. Otherwise empty.
         version_survives: whether the write is certain not to destroy that version.
         warnings: what the write destroys, and which parts of the item are not restored.
+        details: those of `warnings` that hold for every such restore, and need no action.
         earlier_warnings: the warnings that were shown while the backup was read.
         counts: see `BulkRestore`.
         steps: the plan, which has a single step.
@@ -51,7 +52,7 @@ class SingleRestore:
         self.deletion: str = comparison.state.get("deletion", "")
         self.version_survives: bool = comparison.state.get("stays", False)
         # If the server still has the secret, it has its own earlier versions, too.
-        versions_note = "" if self.version else item.versions_note
+        versions_note = "" if self.version else item.detail
         notes = (
             comparison.loss,
             item.note,
@@ -61,6 +62,7 @@ class SingleRestore:
             metadata_warning,
         )
         self.warnings = [note for note in (*notes, item.plan_warning, comparison.plan_warning) if note]
+        self.details = {item.detail, UNVERSIONED_LOSS}
         self.earlier_warnings: list[str] = []
         action = Action.OVERWRITE if self.existed else Action.CREATE
         self.counts: dict[Action, int] = dict.fromkeys(Action, 0) | {action: 1}

@@ -184,6 +184,7 @@ def alias_item(namespace: str, method: RestoredAuthMethod, alias: Alias) -> Item
             f"rebinds {subject} of {method.path} to its "
             f"{'external group' if alias.is_group_alias else 'entity'}"
         ),
+        group=f"aliases of {method.path}",
         stage=Stage.DEPENDENCY,
     )
 

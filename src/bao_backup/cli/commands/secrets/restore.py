@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -10,16 +11,20 @@ import click
 
 from bao_backup.cli.commands.secrets.restore_dialog import (
     RestoreOptions,
+    print_warnings,
     run_bulk_restore,
     run_single_restore,
 )
+from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.drill import resolve_server_binary, server_binary_option
 from bao_backup.cli.selection.secrets import namespace_option, warning_printer
 from bao_backup.cli.selection.secrets_server import select_secret_server
 from bao_backup.cli.selection.server_options import ServerOptions, server_options
 from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.flows.secrets.single_restore import SingleRestore
 from bao_backup.terminal.output import output_option
+from bao_backup.terminal.reporter import BriefReporter
 
 EPILOG = """\b
 Examples:
@@ -109,7 +114,9 @@ The token needs these permissions (list is needed only with --recursive):
 @server_options("--to")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @output_option
+@click.pass_obj
 def restore_command(  # noqa: PLR0913 - its options
+    invocation: Invocation,
     *,
     opening: SnapshotOpener,
     what: str,
@@ -144,12 +151,21 @@ def restore_command(  # noqa: PLR0913 - its options
         path, recursive, overwrite, into, version or 0, namespace, enable, allow_lost_restrictions
     )
     with closing(SecretsRestore(request, access)) as restorer, opening.open(what) as opened:
-        warn = warning_printer(opened)
-        warn(f"the leader is {restorer.address}")
-        restore = restorer.plan(
-            opened.source, opened.unsealed, resolve_server_binary(opened.snapshot, server_binary), warn
+        warning_printer(opened)(f"the leader is {restorer.address}")
+        verbose = invocation.verbose
+        reporter = opened.reporter if verbose else BriefReporter(opened.reporter)
+        source = replace(opened.source, context=opened.source.context._replace(reporter=reporter))
+        binary = resolve_server_binary(opened.snapshot, server_binary)
+        warnings: list[str] = []
+        try:
+            restore = restorer.plan(source, opened.unsealed, binary, warnings.append)
+        except BaoBackupError:
+            with opened.reporter.hide_progress():
+                print_warnings(warnings, verbose=verbose)  # they may explain the error
+            raise
+        options = RestoreOptions(
+            server=restorer.address.endpoint.address, verbose=verbose, held_warnings=warnings, **flags
         )
-        options = RestoreOptions(server=restorer.address.endpoint.address, **flags)
         if isinstance(restore, SingleRestore):
             run_single_restore(opened, restore, options)
         else:

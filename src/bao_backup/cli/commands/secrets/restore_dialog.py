@@ -6,6 +6,7 @@ compared.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -23,6 +24,8 @@ from bao_backup.core.secrets.kv import Secret
 from bao_backup.core.secrets.plan import Action
 from bao_backup.flows.secrets.bulk_restore import BulkRestore
 from bao_backup.flows.secrets.single_restore import SingleRestore
+from bao_backup.flows.secrets.spill import Repeatable
+from bao_backup.ports import Detail
 from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
 from bao_backup.terminal.long_output import print_json_list, print_long_table
 from bao_backup.terminal.output import print_message, print_result, write_out
@@ -41,6 +44,16 @@ class RestoreOptions:
     dry_run: bool
     yes: bool
     output: str
+    verbose: bool
+    #: The warnings from reading the backup. They follow the plan, where the user decides.
+    held_warnings: Sequence[str]
+
+
+def print_warnings(warnings: Iterable[str], *, verbose: bool) -> None:
+    """Print the lines of warnings. Those that are a `Detail` need `verbose`."""
+    for warning in warnings:
+        if verbose or not isinstance(warning, Detail):
+            print_message(printable(warning))
 
 
 def run_bulk_restore(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptions) -> None:
@@ -127,19 +140,21 @@ def _format_outcome(restore: BulkRestore) -> str:
 
 
 def _show_plan(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptions) -> None:
+    steps = restore.steps if options.verbose else Repeatable(restore.brief_steps)
     if options.output != "json":
-        print_long_table(("ACTION", "PATH", "NOTE"), restore.steps, astuple, text="NOTE")
+        print_long_table(("ACTION", "PATH", "NOTE"), steps, astuple, text="NOTE")
     elif not (options.yes or options.dry_run):  # standard output is reserved for the JSON result
-        for step in restore.steps:
+        for step in steps:
             if step.action.writes:
                 note = f": {step.note}" if step.note else ""
                 print_message(printable(f"{step.action} {step.path}{note}"))
     counts = ", ".join(f"{action}: {count:,}" for action, count in restore.counts.items() if count)
     print_message(f"plan: {counts}")
+    if restore.destructive:
+        print_message(f"writes that destroy data (see their notes): {restore.destructive:,}")
+    print_warnings(options.held_warnings, verbose=options.verbose)
     for warning in restore.warnings:
         print_message(printable(f"warning: {warning}"))
-    if restore.destructive:
-        print_message(f"warning: writes that destroy data (see their notes): {restore.destructive:,}")
     if restore.kept:
         print_message(
             f"warning: keys that differ and will not be replaced (see their notes): {restore.kept:,}"
@@ -175,8 +190,10 @@ def run_single_restore(opened: OpenSnapshot, restore: SingleRestore, options: Re
         now = opened.source.context.clock.now()
         print_message(printable(f"from the backup: {_describe_backup_secret(restore.secret, now)}"))
         print_message(printable(f"on the server: {_describe_server_secret(restore)}"))
+        print_warnings(options.held_warnings, verbose=options.verbose)
         for warning in restore.warnings:
-            print_message(f"warning: {warning}")
+            if options.verbose or warning not in restore.details:
+                print_message(f"warning: {warning}")
     fields = {"path": restore.path, "server": options.server, "existed": restore.existed}
     if restore.warnings:
         fields["note"] = restore.steps[0].note
@@ -212,7 +229,7 @@ def _describe_server_secret(restore: SingleRestore) -> str:
     if restore.version:
         fate = "will be kept as an older version" if restore.version_survives else "will be overwritten"
         return f"version {restore.version}, which {fate}"
-    return f"{restore.path} exists, and will be overwritten"
+    return f"{restore.path} exists, and will be overwritten; no older version is kept"
 
 
 def _overwrite_command(opened: OpenSnapshot, server_path: str) -> str:

@@ -37,6 +37,7 @@ from bao_backup.core.secrets.pki import (
     decode_role,
 )
 from bao_backup.core.secrets.plan import CONFLICT_REASON, Comparison, Presence
+from bao_backup.ports import Detail
 
 _Decoder = Callable[[bytes], dict[str, Any] | None]
 _CEL_ROLES = "cel/roles/"
@@ -332,7 +333,7 @@ PKI = EngineKind(
     _create_parts,
     dict.fromkeys((*_RESTORED_RECORDS, *_DERIVED_RECORDS), "")
     | {
-        "certs/": (
+        "certs/": Detail(
             "unrevoked certificates stay valid, but a new engine cannot list them or revoke them by serial "
             "number; revoke them with the certificate itself"
         ),

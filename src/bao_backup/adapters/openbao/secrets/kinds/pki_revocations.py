@@ -351,7 +351,7 @@ class Crls(EnginePart):
                     if info.on_crl and issuer in info.signers
                 }
         if crls:
-            yield Item("", crls, note=_CRL_NOTE, plan_warning=self._authority.lost_revocations_warning)
+            yield Item("", crls, detail=_CRL_NOTE, plan_warning=self._authority.lost_revocations_warning)
 
     def compare(self, item: Item) -> Comparison:
         """Check the CRLs. They count as missing until each one lists all of its serial numbers."""

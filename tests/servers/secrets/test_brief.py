@@ -1,0 +1,46 @@
+"""A plan shows what needs action, and ends with its warnings. --verbose and JSON have everything."""
+
+import json
+
+import pytest
+
+pytestmark = pytest.mark.servers
+
+LOGINS = 20
+
+
+def test_a_plan_is_brief(site):
+    """A method with many logins is lost, and a PKI engine."""
+    site.ask("PUT", "sys/auth/people", {"type": "userpass"})
+    accessor = site.read("sys/auth")["people/"]["accessor"]
+    aliases = [
+        site.ask("PUT", "identity/entity-alias", {"name": f"user-{number}", "mount_accessor": accessor})
+        for number in range(LOGINS)
+    ]
+    site.cluster.policy(
+        "brief", f'path "a/{{{{identity.entity.aliases.{accessor}.name}}}}" {{ policy = "read" }}'
+    )
+    site.ask("PUT", "sys/mounts/ca", {"type": "pki"})
+    site.ask("PUT", "ca/root/generate/internal", {"common_name": "a", "key_type": "ec"})
+    site.back_up()
+    site.ask("DELETE", "sys/auth/people")
+    site.ask("DELETE", "sys/mounts/ca")
+
+    def plans(path):
+        arguments = (path, "-r", "--enable", "--dry-run")
+        return [site.restore(*arguments, *output) for output in ((), ("--verbose",), ("-o", "json"))]
+
+    brief, verbose, whole = plans("auth/people/")
+    assert len(brief.out.splitlines()) < LOGINS
+    assert sum("aliases of auth/people/" in line for line in brief.out.splitlines()) == 1
+    assert verbose.out.count("entity-alias/id/") == whole.out.count("entity-alias/id/") == LOGINS
+    before, _, after = brief.err.partition("plan: ")
+    assert ("warning" in before, "sys/policies/acl/brief" in after) == (False, True), brief.err
+
+    brief, verbose, whole = plans("ca/")
+    assert (brief.err.count("warning: "), verbose.err.count("warning: ")) == (1, 2)
+    assert len(json.loads(whole.out)["warnings"]) == 2
+
+    site.ask("DELETE", "sys/policies/acl/brief")
+    for alias in aliases:
+        site.ask("DELETE", f"identity/entity/id/{alias['data']['canonical_id']}")
