@@ -23,6 +23,7 @@ OPTION_ALIASES = {"--yes": "-y", "--max-count": "--keep-last"}
 JSON_FLAG = "--json"
 LATEST_FLAG = "--latest"
 _HELP_ALIASES = frozenset({"help", "-help"})
+_LONG_OPTION_PATTERN = re.compile(r"--[a-z][a-z-]+")
 #: The parameters of arguments that name a backup.
 _BACKUP_ARGUMENTS = frozenset({"key", "what", "old", "new", "first", "second"})
 #: A short ID, the start of a backup's name, or a key. Any other word may be a secret that lost its option.
@@ -129,10 +130,12 @@ def _normalize_dashes(arguments: Sequence[str], command: click.Command) -> Itera
             yield from (typed, *words)
             return
         long_form = f"-{typed.partition('=')[0]}"
+        # Otherwise the error would name only the first letter of an unknown option.
+        is_unknown = _LONG_OPTION_PATTERN.fullmatch(long_form) and typed[:2] not in options
         is_missing_dash = long_form.startswith("--") and (
             long_form in option_names or is_foreign_option(long_form)
         )
-        word = f"-{typed}" if is_missing_dash else typed
+        word = f"-{typed}" if is_missing_dash or is_unknown else typed
         yield word
         if word in options and not options[word].is_flag:
             yield from islice(words, 1)

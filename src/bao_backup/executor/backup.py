@@ -168,7 +168,7 @@ def _finish_backup(
     damaged = None if fault else count_damaged(backups)
     loss = describe_loss(store, backups)
     if watch.lost_areas:
-        warnings += watch.describe_loss(settings, receipt.key, credentials_for_commands(settings.credentials))
+        warnings += watch.describe_loss(settings, receipt, credentials_for_commands(settings.credentials))
     elif loss:
         warnings += (describe_loss_hold(loss),)
     if forked := describe_fork(store, backups):

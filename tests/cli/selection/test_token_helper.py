@@ -103,6 +103,11 @@ def test_a_login_by_the_helper(
     assert "you need a token that is valid after the restore: get one with bao login" in restored.out
     assert not any(token in answer.out + answer.err for answer in (checked, backed_up, restored))
 
+    (world.folder / ".bao").unlink()
+    (world.folder / ".vault-token").write_text(token, encoding="utf-8")
+    restored = command("restore", "--target", target, "--latest", "--yes", config=None)
+    assert "get one with bao login" in restored.out, "also without a helper, bao login writes the file"
+
 
 @pytest.mark.parametrize(
     ("script", "why", "next_step"),

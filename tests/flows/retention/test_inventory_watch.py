@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+from msgspec.structs import replace
 from tests.cli.commands.test_diff import archive
+from tests.executor.runs import SETTINGS
 from tests.flows.backup.test_signatures import make_key
 from tests.flows.retention.test_plan import rewrite
 from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
@@ -14,7 +17,7 @@ from bao_backup.core.attestations.statement import AttestationKind, PublicKey
 from bao_backup.core.catalog.names import backup_key, parse_attestation_key, receipt_key
 from bao_backup.core.catalog.receipt import ClusterIdentity, decode_receipt
 from bao_backup.core.retention.policy import RetentionPolicy
-from bao_backup.core.snapshot.contents import Area, Inventory
+from bao_backup.core.snapshot.contents import Area, Inventory, Seal
 from bao_backup.core.snapshot.inventory_diff import AreaChange
 from bao_backup.flows.catalog.latest_checks import describe_missing_data
 from bao_backup.flows.retention.continuity import InventoryWatch
@@ -63,6 +66,22 @@ def test_retention_waits_until_the_loss_is_accepted() -> None:
         assert parse_attestation_key(mark) is not None
         site.store.delete(mark)
     assert dropped(site) == {KEY, EARLIER}
+
+
+@pytest.mark.parametrize(
+    ("seal", "option"),
+    [("shamir", "--unseal-keys"), ("static", "--static-key"), ("transit", "--transit"), ("awskms", "--kms")],
+)
+def test_the_printed_command_has_the_option_of_the_seal(seal, option) -> None:
+    """An automatic seal has no unseal keys."""
+    site = Site()
+    site.run()
+    rewrite(site, EARLIER, inventory=holding(40))
+    rewrite(site, KEY, inventory=replace(holding(3), seal=Seal(type=seal, shares=1, threshold=1)))
+    receipt = decode_receipt(site.body(receipt_key(KEY)), KEY)
+    watch = InventoryWatch(site.store, PREFIX, 50)
+    watch.compare(receipt)
+    assert f" --raw {option} " in "\n".join(watch.describe_loss(SETTINGS, receipt, ""))
 
 
 def test_a_loss_behind_a_backup_that_was_not_compared() -> None:

@@ -127,7 +127,9 @@ CODES = {
     ),
     Code.SUSPENDED: CodeFacts(_WARNING, "remove spec.backup.suspend or spec.paused to resume"),
     Code.KEYS_NOT_PROVEN: CodeFacts(
-        _WARNING, "with the current unseal keys, run bao-backup prove latest --unseal-keys -"
+        _WARNING,
+        "with the current unseal keys, run bao-backup prove latest --unseal-keys -; an automatic seal takes "
+        "--static-key, --transit or --kms instead",
     ),
     Code.CHECK_FAILED: CodeFacts(_WARNING, "run bao-backup check, and follow its advice"),
     Code.RETENTION_FAILED: CodeFacts(

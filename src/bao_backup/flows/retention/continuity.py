@@ -18,6 +18,7 @@ from bao_backup import __version__
 from bao_backup.core import shell
 from bao_backup.core.attestations.predicates import ForkedBackup, PastRestore, ShrunkBackup, UndoneBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey, SigningKey
+from bao_backup.core.barrier.seal_key import key_options
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.doubts import find_doubt
 from bao_backup.core.catalog.listing import build_catalog
@@ -291,8 +292,8 @@ class InventoryWatch:
         #: The cluster's backups at the comparison. None: they could not be listed.
         self.backups: tuple[StoredBackup, ...] | None = None
 
-    def describe_loss(self, settings: RunSettings, key: str, credentials: str) -> tuple[str, ...]:
-        """Return warnings for the losses in the new backup `key`, with commands to list and accept them."""
+    def describe_loss(self, settings: RunSettings, receipt: Receipt, credentials: str) -> tuple[str, ...]:
+        """Return warnings for the losses in the new backup, with commands to list and accept them."""
         options = [
             "--target",
             format_target_url(settings.target),
@@ -301,9 +302,11 @@ class InventoryWatch:
             *(["--credentials", credentials] if credentials else []),
         ]
         previous_id = shell.quote(display_id(self.previous_key))
-        command = f"bao-backup secrets list {shell.join(options)} {previous_id} --raw --unseal-keys -"
+        seal = receipt.inventory.seal
+        keys = key_options(seal.type if seal else "shamir")
+        command = f"bao-backup secrets list {shell.join(options)} {previous_id} --raw {keys}"
         losses = (area.loss_description for area in self.lost_areas)
-        accept = f"bao-backup accept {shell.operands(display_id(key))}"
+        accept = f"bao-backup accept {shell.operands(display_id(receipt.key))}"
         hold = f"retention keeps all older backups until you accept this loss with {accept}"
         if self.restore is not None:
             # The cause comes first: a result keeps only a few warnings.

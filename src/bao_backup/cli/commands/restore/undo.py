@@ -13,6 +13,7 @@ from bao_backup.cli.commands.restore.messages import CHECK_PREFIX, UNDO_NEEDS_PR
 from bao_backup.cli.printed_commands import CommandLine, format_command
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import RestoreChoice
+from bao_backup.cli.selection.server_options import TOKEN_FILE
 from bao_backup.core.catalog.names import display_id, is_encrypted
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.restore.initialization import PIN_DURATION, InitProposal
@@ -75,11 +76,11 @@ def format_undo_instructions(
     if settings.signing_key:  # an unsigned safety backup would be refused
         arguments += _trusted_key_options(source)
     arguments += _other_options()
-    if token := choice.token_file or choice.token_variable:
+    if choice.token_helper or str(choice.token_file).endswith(f"/{TOKEN_FILE}"):
+        needs.append("a token that is valid after the restore: get one with bao login")
+    elif token := choice.token_file or choice.token_variable:
         token_source = _display_path(token) if choice.token_file else token
         needs.append(f"a token that is valid after the restore: put it in {token_source}")
-    elif choice.token_helper:
-        needs.append("a token that is valid after the restore: get one with bao login")
     if any(map(is_descriptor_path, arguments)):
         needs.append(f"each secret that came from a pipe again: pass it in place of {FILE_PLACEHOLDER}")
     return [*(UNDO_NEEDS_PREFIX + need for need in needs), UNDO_PREFIX + _format_restore_command(arguments)]
