@@ -87,6 +87,12 @@ def format_command(words: Sequence[str]) -> str:
     return f"{PROGRAM} {quote_arguments(words)}".rstrip()
 
 
+def format_secrets_restore(line: CommandLine, options: Sequence[str], backup: str, path: str) -> str:
+    """Format a `secrets restore` of one path, with the options of `line` and further `options`."""
+    command = format_command(["secrets", "restore", *line.options(line.parameters), *options])
+    return f"{command} {shell.operands(backup, path)}"
+
+
 def standby_hint(address_option: str) -> StandbyHint:
     """Return the hint that repeats the running command with the leader's address in `address_option`."""
     words = CommandLine.current().without(*_ADDRESS_PARAMETERS).words

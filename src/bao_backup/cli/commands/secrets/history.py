@@ -10,7 +10,7 @@ import click
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.secrets.formatting import format_value
-from bao_backup.cli.printed_commands import CommandLine, format_command
+from bao_backup.cli.printed_commands import CommandLine, format_secrets_restore
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.secrets import namespace_option
@@ -42,8 +42,6 @@ COLUMNS = ("AFTER", "BY", "CHANGE", "PATH", "VERSION", "RESTORE FROM", "NOTE")
 _RESTORE_FROM_LEGEND = (
     "RESTORE FROM names the backup that undoes the row; for a change since the last backup, use latest"
 )
-#: The parameters that `secrets restore` lacks, or that concern only this output.
-_NOT_REPEATED = frozenset({"since", "until", "kind", "values", "output"})
 
 
 @click.command("history", epilog=EPILOG)
@@ -150,10 +148,9 @@ def _print_undo_hint(changes: Iterable[SecretChange], namespace: str) -> None:
     """Explain RESTORE FROM, and print the command for the last row that has one."""
     print_message(_RESTORE_FROM_LEGEND)
     for change in deque((change for change in changes if change.undo_from), maxlen=1):
-        line = CommandLine.current()
+        line = CommandLine.current().without("since", "until", "kind", "values", "output")
         path = (change.namespace + change.path).removeprefix(namespace)
-        options = [*change.undo_options, *line.options(line.parameters - _NOT_REPEATED)]
-        command = format_command(["secrets", "restore", display_id(str(change.undo_from)), path, *options])
+        command = format_secrets_restore(line, change.undo_options, display_id(str(change.undo_from)), path)
         print_message(printable(f"to undo the last row that names a backup, run: {command}"))
 
 

@@ -13,7 +13,7 @@ from datetime import datetime
 import click
 from msgspec.structs import astuple
 
-from bao_backup.cli.printed_commands import CommandLine, CommandPart, format_command
+from bao_backup.cli.printed_commands import CommandLine, format_secrets_restore
 from bao_backup.cli.selection.snapshot import OpenSnapshot
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.base import printable
@@ -253,15 +253,4 @@ def _overwrite_command(opened: OpenSnapshot, server_path: str) -> str:
     # `latest` may be another backup by the time this runs. A URL also selects the target, so it stays.
     is_exact = opened.snapshot.selected is None or "://" in params["what"]
     backup = params["what"] if is_exact else display_id(opened.snapshot.stored.key)
-    return format_command(_with_last_arguments(line, [backup, path]).with_options(*options))
-
-
-def _with_last_arguments(line: CommandLine, arguments: list[str]) -> CommandLine:
-    """Return the command line with its last positional arguments replaced by `arguments`."""
-    parts = [*line.parts]
-    remaining = [*arguments]
-    for index, part in reversed(list(enumerate(parts))):
-        if not part.parameter:
-            words = [remaining.pop() if remaining and word != "--" else word for word in reversed(part.words)]
-            parts[index] = CommandPart("", tuple(reversed(words)))
-    return CommandLine(tuple(parts))
+    return format_secrets_restore(line, options, backup, path)
