@@ -117,6 +117,7 @@ The token needs these permissions (list is needed only with --recursive):
 @click.pass_obj
 def restore_command(  # noqa: PLR0913 - its options
     invocation: Invocation,
+    /,
     *,
     opening: SnapshotOpener,
     what: str,
