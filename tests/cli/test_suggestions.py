@@ -37,6 +37,10 @@ from bao_backup.core.health.finding import Code, build_finding
         ("serve", "--config is missing", "export BAO_BACKUP_CONFIG="),
         ("drill", "--config is missing", "--target"),
         ("list -format=json", "no such option '--format'", "use --output"),
+        ("secrets get latest -mount=secret app/db", "no such option '--mount'", "secret/app/db"),
+        ("secrets restore -mount secret latest app/db", "no such option '--mount'", "secret/app/db"),
+        ("secrets restore -ca-cert=ca.pem", "no such option '--ca-cert'", "use --ca-file"),
+        ("secrets get -wrap-ttl=1m", "no such option '--wrap-ttl'", "see bao-backup secrets get --help"),
         ("-c a.yaml status", "no such option '-c'", "needs no configuration"),
         ("list --target missing", "must begin with", "if you meant a folder"),
         ("list --target s3:http://127.0.0.1:1/b", "must begin with", "?endpoint="),
@@ -50,6 +54,12 @@ def test_a_mistake_gets_the_next_step(command, typed, mistake, hint):
     answer = command(*shlex.split(typed), config=None)
     assert (answer.code, answer.out) == (1, "")
     assert hint in answer.complaint.partition(mistake)[2]
+
+
+def test_the_value_of_an_unknown_option_is_not_repeated(command):
+    """It may be a token."""
+    answer = command("secrets", "restore", "-token=private-word", "latest", "secret/app", config=None)
+    assert (answer.code, "private-word" in answer.err) == (1, False)
 
 
 def test_every_hint_can_be_reached():

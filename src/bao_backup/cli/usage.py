@@ -62,6 +62,15 @@ OPTION_HINTS = {
         "--target": "this command reads the storage itself: give --target with the cluster's bucket URL",
     },
     ("--token",): {"--token-file": "set BAO_TOKEN or use --token-file: other users can see arguments"},
+    ("--mount",): {"path": "begin the path with the mount, as in secret/app/db"},
+    ("--versions",): {"--version": "use --version, with one number"},
+    ("--address", "--agent-address"): {"--to": "use --to, or set BAO_ADDR"},
+    ("--ns",): {"--namespace": "use --namespace"},
+    ("--ca-cert", "--ca-path"): {"--ca-file": "use --ca-file, or set BAO_CACERT or BAO_CAPATH"},
+    ("--client-cert", "--client-key"): {"--ca-file": "set BAO_CLIENT_CERT and BAO_CLIENT_KEY"},
+    ("--tls-server-name",): {"--server-name": "use --server-name"},
+    ("--tls-skip-verify",): {"--ca-file": "give the CA of the server with --ca-file"},
+    ("--output-curl-string", "--output-policy"): {"--dry-run": "--dry-run shows what the command would do"},
     ("--keep-within",): {"--max-age": "use --max-age, and try --dry-run first: rules combine differently"},
     ("--read-data",): {"--target": "to read every backup again, run bao-backup verify --all"},
     ("--no-headers",): {"--output": "for scripts, use --json"},
@@ -87,7 +96,8 @@ def usage_error(error: click.ClickException) -> ConfigurationError:
     why = one_line(redacted_usage_message(error))
     hint = f"see {command} --help"
     if equivalent := suggest_equivalent(error):
-        why, hint = equivalent
+        # The mention of --help also keeps the mistyped arguments out of the completed message.
+        why, hint = equivalent[0], f"{equivalent[1]}; {hint}"
     elif suggestion := _SUGGESTION_PATTERN.search(why):
         why = why[: suggestion.start()]
         hint = f"{_uncapitalize(suggestion[1])} See {command} --help"

@@ -98,6 +98,7 @@ def test_a_static_key_is_for_a_static_seal(command: Command, keys: Path) -> None
     """The line names both."""
     answer = command("prove", str(GENUINE), "--static-key", str(keys), config=None)
     assert "the backup's seal is of type shamir, but --static-key is for static" in answer.complaint
+    assert "use --unseal-keys" in answer.complaint
 
 
 def test_one_source_of_keys_is_needed(command: Command, keys: Path) -> None:

@@ -16,6 +16,7 @@ from bao_backup.core.barrier.seal_key import (
     AnySealKey,
     EnvelopeSealKey,
     LocalSealKey,
+    key_options,
     parse_transit_url,
     require_secure_address,
 )
@@ -75,7 +76,7 @@ class KeySource:
         sources = (self.unseal_keys, self.static_key, self.transit, self.kms)
         if len([value for value in sources if value]) != 1:
             why = "one of --unseal-keys, --static-key, --transit and --kms is required"
-            hint = "to be prompted for each key, use --unseal-keys -"
+            hint = "--unseal-keys - prompts for the keys of a Shamir seal; the others open an automatic seal"
             raise ConfigurationError("open the backup", why, hint=hint)
 
     def unseal(self, source: SnapshotSource, stop: Cancellation, reporter: ScopedReporter) -> Unsealed:
@@ -180,9 +181,7 @@ class KeySource:
 
         if seal_type not in KEY_SERVICES:
             why = f"the backup's seal is of type {seal_type}, but --kms is for {', '.join(KEY_SERVICES)}"
-            raise KeysUnusableError(
-                "open the backup's seal", why, hint="use the key option that matches the backup's seal"
-            )
+            raise KeysUnusableError("open the backup's seal", why, hint=f"use {key_options(seal_type)}")
         endpoint = require_secure_address(self.kms_endpoint) if self.kms_endpoint else ""
         return EnvelopeSealKey(KEY_SERVICES[seal_type](key, endpoint), aes)
 
@@ -245,6 +244,4 @@ def _print_warning(reporter: ScopedReporter, warning: str) -> None:
 def _require_seal_type(seal_type: str, expected: str, option: str) -> None:
     if seal_type != expected:
         why = f"the backup's seal is of type {seal_type}, but {option} is for {expected}"
-        raise KeysUnusableError(
-            "open the backup's seal", why, hint="use the key option that matches the backup's seal"
-        )
+        raise KeysUnusableError("open the backup's seal", why, hint=f"use {key_options(seal_type)}")
