@@ -18,7 +18,7 @@ from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
-from bao_backup.core.errors.base import one_line, printable
+from bao_backup.core.errors.base import one_line
 from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.secrets.changes import ChangeKind, SecretChange, UnopenedBackup
 from bao_backup.executor.secrets.history import find_history
@@ -26,7 +26,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.history import History
 from bao_backup.flows.secrets.spill import Repeatable
 from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
-from bao_backup.terminal.output import output_option, print_message
+from bao_backup.terminal.output import output_option, print_lines, print_message
 from bao_backup.terminal.progress import create_reporter
 from bao_backup.wiring import cancel_on_signals, load_identities
 
@@ -66,7 +66,7 @@ def history_command(
 
         def warn(warning: str) -> None:
             with reporter.hide_progress():
-                print_message(f"warning: {one_line(warning)}")
+                print_message(f"warning: {warning}")
 
         context = RunContext(SystemClock(), stop, reporter, load_identities(opening.backups.identity_files))
         history = find_history(
@@ -141,7 +141,7 @@ def _value_lines(changes: Iterable[SecretChange]) -> Iterator[str]:
             path = one_line(change.namespace + change.path)
             yield f"\n{path}, {change.change} by {format_time(change.by)}"
             for name, value in sorted(change.fields.items()):
-                yield "\n    ".join(map(printable, f"  {name}: {format_value(value)}".split("\n")))
+                yield f"  {name}: {format_value(value)}".replace("\n", "\n    ")
 
 
 def _print_undo_hint(changes: Iterable[SecretChange], namespace: str) -> None:
@@ -151,18 +151,16 @@ def _print_undo_hint(changes: Iterable[SecretChange], namespace: str) -> None:
         line = CommandLine.current().without("since", "until", "kind", "values", "output")
         path = (change.namespace + change.path).removeprefix(namespace)
         command = format_secrets_restore(line, change.undo_options, display_id(str(change.undo_from)), path)
-        print_message(printable(f"to undo the last row that names a backup, run: {command}"))
+        print_message(f"to undo the last row that names a backup, run: {command}")
 
 
 def _print_warnings(history: History) -> None:
     for warning in history.warnings:
-        print_message(f"warning: {one_line(warning)}")
+        print_message(f"warning: {warning}")
     if history.unsigned:
         skipped = format_count(len(history.unsigned), "unsigned backup")
         print_message(f"skipped: {skipped}; to search those too, use --target without --trusted-key")
     if failed := [backup for backup in history.not_opened if backup.key not in history.unsigned]:
         count = f"{len(failed)} of {len(history.not_opened) + len(history.backups)} backups"
         hints = dict.fromkeys(backup.hint for backup in failed if backup.hint)
-        print_message(
-            "\n  ".join((f"warning: the history is incomplete: {count} could not be opened", *hints))
-        )
+        print_lines("\n  ".join((f"warning: the history is incomplete: {count} could not be opened", *hints)))

@@ -16,7 +16,6 @@ from msgspec.structs import astuple
 from bao_backup.cli.printed_commands import CommandLine, format_secrets_restore
 from bao_backup.cli.selection.snapshot import OpenSnapshot
 from bao_backup.core.catalog.names import display_id
-from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.storage import StorageError
@@ -53,7 +52,7 @@ def print_warnings(warnings: Iterable[str], *, verbose: bool) -> None:
     """Print the lines of warnings. Those that are a `Detail` need `verbose`."""
     for warning in warnings:
         if verbose or not isinstance(warning, Detail):
-            print_message(printable(warning))
+            print_message(warning)
 
 
 def run_bulk_restore(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptions) -> None:
@@ -147,14 +146,14 @@ def _show_plan(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptio
         for step in steps:
             if step.action.writes:
                 note = f": {step.note}" if step.note else ""
-                print_message(printable(f"{step.action} {step.path}{note}"))
+                print_message(f"{step.action} {step.path}{note}")
     counts = ", ".join(f"{action}: {count:,}" for action, count in restore.counts.items() if count)
     print_message(f"plan: {counts}")
     if restore.destructive:
         print_message(f"writes that destroy data (see their notes): {restore.destructive:,}")
     print_warnings(options.held_warnings, verbose=options.verbose)
     for warning in restore.warnings:
-        print_message(printable(f"warning: {warning}"))
+        print_message(f"warning: {warning}")
     if restore.kept:
         print_message(
             f"warning: keys that differ and will not be replaced (see their notes): {restore.kept:,}"
@@ -168,7 +167,7 @@ def _show_plan(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptio
             "items that were not compared may differ. To overwrite them, which may undo a rotation, run:"
         )
         for path in restore.replaceable:
-            print_message(printable(f"  {_overwrite_command(opened, path)}"))
+            print_message(f"  {_overwrite_command(opened, path)}")
 
 
 def _print_json_result(restore: BulkRestore, options: RestoreOptions) -> None:
@@ -188,8 +187,8 @@ def run_single_restore(opened: OpenSnapshot, restore: SingleRestore, options: Re
     """Show what a single restore replaces, ask for confirmation, and write. No value is printed."""
     with opened.reporter.hide_progress():
         now = opened.source.context.clock.now()
-        print_message(printable(f"from the backup: {_describe_backup_secret(restore.secret, now)}"))
-        print_message(printable(f"on the server: {_describe_server_secret(restore)}"))
+        print_message(f"from the backup: {_describe_backup_secret(restore.secret, now)}")
+        print_message(f"on the server: {_describe_server_secret(restore)}")
         print_warnings(options.held_warnings, verbose=options.verbose)
         for warning in restore.warnings:
             if options.verbose or warning not in restore.details:
