@@ -24,6 +24,7 @@ from bao_backup.adapters.openbao.secrets.kinds.mount_config import mount_config_
 from bao_backup.adapters.openbao.secrets.policies import PASSWORD_POLICIES, PasswordPolicies
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.adapters.openbao.secrets.temporary_settings import TemporaryFlag
+from bao_backup.core import shell
 from bao_backup.core.barrier.mounts import Mount, decompress
 from bao_backup.core.barrier.sealed import namespace_prefix
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -187,13 +188,16 @@ def build_engine_branch(
 
     if not name:
         if target_path:
-            raise ConfigurationError(doing, "--into names a path inside an engine", hint=f"use {engine}")
+            raise ConfigurationError(
+                doing, "--into names a path inside an engine", hint=f"use {shell.quote(engine)}"
+            )
         unrestored = _report_unrestored_records(stored, kind, lost=live.accessor != mount.accessor)
         return branch(chain(*(load_part(stored, part) for part in parts), unrestored), parts)
     part, wanted = _select_part(parts, name, doing, recursive=selection.recursive)
     new_name = target_path.removeprefix(part.prefix)
     if not target_path.startswith(part.prefix) or bool(new_name) != bool(wanted) or "/" in new_name:
-        hint = f"use --into {engine}{part.prefix}{'NAME' if wanted else ''}"
+        into = engine + part.prefix + ("NAME" if wanted else "")
+        hint = f"use --into {shell.quote(into)}"
         raise ConfigurationError(doing, "--into names a different kind of path", hint=hint)
     renamed = new_name and new_name != wanted
     if wanted == "default" and part.prefix in kind.defaults:
@@ -334,7 +338,7 @@ def build_roles_branch(session: Session, stored: OpenEngine, selection: PathSele
     may_be_empty = not name and (selection.enable or CEL_ROLES in items_by_folder)
     if main_folder not in items_by_folder and not may_be_empty:
         path = mount.full_path + main_folder
-        hint = f"try an older backup; bao-backup secrets history {path} finds one"
+        hint = f"try an older backup; bao-backup secrets history {shell.operands(path)} finds one"
         label = "revocation list" if main_folder == CRLS else "role"
         raise SecretNotInBackupError(f"read {path}{role}", f"the backup has no such {label}", hint=hint)
     if selection.into and location.name != role:

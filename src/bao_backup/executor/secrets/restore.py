@@ -35,7 +35,7 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWrittenError
 from bao_backup.core.formatting import format_count
-from bao_backup.core.secrets.gaps import Gaps
+from bao_backup.core.secrets.gaps import Gaps, namespace_keys_hint
 from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv_plan import EngineConfig
 from bao_backup.core.secrets.location import RestoreLocation, resolve_location
@@ -352,7 +352,7 @@ class _Planner:
         item = namespace_item(path, self.mounts.metadata[path])
         if path in self._gaps.closed:
             why = "the namespace is sealed, and its keys were not provided"
-            hint = f"pass --namespace-keys {path[:-1]}=FILE"
+            hint = namespace_keys_hint(path)
         elif not supports_namespaces(self._session, item):
             why = "this server does not support namespaces"
             hint = "restore each of its mounts with --into"

@@ -10,6 +10,7 @@ import msgspec
 from bao_backup.adapters.openbao.secrets.kv import KvV1Folder, KvV2Folder
 from bao_backup.adapters.openbao.secrets.policies import PolicyFolder
 from bao_backup.adapters.openbao.secrets.session import UNEXPECTED_RESPONSE, Session
+from bao_backup.core import shell
 from bao_backup.core.barrier.mounts import KV_TYPES
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.secrets.location import RestoreLocation
@@ -47,7 +48,8 @@ def find_destination(
     if version != location.version:
         old_path = f"{engine}data/PATH" if location.version == 2 else f"{engine}PATH"
         new_path = f"{engine}data/PATH" if version == 2 else f"{engine}PATH"
-        upgrade = f"; to upgrade it, run bao kv enable-versioning {engine}" if version == 1 else ""
+        command = f"bao kv enable-versioning {shell.operands(engine)}"
+        upgrade = f"; to upgrade it, run {command}" if version == 1 else ""
         mismatch = (
             f"{engine} is KV version {version}, but the backup's engine is version {location.version}: "
             f"applications and policies must use {new_path} instead of {old_path}"
@@ -95,7 +97,9 @@ def find_engine(
     if mount.type not in types or location.engine not in ("", engine):
         raise not_found
     if not location.folder.startswith(engine):
-        raise SecretNotWrittenError(doing, "the path names an engine, not a secret", hint=f"use {engine}")
+        raise SecretNotWrittenError(
+            doing, "the path names an engine, not a secret", hint=f"use {shell.quote(engine)}"
+        )
     return Engine(engine, mount.type, mount.options, mount.config, mount.accessor)
 
 

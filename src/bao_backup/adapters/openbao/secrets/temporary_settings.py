@@ -8,13 +8,13 @@ without a marker is left alone.
 from __future__ import annotations
 
 import hashlib
-import shlex
 from collections.abc import Iterator, Mapping
 from functools import cached_property
 from typing import Any
 
 from bao_backup.adapters.openbao.secrets.engine_parts import ObjectPart, StoredEngine
 from bao_backup.adapters.openbao.secrets.session import Session
+from bao_backup.core import shell
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
@@ -225,7 +225,7 @@ class TemporaryFlag(ObjectPart):
     @property
     def _reset_command(self) -> str:
         companions = (f"{name}={value}" for name, value in self._marker.original_values.items())
-        return shlex.join(["bao", "write", self.path(""), f"{self.flag}=false", *companions])
+        return "bao write " + shell.operands(self.path(""), f"{self.flag}=false", *companions)
 
     def _write_flag(self, fields: Mapping[str, Any]) -> str:
         """Write the flag and its `companion_fields`, and read it back. Return why that failed, or ""."""

@@ -1,0 +1,99 @@
+"""Every value that the source formats into a command, or puts after an option, passes through `core.shell`.
+
+The test reads the f-strings of the source. It does not see a command whose program's name is a variable.
+"""
+
+import ast
+import re
+from pathlib import Path
+
+import pytest
+
+import bao_backup
+
+SOURCE = Path(bao_backup.__file__).parent
+PROGRAMS = "bao-backup|bao|vault|kubectl|helm|aws|mc|gcloud|az|systemctl|chmod|chown|chgrp|mkdir|rm|mv"
+COMMAND_WORD = r"(?!(?:and|or|with|in|of|on|at|as|is) )[^\s,;:]+"
+#: Matches the text before a value that is part of a command. Earlier values appear in it as "{}".
+IN_COMMAND = re.compile(rf"(?<![\w./-])(?:(?:{PROGRAMS})(?: {COMMAND_WORD})*|--[a-z][a-z-]+) [^\s,;]*$")
+#: Functions that return quoted or fixed text.
+QUOTING = {"shell.quote", "shell.join", "shell.operands", "quote_arguments", "format_command", "key_options"}
+#: Sentences that only look like commands.
+NOT_PASTED = ("read --", "--deadline {} is not", "a checkout of bao-backup")
+
+
+def is_quoted(value, scope):
+    """Whether an expression is a constant or quoted, as are all assignments in `scope` to its variables."""
+    match value:
+        case ast.Constant() | ast.Name(id="__version__"):
+            return True
+        case ast.Call():
+            return ast.unparse(value.func) in QUOTING
+        case ast.Name() if value.id.isupper():
+            return True
+        case ast.JoinedStr():
+            sources = value.values
+        case ast.FormattedValue() | ast.Subscript():
+            sources = [value.value]
+        case ast.GeneratorExp():
+            sources = [value.elt]
+        case ast.IfExp():
+            sources = [value.body, value.orelse]
+        case _:
+            sources = [node.value for node in ast.walk(scope) if assigns(node, value)]
+    return bool(sources) and all(is_quoted(source, scope) for source in sources)
+
+
+def assigns(node, variable):
+    """Whether the node assigns to this variable on an earlier line."""
+    targets = node.targets if isinstance(node, ast.Assign) and node.end_lineno < variable.lineno else []
+    names = {getattr(part, "id", "") for target in targets for part in ast.walk(target)}
+    return ast.unparse(variable) in names
+
+
+def unquoted_values(source):
+    """Yield the line and the expression of each value that reaches a command as it is."""
+    for function in ast.walk(ast.parse(source)):
+        if not isinstance(function, ast.FunctionDef | ast.AsyncFunctionDef):
+            continue
+        for string in (node for node in ast.walk(function) if isinstance(node, ast.JoinedStr)):
+            texts = [part.value if isinstance(part, ast.Constant) else "{}" for part in string.values]
+            if any(sentence in "".join(texts) for sentence in NOT_PASTED):
+                continue
+            for index, part in enumerate(string.values):
+                if IN_COMMAND.search("".join(texts[:index])) and not is_quoted(part, function):
+                    yield string.lineno, ast.unparse(part.value)
+
+
+def test_every_value_in_a_command_is_quoted():
+    """Use `shell.quote`, `shell.join` or `shell.operands` at each place that this lists."""
+    found = [
+        f"{file.relative_to(SOURCE)}:{line}: {value}"
+        for file in sorted(SOURCE.rglob("*.py"))
+        for line, value in unquoted_values(file.read_text())
+    ]
+
+    assert found == []
+
+
+def test_only_scripts_use_plain_quotes():
+    """A script is neither shortened nor edited, and must work in every `sh`."""
+    users = {str(file.relative_to(SOURCE)) for file in SOURCE.rglob("*.py") if "shlex" in file.read_text()}
+
+    assert users == {"core/shell.py", "core/policies/bundle.py"}
+
+
+@pytest.mark.parametrize(
+    ("body", "found"),
+    [
+        ('return f"run bao-backup prune --cluster-id {value} first"', ["value"]),
+        ('return f"kubectl -n {shell.quote(a)} logs job/{value}"', ["value"]),
+        ('return f"pass --namespace-keys {value[:-1]}=FILE"', ["value[:-1]"]),
+        ('word = value.strip()\n return f"chmod o-w {word}"', ["word"]),
+        ('word = shell.operands(value)\n return f"chmod o-w {word}"', []),
+        ('return f"run bao-backup list; {value} is missing"', []),
+    ],
+)
+def test_the_search_finds_unquoted_values(body, found):
+    """The search follows variables, and ends with the clause."""
+    assert [value for _, value in unquoted_values(f"def hint(a, value):\n {body}")] == found
