@@ -37,6 +37,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_count
+from bao_backup.core.retention.holds import marked_backups
 from bao_backup.core.retention.policy import EVIDENCE_DAYS
 from bao_backup.core.snapshot.reader import GZIP_MAGIC
 from bao_backup.core.storage.objects import Stored
@@ -147,6 +148,8 @@ def _plan(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion],
     named_keys = {key for name in request.names for key in _resolve_name(request, name)}
     deletions: list[Deletion] = []
     errors: list[BaoBackupError] = []
+    # A secondary target may have older backups than the primary one, and may not have received its marks yet.
+    primary_marks = marked_backups(request.targets[0].backups(context.reporter), context.clock.now())
     # The next copy would replace the copies of a backup that stays in the primary target.
     kept_in_primary: set[str] = set()
     for target in request.targets:
@@ -156,12 +159,13 @@ def _plan(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion],
             if request.names
             else select_by_filter(target.store, backups, request.filter, target.trusted, context)
         )
+        marked = [*primary_marks, *marked_backups(backups, context.clock.now())]
         checked: dict[str, Deletion] = {}
         for backup in requested:
             context.cancellation.raise_if_cancelled()
             try:
                 if plain_key(backup.key) not in kept_in_primary:
-                    checked[backup.key] = _check_backup(request, target, backup, backups, context)
+                    checked[backup.key] = _check_backup(request, target, backup, marked, context)
             except _REFUSALS as error:
                 errors.append(error)
         if last_good := _find_last_good(target, backups, list(checked.values()), context):
@@ -169,7 +173,7 @@ def _plan(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion],
             del checked[last_good]
         deletions += checked.values()
         if target is request.targets[0]:
-            kept_in_primary = {plain_key(backup.key) for backup in requested if backup.key not in checked}
+            kept_in_primary = {plain_key(backup.key) for backup in backups if backup.key not in checked}
     return deletions, errors
 
 
@@ -191,12 +195,12 @@ def _check_backup(
     request: DiscardRequest,
     target: SelectedBackups,
     backup: StoredBackup,
-    backups: Sequence[StoredBackup],
+    marked: Sequence[StoredBackup],
     context: RunContext,
 ) -> Deletion:
-    """Find out why the backup may be deleted. Raises if it may not."""
+    """Find out why the backup may be deleted. Raises if it may not, as when one of `marked` holds it."""
     receipt = find_receipt(target.store, backup.key)
-    check_not_held(backup, backups, receipt, context.clock.now())
+    check_not_held(backup, marked, receipt, context.clock.now())
     snapshot = head_if_exists(target.store, backup.key)
     if snapshot is None:
         cause = DiscardCause(ObjectNotFoundError.reason, "the snapshot is missing")

@@ -130,13 +130,11 @@ def test_after_a_rebuild_accept_prints_what_deletes_the_former_backups(command, 
     assert (unmanaged(command), command("health", "--max-age", "2h").code) == ("", 0)
 
 
-@pytest.mark.parametrize("what", ["cluster", "unsigned", "class", "unproven"])
+@pytest.mark.parametrize("what", ["cluster", "unsigned", "class"])
 def test_prune_prints_what_deletes_the_backups_that_it_never_will(command, world, server, back_up, what):
     """The new backup stays."""
     assert command("backup", "--class", "pre-upgrade" if what == "class" else "ordinary").code == 0
-    if what == "unproven":
-        next(world.target.rglob("*.snap.json")).unlink()
-    elif what == "cluster":
+    if what == "cluster":
         server.cluster.id = "another"
     before = world.files()
     keys = signing(world, "key") if what == "unsigned" else {}
@@ -145,6 +143,17 @@ def test_prune_prints_what_deletes_the_backups_that_it_never_will(command, world
     paste_discard(command, command("prune").err)
     assert (before & world.files(), len(list(world.target.rglob("*.snap")))) == (set(), 1)
     assert "discard" not in command("prune").err
+
+
+@pytest.mark.parametrize("known", ["old", "mistyped"])
+def test_a_wrong_trusted_key_discards_nothing(command, world, back_up, known):
+    """With a document from before the key's rotation, the newest backups look untrusted."""
+    for names in (["old"], ["new", "old"], ["new", "old"]):
+        world.configure(world.document(**signing(world, *names)))
+        back_up()
+    before = world.files()
+    world.configure(world.document(**signing(world, known)))
+    assert (command("discard", "--good", "--untrusted", "--yes").code, world.files()) == (1, before)
 
 
 def test_a_key_that_is_dropped_after_a_rotation(world, back_up):

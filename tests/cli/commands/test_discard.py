@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
-import shlex
 from datetime import UTC, datetime
 
 import pytest
@@ -257,8 +255,9 @@ def test_a_filter_takes_more_than_a_batch_and_skips_a_pinned_backup(command, wor
     assert world.files() == both(pinned, newest) | {pin_key(pinned, LATER)}
 
 
-def test_a_good_backup_goes_from_every_target(command, world):
-    """Unless one is named, or the primary target keeps the backup. No copy brings it back."""
+@pytest.fixture
+def copied(command, world):
+    """The keys of four backups, which the secondary target has, too."""
     far = world.folder / "far"
     world.configure(
         world.document(secondaryTargets=[{"name": "far", "target": {"provider": "file", "path": str(far)}}])
@@ -266,15 +265,36 @@ def test_a_good_backup_goes_from_every_target(command, world):
     far.mkdir()
     keys = [world.add(day) for day in range(4)]
     assert command("copy").code == 0
-    (world.target / pin_key(keys[2], LATER)).write_text("{}")
+    return keys
 
-    def holders(key):
-        return [(folder / key).exists() for folder in (world.target, far)]
 
-    answer = command("discard", keys[0], "--good", "--yes", "--target-name", "primary")
-    assert (answer.code, holders(keys[0])) == (0, [False, True])
-    _, *pasted = shlex.split(re.search(r"run: (.*)", answer.err)[1])
-    assert command(*pasted, config=None).code == 0
-    assert command("discard", *keys[1:3], "--good", "--yes").code == 1
+def holders(world, key):
+    """Whether the primary and the secondary target have the snapshot."""
+    return [(folder / key).exists() for folder in (world.target, world.folder / "far")]
+
+
+def test_a_good_backup_goes_from_every_target(command, world, copied):
+    """Unless one is named, or the primary target keeps the backup. No copy brings it back."""
+    (world.target / pin_key(copied[2], LATER)).write_text("{}")
+    answer = command("discard", copied[0], "--good", "--yes", "--target-name", "primary")
+    assert (answer.code, holders(world, copied[0])) == (0, [False, True])
+    assert command("discard", *copied[:3], "--good", "--yes").code == 1
+    assert command("discard", "--good", "--until", f"{FIRST + 2 * DAY:%Y-%m-%d}", "--yes").code == 0
+    assert holders(world, copied[2]) == [True, True]
     assert command("copy").code == 0
-    assert list(map(holders, keys)) == [[False, False]] * 2 + [[True, True]] * 2
+    assert [holders(world, key) for key in copied] == [[False, False]] * 2 + [[True, True]] * 2
+
+
+def test_a_hold_in_the_primary_target_protects_what_only_a_secondary_one_has(command, world, copied):
+    """The secondary target keeps a longer history, and gets the mark only with the next copy."""
+    assert command("discard", copied[0], "--good", "--yes", "--target-name", "primary").code == 0
+    (world.target / attestation_key(world.add(4), "shrunk", FIRST + 4 * DAY)).write_text("{}")
+    assert command("discard", "--good", "--until", "1d", "--yes").code == 1
+    assert all(holders(world, key)[1] for key in copied)
+
+
+def test_the_good_copy_of_a_lost_backup_is_named_before_it_goes(command, world, copied):
+    """The user may not know of it."""
+    (world.target / copied[0]).unlink()
+    answer = command("discard", copied[0], "--good")
+    assert (answer.code, "--target-name far --into primary" in answer.err) == (1, True)

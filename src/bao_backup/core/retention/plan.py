@@ -72,7 +72,7 @@ class RetentionDecision(Value, frozen=True, kw_only=True):
     counted: bool = False
     #: Whether this backup justifies the deletion of others.
     justifies: bool = False
-    #: If no rule will ever delete the backup: the options of `discard --good` that select it, or else its ID.
+    #: If no rule will ever delete the backup: the options of `discard --good` that select it, if any do.
     discard: tuple[str, ...] = ()
 
 
@@ -373,7 +373,7 @@ def _decide_uncounted(
         return _keep(backup, state, doubt.discard)
     age = now - max(backup.taken, backup.modified)
     if policy.max_age is None:
-        return _keep(backup, f"{state}, and only maxAge drops these", doubt.discard or (backup.id,))
+        return _keep(backup, f"{state}, and only maxAge drops these", doubt.discard)
     if age <= UNPROVEN_GRACE_PERIOD:
         return _keep(backup, f"{state}, and younger than 24h")
     if age <= policy.max_age:

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS
 from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.values import Value
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.catalog.find import find_newest
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable, map_concurrently, read_receipt
@@ -38,10 +41,13 @@ def select_by_filter(
     trusted: Sequence[PublicKey],
     context: RunContext,
 ) -> list[StoredBackup]:
-    """Return the backups that match, except pinned ones. Raises a transient StorageError.
+    """Return the backups that match, except pinned ones.
 
-    Safety backups and break-glass copies match only if the filter names their class.
+    Safety backups and break-glass copies match only if the filter names their class. Raises a transient
+    StorageError, and ConfigurationError if untrusted backups are wanted and the newest one is among them.
     """
+    if wanted.untrusted:
+        _require_newest_trusted(store, backups, trusted, context.clock.now())
     own_cluster_ids = {"", read_cluster_id(store, backups)}
 
     def receipt_matches(key: str) -> bool:
@@ -80,3 +86,16 @@ def select_by_filter(
     if pinned_count := len(matching) - len(unpinned):
         context.reporter.report(f"keeping {format_count(pinned_count, 'pinned backup')} in {store.location}")
     return unpinned
+
+
+def _require_newest_trusted(
+    store: Readable, backups: Sequence[StoredBackup], trusted: Sequence[PublicKey], now: datetime
+) -> None:
+    """Raise unless the newest backup counts. With a wrong or outdated key, current backups look untrusted."""
+    _, rejections = find_newest(store, backups, trusted, now)
+    if rejections:
+        raise ConfigurationError(
+            f"select untrusted backups in {store.location}",
+            f"the newest backup {rejections[0]}",
+            hint="check that the trusted keys are current; if they are, make and copy a new backup first",
+        )

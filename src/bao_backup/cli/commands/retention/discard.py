@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -13,7 +13,6 @@ import click
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.commands.retention.pin import reason_option
-from bao_backup.cli.printed_commands import CommandLine, format_command
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.drill import DrillOptions, server_binary_option
@@ -119,9 +118,7 @@ def discard_command(  # noqa: PLR0913 - one for each option
 
         def confirm(deletions: Sequence[Deletion]) -> None:
             with reporter.hide_progress():
-                if source.target_name or not good:
-                    for message in _describe_other_copies(selected, deletions):
-                        print_message(message)
+                _warn_of_repairable(deletions)
                 if not yes:
                     _ask(deletions, stop)
 
@@ -157,25 +154,11 @@ def _list_targets(
     return targets, list(lookup.targets.errors.values())
 
 
-def _describe_other_copies(selected: SelectedBackups, deletions: Sequence[Deletion]) -> Iterator[str]:
-    """Yield messages about other targets that can repair a damaged backup, or that keep an unwanted one."""
-    unwanted = set()
-    for deletion in deletions:
-        key = deletion.backup.key
-        if deletion.cause.reason == NOT_NEEDED:
-            unwanted.add(plain_key(key))
-        elif repair := selected.describe_repair(key):
-            yield f"warning: {key} need not be discarded: {repair}"
-    if not unwanted or (lookup := selected.lookup()) is None:
-        return
-    command = format_command(CommandLine.current().without("target_name", "good").with_options("--good"))
-    for target in lookup.targets.wait_for(lookup.targets.names):
-        count = len(unwanted.intersection(plain_key(backup.key) for backup in target.backups))
-        if count and target.name != selected.target_name:
-            yield (
-                f"the target {target.name} keeps {count} of these backups, and a copy may bring them back; "
-                f"to delete them from every target, run: {command}"
-            )
+def _warn_of_repairable(deletions: Sequence[Deletion]) -> None:
+    """Name the damaged backups that a copy in another target can repair."""
+    for target, backup, _, _, cause in deletions:
+        if cause.reason != NOT_NEEDED and (repair := target.describe_repair(backup.key)):
+            print_message(f"warning: {backup.key} need not be discarded: {repair}")
 
 
 def _ask(deletions: Sequence[Deletion], stop: Cancellation) -> None:

@@ -144,7 +144,7 @@ def prune_command(
         if output == "table":
             _print_plan(justified.plan)
             # With --cluster-id, the other cluster is likely the one in use.
-            for hint in () if cluster_id else describe_leftovers(justified.plan, source.target_name):
+            for hint in () if cluster_id else describe_leftovers(justified.plan):
                 reporter.report(hint)
 
     if dry_run:
