@@ -84,8 +84,8 @@ def describe_mismatches(
             return UnmanagedBackups(
                 f"the folder has {amount} of another cluster ({listed_ids}), which retention "
                 "neither counts nor deletes",
-                "if that cluster still exists, give it its own name; if it is gone and you will not restore "
-                f"it, run {discard}",
+                "if you have restored that cluster, or may want to, keep them; if it runs beside this one, "
+                f"give it its own name; if it is gone for good, run {discard}",
             )
         case MismatchKind.UNTRUSTED:
             return UnmanagedBackups(

@@ -12,7 +12,7 @@ from bao_backup.core.retention.plan import Plan
 
 #: When it is right to delete the backups that an option selects. A plan cannot tell which clusters exist.
 _CONDITIONS = {
-    "--cluster-id": "the cluster with this ID is gone and you will not restore it",
+    "--cluster-id": "the cluster with this ID is gone for good, neither running nor restored",
     "--moved": "no other cluster made such backups and you no longer need them",
 }
 
