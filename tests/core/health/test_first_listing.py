@@ -51,6 +51,7 @@ def holding(hours, *, good=True, **marks):
         ),
         pytest.param({"far": holding(36)}, {}, ["BackupOverdue"], id="only old copies are left"),
         pytest.param({"primary": holding(12), "near": DENIED, "far": DENIED}, {}, [], id="others deny"),
+        pytest.param({"far": DENIED}, {}, ["PrimaryTargetFailing"], id="copies may be left"),
         pytest.param({"primary": DENIED}, {}, ["PrimaryTargetFailing"], id="denied"),
         pytest.param({"primary": DENIED, "near": holding(12)}, {}, ["PrimaryTargetFailing"], id="fell back"),
         pytest.param(

@@ -49,6 +49,7 @@ def record_listings(
         newest, findings = assess_targets(listings, spec, None, now)
     except BaoBackupError as error:
         return _record_failure(status, generation, error, now)
+    last_stored = _last_stored_time(listings)
     if newest is not None:
         status = replace(
             status,
@@ -56,7 +57,7 @@ def record_listings(
             last_backup_name=newest.key,
             last_backup_size=newest.size,
         )
-    elif (last_stored := _last_stored_time(listings)) is not None:
+    elif last_stored is not None:
         # No backup counts, but this is no new installation: the next one has been expected since then.
         status = replace(status, first_seen=min(last_stored, now))
     for finding in findings:
@@ -64,8 +65,10 @@ def record_listings(
             code = finding.code.value
             found = _condition(code, "True", code, finding.message, finding.since, generation)
             status = with_condition(status, found)
-    if isinstance(primary := listings[PRIMARY], BaoBackupError):
-        return _record_failure(status, generation, primary, now)
+    # Only if all targets are empty is this a new installation: a lost host may have been the primary target.
+    for name in (PRIMARY,) if last_stored else listings:
+        if isinstance(listing := listings[name], BaoBackupError):
+            return _record_failure(status, generation, listing, now)
     message = "the manager has looked for earlier backups"
     return with_condition(status, _condition(TARGET_LISTED, "True", "Listed", message, now, generation))
 
