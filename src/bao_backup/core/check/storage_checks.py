@@ -99,7 +99,7 @@ def _evaluate_versioning(facts: StoreFacts, expected: StoreExpectations) -> Chec
         return passed_line(name, "off: deleted objects cannot be recovered")
     if not deletes_backups(expected.retention):
         return passed_line(name, "on")
-    remedy = "add a lifecycle rule that removes old versions after a few days"
+    remedy = "make sure that a lifecycle rule removes old versions after a few days"
     return passed_line(name, "on: deleted backups remain as old versions", remedy)
 
 

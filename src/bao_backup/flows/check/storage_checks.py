@@ -311,7 +311,7 @@ class StoreCheck:
         except ObjectLockedError as error:
             return _locked_probe_line(error)
         except (StorageError, ConfigurationError) as error:
-            remedy = "check its keys; bao-backup policy store --for prune prints their permissions"
+            remedy = "check its keys and CA; bao-backup policy store --for prune prints its permissions"
             return warning_line("delete", f"the prune Secret does not work: {error.summary}", remedy)
         return passed_line("delete", "backups may not delete; the prune Secret removed the test objects")
 
