@@ -3159,6 +3159,8 @@ spec:
                             - PreRestore
                         folder:
                           type: string
+                        place:
+                          type: string
                         target:
                           type: string
                     latestSnapshot:
@@ -3213,6 +3215,8 @@ spec:
                           pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                         folder:
                           type: string
+                        place:
+                          type: string
                         counted:
                           type: boolean
                         retryAt:
@@ -3265,6 +3269,8 @@ spec:
                           format: date-time
                           pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                         folder:
+                          type: string
+                        place:
                           type: string
                         counted:
                           type: boolean
@@ -3843,6 +3849,8 @@ spec:
                             - PreUpgrade
                             - PreRestore
                         folder:
+                          type: string
+                        place:
                           type: string
                         target:
                           type: string

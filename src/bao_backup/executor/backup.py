@@ -160,7 +160,12 @@ def _finish_backup(
         warnings += (nesting,)
     backups, fault = _list_backups(settings.prefix, store, completed)
     holdings = summarize_holdings(
-        store.location, settings.prefix, backups, was_empty=len(backups) == 1, by_slot=True
+        store.location,
+        settings.target.endpoint,
+        settings.prefix,
+        backups,
+        was_empty=len(backups) == 1,
+        by_slot=True,
     )
     holdings = replace(
         holdings, pruned=has_recorded_deletion(completed.listed or (), settings.prefix, backups)

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from bao_backup.core.targets.emptied import Holdings, KnownHoldings, update_known_holdings
+from bao_backup.core.targets.emptied import Holdings, KnownHoldings, summarize_holdings, update_known_holdings
 
 
 def day(number):
@@ -29,6 +29,7 @@ CASES = {
     "emptied": (known(9), seen(10, 10, was_empty=True), False, known(9, 10)),
     "emptied, and nothing to copy": (known(9), Holdings(folder="a", was_empty=True), False, known(9, 10)),
     "moved": (known(9), seen(10, 10, "b", was_empty=True), True, known(10, folder="b")),
+    "emptied during an upgrade": (known(9), seen(10, 10, "ab", was_empty=True), False, known(9, 10)),
     "replaced by other runs' retention": (known(5), seen(8, 10), False, known(10)),
     "created, and filled by hand": (known(5), seen(8, 10), True, known(5, 10)),
     "filled by hand, and the rest discarded": (known(5), seen(8, 10, pruned=True), True, known(10)),
@@ -42,3 +43,12 @@ CASES = {
 def test_what_is_remembered(before, found, after_failure, after):
     """On the tenth day."""
     assert update_known_holdings(before, "", found, day(10), after_failure=after_failure) == after
+
+
+@pytest.mark.parametrize(("endpoint", "is_lost"), [("", True), ("https://new.test", False)])
+def test_a_bucket_of_the_same_name_at_another_endpoint_is_another_target(endpoint, is_lost):
+    """It has lost nothing."""
+    before = known(9, folder=summarize_holdings("s3://backups", "", "ns/c", (), was_empty=True).folder)
+    found = summarize_holdings("s3://backups", endpoint, "ns/c", (), was_empty=True)
+    after = update_known_holdings(before, "", found, day(10), after_failure=False)
+    assert after == (known(9, 10, before[0].folder) if is_lost else ())

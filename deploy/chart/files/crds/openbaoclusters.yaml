@@ -3006,6 +3006,8 @@ spec:
                         - PreRestore
                       folder:
                         type: string
+                      place:
+                        type: string
                       target:
                         type: string
                   latestSnapshot:
@@ -3059,6 +3061,8 @@ spec:
                         pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                       folder:
                         type: string
+                      place:
+                        type: string
                       counted:
                         type: boolean
                       retryAt:
@@ -3110,6 +3114,8 @@ spec:
                         format: date-time
                         pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                       folder:
+                        type: string
+                      place:
                         type: string
                       counted:
                         type: boolean
@@ -3687,6 +3693,8 @@ spec:
                         - PreUpgrade
                         - PreRestore
                       folder:
+                        type: string
+                      place:
                         type: string
                       target:
                         type: string

@@ -285,6 +285,11 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
         """The names of the targets that take a backup when the primary one fails, in order."""
         return tuple(secondary.name for secondary in self.secondary_targets if secondary.fallback)
 
+    @property
+    def secondary_places(self) -> set[str]:
+        """The `place` of each secondary target."""
+        return {self.for_target(secondary.name).target.place for secondary in self.secondaries}
+
     def for_target(self, name: str) -> Self:
         """Return a spec whose only target is the one called `name`, with its `retention` and `prune`.
 

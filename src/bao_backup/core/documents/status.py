@@ -54,6 +54,8 @@ class SuccessfulBackup(Value, frozen=True, kw_only=True):
     trigger: Trigger
     #: The target's folder at the time; empty for a bucket.
     folder: str = ""
+    #: A checksum of the target's store and prefix at the time.
+    place: str = ""
     #: The fallback target that has it; empty for the primary one.
     target: str = ""
 
@@ -96,6 +98,8 @@ class Attempt(StartRun, frozen=True, kw_only=True):
     accepted: Moment
     #: The target's folder; empty for a bucket.
     folder: str = ""
+    #: A checksum of the target's store and prefix.
+    place: str = ""
     #: Whether `consecutiveFailures` includes the failure of this slot.
     counted: bool = False
     #: The time of the next attempt after a failure.

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from typing import Annotated, ClassVar, Self
 from urllib.parse import urlsplit
+from zlib import crc32
 
 import msgspec
 from msgspec import Meta
@@ -251,6 +252,19 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     def encrypting_to(self, recipients: tuple[str, ...]) -> Self:
         """Return the target with these recipients, or unchanged if `recipients` is empty."""
         return replace(self, encryption=EncryptionSpec(recipients=recipients)) if recipients else self
+
+    @property
+    def place(self) -> str:
+        """A checksum of where backups go. It changes when the target is moved."""
+        parts = (
+            self.provider,
+            self.endpoint,
+            self.account,
+            self.bucket,
+            self.path,
+            self.path_prefix.strip("/"),
+        )
+        return f"{crc32(msgspec.json.encode(parts)):08x}"
 
     @property
     def account(self) -> str:

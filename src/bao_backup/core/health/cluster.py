@@ -371,7 +371,9 @@ def maintenance_findings(
                 if (backup_time := _uncopied_backup_time(status, task_status)) is None:
                     continue
                 # A manual backup needs its copy, too, long before the next slot.
-                deadline = deadline._replace(end=min(deadline.end, backup_time + MAINTENANCE_GRACE))
+                # In a new target, that copy is due no earlier than the target was added.
+                due = max(backup_time, task_status.schedule.since) if task_status.schedule else backup_time
+                deadline = deadline._replace(end=min(deadline.end, due + MAINTENANCE_GRACE))
             objective = Objective(task_status.last_success_time, deadline)
             findings.overdue.append(
                 _maintenance_overdue_finding(kind, kind.display_name, objective, scheduled=True)

@@ -25,7 +25,7 @@ LOSS_ALERT_PERIOD = timedelta(days=7)
 class Holdings(Value, frozen=True, kw_only=True):
     """A summary of the cluster's backups in the target of a backup or copy run."""
 
-    #: A checksum of the store and the folder. It changes when the target moves.
+    #: Checksums of the folder and of the store's endpoint. It changes when the target moves.
     folder: str
     #: Whether the target had no backup before this run.
     was_empty: bool = False
@@ -59,7 +59,13 @@ def is_primary_emptied(holdings: Sequence[KnownHoldings]) -> bool:
 
 
 def summarize_holdings(
-    location: str, prefix: str, backups: Sequence[StoredBackup], *, was_empty: bool, by_slot: bool = False
+    location: str,
+    endpoint: str,
+    prefix: str,
+    backups: Sequence[StoredBackup],
+    *,
+    was_empty: bool,
+    by_slot: bool = False,
 ) -> Holdings:
     """Summarize a target's listing as the times of its oldest and its newest backup.
 
@@ -71,7 +77,7 @@ def summarize_holdings(
     stored_times = [backup.modified for backup in backups]
     slots = [backup.taken + timedelta(seconds=1) for backup in backups] if by_slot else []  # rounded up
     return Holdings(
-        folder=f"{crc32(f'{location}/{prefix}'.encode(errors='replace')):08x}",
+        folder=_checksum(f"{location}/{prefix}") + _checksum(endpoint),
         was_empty=was_empty,
         oldest=min((*stored_times, *slots), default=None),
         newest=max(stored_times, default=None),
@@ -84,6 +90,10 @@ def has_recorded_deletion(objects: Iterable[Stored], prefix: str, backups: Seque
     return any(
         stored.modified >= first_stored and parse_history_key(stored.key, prefix) for stored in objects
     )
+
+
+def _checksum(text: str) -> str:
+    return f"{crc32(text.encode(errors='replace')):08x}"
 
 
 def update_known_holdings(
@@ -105,7 +115,10 @@ def update_known_holdings(
     """
     if observed is None:
         return tuple(saved)
-    previous = next((old for old in saved if (old.target, old.folder) == (target, observed.folder)), None)
+    # Earlier releases saved only the first checksum.
+    previous = next(
+        (old for old in saved if old.target == target and observed.folder.startswith(old.folder)), None
+    )
     updated = (
         KnownHoldings(target=target, folder=observed.folder, newest=observed.newest)
         if observed.newest

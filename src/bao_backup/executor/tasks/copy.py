@@ -299,7 +299,13 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
         holds=_find_holds(destination, copies),
         has_handover=planned.handover is not None,
         damaged=None if error else count_damaged(copies),
-        holdings=summarize_holdings(destination.store.location, prefix, copies, was_empty=not planned.copies),
+        holdings=summarize_holdings(
+            destination.store.location,
+            destination.target.endpoint,
+            prefix,
+            copies,
+            was_empty=not planned.copies,
+        ),
     )
 
 

@@ -2,12 +2,13 @@
 
 import pytest
 from msgspec.structs import replace
-from tests.core.reconcile.backup.world import MINUTE, World, at
+from tests.core.reconcile.backup.world import DAY, MINUTE, World, at
 
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.run.request import RequestState, track_request
+from bao_backup.core.verify.scrub import NOTHING_READ
 
 NEAR = {"name": "near", "fallback": True, "target": {"bucket": "near"}}
 FAR = {"name": "far", "fallback": True, "target": {"bucket": "far"}}
@@ -203,3 +204,96 @@ def test_each_target_has_its_own_work_until_it_is_removed():
     world.settle()
     assert world.status.secondary_targets == ()
     assert not [each for each in world.status.conditions if "vaulted" in each.type]
+
+
+def live(world, days):
+    """Let every run succeed for so many days."""
+    end = world.now + days * DAY
+    while world.now < end:
+        world.settle()
+        if any(run.state is RunState.UNFINISHED for run in world.runs.values()):
+            world.finish()
+        elif any(run.state is RunState.UNFINISHED for run in world.checks.values()):
+            end_task(world)
+        else:
+            world.now = min(world.wake, end)
+    return world
+
+
+@pytest.mark.parametrize("schedule", ["0 2 * * *", "0 2 * * 1"])
+@pytest.mark.parametrize("targets", [[VAULTED, NEAR], [VAULTED | {"name": "renamed"}]])
+def test_a_new_target_has_time_for_its_first_copy(schedule, targets):
+    """However old the cluster and its last backup are. The time ends, too."""
+    world = live(World(schedule=schedule, secondaryTargets=[VAULTED]), 4)
+    world.edit(secondaryTargets=targets)
+    world.settle()
+    assert findings(world) == set()
+    world.now += 3 * DAY
+    assert ("CopyOverdue", targets[-1]["name"], "warning") in findings(world)
+
+
+def test_a_scrub_is_not_overdue_in_a_target_that_waits_for_its_first_copy():
+    """It runs, and has nothing to read."""
+    world = World(
+        schedule="0 0 1 1 *",
+        scrub={"schedule": "0 5 * * *"},
+        secondaryTargets=[VAULTED | {"schedule": "0 0 1 1 *"}],
+    )
+    for day in range(22, 26):
+        world.until(at("05:00", day))
+        end_task(world)
+        (name,) = (run.name for run in world.checks.values() if run.state is RunState.UNFINISHED)
+        result = Result(
+            outcome=Outcome.SUCCEEDED,
+            reason=NOTHING_READ,
+            message="",
+            exit_code=0,
+            started=world.now,
+            finished=world.now,
+        )
+        world.checks[name] = Run(name=name, state=RunState.FINISHED, result=result)
+        world.settle()
+    assert findings(world) == set()
+
+
+@pytest.mark.parametrize(
+    "target",
+    [
+        {"bucket": "new"},
+        {"bucket": "old", "endpoint": "https://new.test"},
+        {"bucket": "old", "pathPrefix": "new"},
+    ],
+)
+def test_copies_wait_for_the_first_backup_in_a_moved_primary_target(target):
+    """It is empty until then."""
+    world = live(World(schedule="0 2 * * *", target={"bucket": "old"}), 1)
+    world.edit(target=target, secondaryTargets=[VAULTED])
+    world.until(at("02:00", 23))
+    assert (world.started_checks, findings(world)) == ([], set())
+    finish(world)
+    assert end_task(world) == ("copy", "vaulted")
+
+
+def test_a_new_prefix_in_a_folder_is_expected_to_be_empty():
+    """Otherwise every scheduled backup would take it for an unmounted disk."""
+    folder = {"provider": "file", "path": "/backups"}
+    world = live(World(schedule="0 2 * * *", target=folder), 1)
+    world.edit(target=folder | {"pathPrefix": "new"})
+    world.until(at("02:00", 23))
+    assert world.started[-1].earlier == ""
+
+
+@pytest.mark.parametrize(
+    ("targets", "events"), [([], 1), ([{"name": "old", "target": {"bucket": "old"}}], 0)]
+)
+def test_a_former_primary_target_that_is_a_secondary_one_is_not_left_behind(targets, events):
+    """Its backups are still pruned and checked."""
+    world = World(target={"bucket": "old"})
+    for hour, bucket in (("01:00", "old"), ("02:00", "new")):
+        world.until(at(hour))
+        world.finish()
+        run = world.runs[world.names[-1]]
+        world.runs[run.name] = replace(run, result=replace(run.result, location=f"s3://{bucket}"))
+        world.settle()
+        world.edit(target={"bucket": "new"}, secondaryTargets=targets)
+    assert len(world.told("BackupsLeftBehind")) == events

@@ -49,7 +49,9 @@ class ReconcileContext:
         document = self.document
         if last_backup is None or not last_backup.folder or document is None or document.spec.backup is None:
             return ""
-        return last_backup.key if last_backup.folder == document.spec.backup.target.path else ""
+        target = document.spec.backup.target
+        is_same_place = last_backup.folder == target.path and last_backup.place in {"", target.place}
+        return last_backup.key if is_same_place else ""
 
     def update_status(self, **fields: Any) -> None:
         """Replace these fields of the status."""

@@ -194,6 +194,7 @@ def new_attempt(
         accepted=context.now,
         target=target,
         folder=target_spec.path,
+        place=target_spec.place,
         # A manual request accepts the folder as it is, even without the earlier backup.
         earlier=context.expected_backup_key if trigger is Trigger.SCHEDULED and not target else "",
     )

@@ -19,6 +19,7 @@ from bao_backup.core.documents.status import (
     MaintenanceStatus,
     ObservedSchedule,
 )
+from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DAMAGE_REASONS
 from bao_backup.core.reconcile.backup.conditions import record_copy_holds, remove_hold_conditions
@@ -145,15 +146,19 @@ def _start_if_due(
     now = context.now
     requeue_at: datetime | None = None
     slot: datetime | None = None
+    assert document.spec.backup is not None  # noqa: S101 - `spec` is a part of it
+    zone = document.spec.backup.time_zone
     if spec.every_successful_backups:
+        if status.last is None:  # the first run is expected from now on, not since the cluster's first backup
+            status, _ = _track_schedule(status, spec.schedule, zone, now)
         new_backups = context.status.successful_backups - status.last_backup_count
         requeue_at = _copy_retry_time(kind, status)
         if new_backups >= spec.every_successful_backups or (requeue_at is not None and requeue_at <= now):
             slot = now.replace(microsecond=0)
             requeue_at = None
-    elif document.spec.backup is not None:
-        status, since = _track_schedule(status, spec.schedule, document.spec.backup.time_zone, now)
-        schedule = Schedule.parse(spec.schedule, document.spec.backup.time_zone)
+    else:
+        status, since = _track_schedule(status, spec.schedule, zone, now)
+        schedule = Schedule.parse(spec.schedule, zone)
         slot = schedule.latest_between(since, now)
         requeue_at = schedule.next_after(now)
     if slot is None and (status.repeat_due or _awaits_handover(context, kind)):
@@ -164,13 +169,8 @@ def _start_if_due(
         return status, requeue_at
     if document.spec.paused or check_restore_hold(document) or observed.stopping or observed.terminating:
         return status, requeue_at
-    if (
-        kind.target
-        and kind.task is Task.COPY
-        and _is_primary_failing(context)
-        and not _fallback_copy_source(context, kind)
-    ):
-        return status, requeue_at  # no readable source; the next backup makes the copy due
+    if _lacks_source(context, kind, document.spec.backup.target):
+        return status, requeue_at  # it starts after the next backup
     if not observed.has_maintenance_capacity or any(
         _get_status(context, other).active for other in _list_kinds(context)
     ):
@@ -208,6 +208,20 @@ def _copy_retry_time(kind: MaintenanceKind, status: MaintenanceStatus) -> dateti
 def _is_primary_failing(context: ReconcileContext) -> bool:
     condition = context.status.condition(PRIMARY_WORKS)
     return condition is not None and condition.status == "False"
+
+
+def _lacks_source(context: ReconcileContext, kind: MaintenanceKind, primary: Target) -> bool:
+    """Return whether a copy or a drill has nothing to read, because the primary target is new or fails."""
+    if _is_primary_new(context, primary):
+        return kind.task in {Task.COPY, Task.DRILL}
+    is_secondary_copy = bool(kind.target) and kind.task is Task.COPY
+    return is_secondary_copy and _is_primary_failing(context) and not _fallback_copy_source(context, kind)
+
+
+def _is_primary_new(context: ReconcileContext, primary: Target) -> bool:
+    """Return whether the primary target was moved after it took the last backup."""
+    last_backup = context.status.last_successful_backup
+    return last_backup is not None and not last_backup.target and last_backup.place not in {"", primary.place}
 
 
 def _fallback_names(context: ReconcileContext) -> tuple[str, ...]:
@@ -331,8 +345,11 @@ def _record_result(
         if kind.task is Task.DRILL:
             seconds = result.recovery_seconds
             context.update_status(last_recovery_duration=f"{seconds:.1f}s" if seconds else "")
-        # A scrub that had nothing to read does not count towards an objective.
-        return status if result.reason == NOTHING_READ else replace(status, last_success_time=result.finished)
+        if result.reason != NOTHING_READ:
+            return replace(status, last_success_time=result.finished)
+        # A scrub that had nothing to read is no success. In a secondary target that waits for its first copy,
+        # its schedule starts anew, so that it does not become overdue.
+        return replace(status, schedule=None) if kind.target and not result.stored else status
     # An interrupted run says nothing about the backups, so the previous result stays valid. Likewise, a run
     # that could not read them does not clear damage that an earlier run found.
     previous = context.status.condition(kind.condition)

@@ -81,6 +81,7 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
             raft_index=result.raft_index,
             trigger=attempt.trigger,
             folder=attempt.folder,
+            place=attempt.place,
             target=attempt.target,
         ),
     )
@@ -155,16 +156,19 @@ def record_check_times(context: ReconcileContext, result: Result) -> None:
 def _record_location(
     context: ReconcileContext, result: Result, previous_backup: SuccessfulBackup | None
 ) -> None:
-    """Record the backup's location, and warn once if it differs from the previous backup's.
+    """Record the backup's location, and warn once if it is new, and no target is left at the old one.
 
     Only the manager knows both locations.
     """
     old_location = context.status.last_backup_location
     old_count = context.status.stored_backups
     context.update_status(last_backup_location=result.location, stored_backups=result.stored)
-    old_folder = previous_backup.key.rpartition("/")[0] if previous_backup else ""
+    backup = context.document.spec.backup if context.document else None
+    if previous_backup is None or backup is None or previous_backup.place in backup.secondary_places:
+        return
+    old_folder = previous_backup.key.rpartition("/")[0]
     store_changed = bool(old_location and result.location) and old_location != result.location
-    if old_folder and (store_changed or old_folder != result.key.rpartition("/")[0]):
+    if store_changed or old_folder != result.key.rpartition("/")[0]:
         backups = format_count(old_count, "backup") if old_count else "the backups"
         message = (
             f"the target was changed, so runs no longer prune or check {backups} in "
