@@ -46,10 +46,7 @@ Aliases:
 
 
 def add_option_aliases(command: click.Command) -> None:
-    """Add the aliases to the options of this command and its subcommands. Idempotent."""
-    if isinstance(command, click.Group):
-        for subcommand in command.commands.values():
-            add_option_aliases(subcommand)
+    """Add the aliases to the options of this command. Idempotent."""
     for name, option in options_by_name(command).items():
         if name in OPTION_ALIASES and OPTION_ALIASES[name] not in option.opts:
             option.opts.append(OPTION_ALIASES[name])

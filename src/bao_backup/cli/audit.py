@@ -79,10 +79,7 @@ _URL_PATTERN = re.compile(r"\w+:/\S*")
 
 
 def add_audit(command: click.Command, name: str) -> None:
-    """Make this command and its subcommands write audit records, if they are audited. Idempotent."""
-    if isinstance(command, click.Group):
-        for subcommand in command.commands.values():
-            add_audit(subcommand, f"{name} {subcommand.name}")
+    """Make this command write audit records, if it is audited. Idempotent."""
     callback = command.callback
     if name in AUDITED_COMMANDS and callback is not None and not hasattr(callback, "audited"):
         command.callback = _wrap_with_audit(callback, name)

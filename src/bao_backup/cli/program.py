@@ -83,11 +83,8 @@ class LazyCommandGroup(click.Group):
         module_name, _ = COMMANDS[cmd_name]
         module = import_with_operator_extra(f"bao_backup.cli.commands.{module_name}")
         command: click.Command = getattr(module, cmd_name.replace("-", "_") + "_command")
-        add_environment_variables(command, cmd_name)
-        add_option_aliases(command)
-        add_audit(command, cmd_name)
+        _add_common_features(command, cmd_name)
         use_non_blocking_paths(command)
-        add_help(command)
         return command
 
     def resolve_command(
@@ -108,15 +105,23 @@ class LazyCommandGroup(click.Group):
         return name, command, arguments
 
 
+def _add_common_features(command: click.Command, name: str) -> None:
+    """Give this command and its subcommands their variables, aliases, audit records and help."""
+    if isinstance(command, click.Group):
+        for subcommand in command.commands.values():
+            _add_common_features(subcommand, f"{name} {subcommand.name}")
+    add_environment_variables(command, name)
+    add_option_aliases(command)
+    add_audit(command, name)
+    add_help(command)
+
+
 def add_environment_variables(command: click.Command, name: str) -> None:
-    """Bind an environment variable to each option of this command and its subcommands. Idempotent.
+    """Bind an environment variable to each option of this command. Idempotent.
 
     Options that select the cluster and its backups also have a short variable for all commands, such as
     BAO_BACKUP_TARGET. Runs of managers inherit none of these variables.
     """
-    if isinstance(command, click.Group):
-        for subcommand in command.commands.values():
-            add_environment_variables(subcommand, f"{name} {subcommand.name}")
     for option in command.params:
         if isinstance(option, click.Option):
             existing = [option.envvar] if isinstance(option.envvar, str) else list(option.envvar or ())

@@ -106,10 +106,7 @@ _SHORT_HELP_OPTION = click.Option(
 
 
 def add_help(command: click.Command) -> None:
-    """Add the short and the full help to this command and its subcommands. Idempotent."""
-    if isinstance(command, click.Group):
-        for subcommand in command.commands.values():
-            add_help(subcommand)
+    """Add the short and the full help to this command. Idempotent."""
     # As with click's --help, the option stays out of `params`, so that it gets no variable.
     command.get_params = partial(_params_with_short_help, command)  # type: ignore[method-assign]
     command.format_help = _format_full_help  # type: ignore[method-assign,assignment]
