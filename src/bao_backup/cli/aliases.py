@@ -12,7 +12,13 @@ from itertools import islice
 
 import click
 
-from bao_backup.cli.printed_commands import CommandPart, find_command, options_by_name, split_arguments
+from bao_backup.cli.printed_commands import (
+    CommandPart,
+    find_command,
+    options_by_name,
+    positional_arguments,
+    split_arguments,
+)
 from bao_backup.cli.unquoted_secrets import reject_split_secret
 from bao_backup.cli.usage import is_foreign_option
 from bao_backup.core import shell
@@ -150,7 +156,7 @@ def _expand_latest_flag(parts: list[CommandPart], command: click.Command) -> lis
 
 def _backup_arguments(command: click.Command) -> frozenset[str]:
     """Return the names of the command's positional arguments that select a backup."""
-    names = (parameter.name for parameter in command.params if isinstance(parameter, click.Argument))
+    names = (argument.name for argument in positional_arguments(command))
     return _BACKUP_ARGUMENTS.intersection(names)
 
 

@@ -17,6 +17,7 @@ from bao_backup.cli.printed_commands import (
     CommandLine,
     find_command,
     options_by_name,
+    positional_arguments,
     quote_arguments,
 )
 
@@ -118,7 +119,7 @@ class HintCompleter:
             else:
                 break
         if words[length : length + 1] == ["--"]:  # all arguments follow it, and options must precede it
-            argument_count = len(_positional_arguments(command))
+            argument_count = len(positional_arguments(command))
         end = matches[min(length, len(words)) - 1].end()
         return _Mention(path, command, parameters, argument_count, end)
 
@@ -161,20 +162,16 @@ def _missing_arguments(mention: _Mention, command: click.Command, current: Comma
     `command` and `current` are the command that the user ran, and its command line. Where possible, a value
     is reused from there. Otherwise it is a placeholder such as BACKUP.
     """
-    names = (argument.name for argument in _positional_arguments(command))
+    names = (argument.name for argument in positional_arguments(command))
     typed = dict(zip(names, current.arguments, strict=False))
     # The argument `key` is not reused: it names the backup that failed, and the hint may mean another.
     reused = {name: value for name, value in typed.items() if name in {"what", "path"}}
     reused["cluster"] = typed.get("cluster") or "".join(current.options({"cluster"})[-1:])
     return [
         reused.get(argument.name) or re.findall("[A-Z]+", argument.human_readable_name)[-1]
-        for argument in _positional_arguments(mention.command)[mention.argument_count :]
+        for argument in positional_arguments(mention.command)[mention.argument_count :]
         if argument.required or (argument.name == "cluster" and reused["cluster"])
     ]
-
-
-def _positional_arguments(command: click.Command) -> list[click.Argument]:
-    return [parameter for parameter in command.params if isinstance(parameter, click.Argument)]
 
 
 def _carried_parameters(current_path: tuple[str, ...], mention: _Mention) -> frozenset[str]:
@@ -208,5 +205,5 @@ def _needs_document(current: CommandLine, carried: frozenset[str]) -> bool:
 
 
 def _argument_choices(command: click.Command) -> set[str]:
-    types = (argument.type for argument in _positional_arguments(command))
+    types = (argument.type for argument in positional_arguments(command))
     return {str(word) for kind in types if isinstance(kind, click.Choice) for word in kind.choices}

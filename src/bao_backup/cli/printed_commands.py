@@ -78,7 +78,7 @@ class CommandLine:
     def with_options(self, *options: str) -> list[str]:
         """Return all words, with additional options inserted before any `--`."""
         words = self.words
-        end = _end_of_options(words)
+        end = end_of_options(words)
         return [*words[:end], *options, *words[end:]]
 
 
@@ -96,7 +96,7 @@ def format_secrets_restore(line: CommandLine, options: Sequence[str], backup: st
 def standby_hint(address_option: str) -> StandbyHint:
     """Return the hint that repeats the running command with the leader's address in `address_option`."""
     words = CommandLine.current().without(*_ADDRESS_PARAMETERS).words
-    end = _end_of_options(words)
+    end = end_of_options(words)
     command = format_command([*words[:end], address_option])
     return StandbyHint(
         before=f"to use the leader's address, run: {command} ",
@@ -106,7 +106,7 @@ def standby_hint(address_option: str) -> StandbyHint:
 
 def quote_arguments(words: Sequence[str]) -> str:
     """Quote arguments for a shell. A pipe's path becomes a placeholder, since it cannot be reused."""
-    end = _end_of_options(words)
+    end = end_of_options(words)
     return shell.join([*map(_replace_pipe, words[:end]), *words[end:]])
 
 
@@ -121,7 +121,13 @@ def options_by_name(command: click.Command) -> dict[str, click.Option]:
     return {name: option for option in options for name in (*option.opts, *option.secondary_opts)}
 
 
-def _end_of_options(words: Sequence[str]) -> int:
+def positional_arguments(command: click.Command) -> list[click.Argument]:
+    """Return the parameters of the command that are not options."""
+    return [parameter for parameter in command.params if isinstance(parameter, click.Argument)]
+
+
+def end_of_options(words: Sequence[str]) -> int:
+    """Return the position of `--`, or the number of words if there is none."""
     return words.index("--") if "--" in words else len(words)
 
 

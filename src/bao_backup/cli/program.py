@@ -17,6 +17,7 @@ from bao_backup.cli.command_table import COMMANDS
 from bao_backup.cli.help.screens import add_help, short_help
 from bao_backup.cli.ignored_variables import warn_of_ignored_variables
 from bao_backup.cli.invocation import Invocation, bind_click_context
+from bao_backup.cli.printed_commands import end_of_options
 from bao_backup.cli.selection.manager import import_with_operator_extra
 from bao_backup.cli.typed_secrets import find_typed_secrets
 from bao_backup.cli.unquoted_secrets import reject_split_secret
@@ -169,7 +170,7 @@ def run_command_line(arguments: list[str]) -> int:
 
     With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the error's details and traceback are printed too.
     """
-    before_separator = arguments[: arguments.index("--")] if "--" in arguments else arguments
+    before_separator = arguments[: end_of_options(arguments)]
     has_verbose_flag = not {"--verbose", "-verbose", "-v"}.isdisjoint(before_separator)
     verbose = has_verbose_flag or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
     with ExitStack() as stack:

@@ -11,7 +11,7 @@ import re
 import click
 
 from bao_backup.cli.invocation import Invocation
-from bao_backup.cli.printed_commands import options_by_name
+from bao_backup.cli.printed_commands import options_by_name, positional_arguments
 from bao_backup.cli.unquoted_secrets import redacted_usage_message
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -132,7 +132,7 @@ def is_foreign_option(name: str) -> bool:
 
 def suggest_equivalent(error: click.ClickException) -> tuple[str, str] | None:
     """Return (message, hint) if the user typed another tool's command or option, else None."""
-    context = error.ctx if isinstance(error, click.UsageError) else None
+    context = _error_context(error)
     if context is None:
         return None
     if isinstance(error, click.NoSuchOption) and (hint := _option_hint(error.option_name, context.command)):
@@ -146,7 +146,7 @@ def suggest_equivalent(error: click.ClickException) -> tuple[str, str] | None:
 
 def _option_hint(option_name: str, command: click.Command) -> str:
     """Return a hint on what to use in this command instead of another tool's option, or ""."""
-    arguments = (parameter.name for parameter in command.params if isinstance(parameter, click.Argument))
+    arguments = (argument.name for argument in positional_arguments(command))
     supported = {*options_by_name(command), *arguments}
     hints = next((hints for names, hints in OPTION_HINTS.items() if option_name in names), {})
     return next((hint for needed, hint in hints.items() if needed in supported), "")

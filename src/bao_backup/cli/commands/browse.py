@@ -10,6 +10,7 @@ from pathlib import Path
 
 import click
 
+from bao_backup.cli.printed_commands import end_of_options
 from bao_backup.cli.selection.drill import resolve_server_binary, server_binary_option
 from bao_backup.cli.selection.keys import KeySource
 from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
@@ -34,7 +35,7 @@ class _PassthroughCommand(click.Command):
     """A command that passes the arguments after `--` to another program, even without FILE|BACKUP."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        end = args.index("--") if "--" in args else len(args)
+        end = end_of_options(args)
         ctx.meta[_CHILD_COMMAND_KEY] = args[end + 1 :]
         return super().parse_args(ctx, args[:end])
 

@@ -195,12 +195,7 @@ def _to_arguments(options: Mapping[str, object]) -> list[str]:
 def _store_options(source: ClusterSelection) -> Sequence[str]:
     """Return the options that select the store of the safety backup."""
     if source.config is not None and (source.target is None or source.config_is_explicit):
-        secrets = ["--secrets", str(source.secrets)] if source.secrets is not None else []
-        return [
-            "--config",
-            str(source.config),
-            *secrets,
-            *_to_arguments({"--target-name": source.target_name}),
-        ]
-    credentials = ["--credentials", str(source.credentials)] if source.credentials is not None else []
-    return ["--target", source.target, *credentials] if source.target else credentials
+        return _to_arguments(
+            {"--config": source.config, "--secrets": source.secrets, "--target-name": source.target_name}
+        )
+    return _to_arguments({"--target": source.target, "--credentials": source.credentials})
