@@ -32,7 +32,7 @@ from bao_backup.core.catalog.names import (
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.documents.target_url import format_target_url
-from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.base import wrap_if_unexpected
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectExistsError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.retention.continuity import (
@@ -55,10 +55,9 @@ from bao_backup.core.snapshot.inventory_diff import (
     outermost_changes,
     update_peaks,
 )
-from bao_backup.flows.attestations.signatures import verify_receipt_signature
+from bao_backup.flows.attestations.signatures import read_trusted_receipt
 from bao_backup.flows.attestations.statements import attest, read_attestation
 from bao_backup.flows.retention.holds import read_known_breaks
-from bao_backup.flows.storage.read import read_receipt
 from bao_backup.ports import Store
 
 #: The maximum number of predecessors to compare with, if their own runs made no comparison.
@@ -204,9 +203,7 @@ class _Predecessors:
     def _read_if_predecessor(self, backup: StoredBackup) -> Receipt | None:
         """Return the backup's receipt, if the backup counts and did not start after the new one."""
         try:
-            receipt = read_receipt(self._store, backup.key)
-            if self._trusted:
-                verify_receipt_signature(self._store, receipt, self._trusted)
+            receipt = read_trusted_receipt(self._store, backup.key, self._trusted)
         except (ObjectNotFoundError, VerificationError):
             return None
         if (receipt.taken or backup.taken) > self._taken:
@@ -337,9 +334,7 @@ class InventoryWatch:
                     self.previous_key = mark.previous
                     self.restore = mark.restore
         except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
-            cause = (
-                error if isinstance(error, BaoBackupError) else InternalError.from_exception("compare", error)
-            )
+            cause = wrap_if_unexpected("compare", error)
             self.failure = f"cannot compare with the previous backup: {cause.why}"
         return replace(receipt, compared=not self.failure, peaks=comparison.peaks)
 
