@@ -16,7 +16,7 @@ from bao_backup.core.catalog.listing import build_catalog, count_damaged
 from bao_backup.core.catalog.names import backup_key, display_id
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, find_encryption_stop, find_slot_duplicates
-from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, wrap_if_unexpected
 from bao_backup.core.retention.continuity import FORK_HINT, describe_loss_hold
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import build_backup_result, build_failure_result
@@ -132,8 +132,8 @@ def _result_without_retention(
     receipt = completed.receipt
     return build_backup_result(
         receipt,
-        started=receipt.started or now,
-        finished=receipt.finished or now,
+        started=now,
+        finished=now,
         tries=completed.attempts,
         warnings=(*settings.warnings, *completed.warnings, fault),
         retention=RetentionOutcome(kept=0, failed=(fault,)) if settings.retention else None,
@@ -212,8 +212,8 @@ def _finish_backup(
         warnings += (fault,)
     result = build_backup_result(
         receipt,
-        started=receipt.started or clock.now(),
-        finished=receipt.finished or clock.now(),
+        started=clock.now(),
+        finished=clock.now(),
         tries=completed.attempts,
         warnings=warnings,
         retention=retention,
@@ -259,7 +259,7 @@ def _list_backups(
     try:
         return build_catalog(completed.listed or store.list(prefix), prefix), ""
     except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
-        wrapped = error if isinstance(error, BaoBackupError) else InternalError.from_exception("list", error)
+        wrapped = wrap_if_unexpected("list", error)
         return (), f"cannot list the backups: {wrapped.why}"
 
 
