@@ -18,17 +18,6 @@ from bao_backup.core.values import Value
 #: Decrypts the data key of a blob. None if it is encrypted with another key.
 Unwrap = Callable[[SealBlob], bytes | None]
 
-_KEY_OPTIONS = {
-    "shamir": "--unseal-keys -",
-    "static": "--static-key FILE",
-    "transit": "--transit URL --transit-token FILE",
-}
-
-
-def key_options(seal_type: str) -> str:
-    """Return the options that open a backup with this type of seal, for hints."""
-    return _KEY_OPTIONS.get(seal_type, "--kms KEY")
-
 
 class LocalSealKey:
     """A `SealKey` backed by local keys. Printing it shows none of them."""

@@ -16,7 +16,6 @@ from bao_backup.core.barrier.seal_key import (
     AnySealKey,
     EnvelopeSealKey,
     LocalSealKey,
-    key_options,
     parse_transit_url,
     require_secure_address,
 )
@@ -29,6 +28,7 @@ from bao_backup.core.errors.keys import (
     SealUnsupportedError,
 )
 from bao_backup.core.snapshot.contents import Seal
+from bao_backup.core.snapshot.key_options import key_options
 from bao_backup.executor.keys.shares import ShareProvider
 from bao_backup.flows.barrier.unseal import Unsealed, check_namespaces, unseal
 from bao_backup.flows.cancellation import Cancellation

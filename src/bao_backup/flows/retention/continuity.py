@@ -18,7 +18,6 @@ from bao_backup import __version__
 from bao_backup.core import shell
 from bao_backup.core.attestations.predicates import ForkedBackup, PastRestore, ShrunkBackup, UndoneBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey, SigningKey
-from bao_backup.core.barrier.seal_key import key_options
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.doubts import find_doubt
 from bao_backup.core.catalog.listing import build_catalog
@@ -55,6 +54,7 @@ from bao_backup.core.snapshot.inventory_diff import (
     outermost_changes,
     update_peaks,
 )
+from bao_backup.core.snapshot.key_options import key_options
 from bao_backup.flows.attestations.signatures import read_trusted_receipt
 from bao_backup.flows.attestations.statements import attest, read_attestation
 from bao_backup.flows.retention.holds import read_known_breaks
