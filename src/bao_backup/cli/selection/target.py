@@ -356,7 +356,7 @@ def _is_cluster_name(cluster: str) -> bool:
 
 
 def nested_target_urls(target: OpenTarget, clusters: Sequence[ClusterBackups]) -> tuple[str, ...]:
-    """Return quoted --target URLs for the clusters that were found under a longer path prefix."""
+    """Return the --target URLs for the clusters that were found under a longer path prefix."""
 
     def nested_target(cluster: ClusterBackups) -> Target:
         folder = cluster.backups[0].key.rpartition("/")[0]
@@ -366,7 +366,7 @@ def nested_target_urls(target: OpenTarget, clusters: Sequence[ClusterBackups]) -
     by_prefix = {
         cluster.path_prefix: cluster for cluster in clusters if cluster.path_prefix != target.path_prefix
     }
-    return tuple(f'"{format_target_url(nested_target(by_prefix[prefix]))}"' for prefix in sorted(by_prefix))
+    return tuple(format_target_url(nested_target(by_prefix[prefix])) for prefix in sorted(by_prefix))
 
 
 def _direct_clusters(target: OpenTarget, clusters: Sequence[ClusterBackups]) -> list[ClusterBackups]:
