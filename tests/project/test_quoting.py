@@ -17,7 +17,15 @@ COMMAND_WORD = r"(?!(?:and|or|with|in|of|on|at|as|is) )[^\s,;:]+"
 #: Matches the text before a value that is part of a command. Earlier values appear in it as "{}".
 IN_COMMAND = re.compile(rf"(?<![\w./-])(?:(?:{PROGRAMS})(?: {COMMAND_WORD})*|--[a-z][a-z-]+) [^\s,;]*$")
 #: Functions that return quoted or fixed text.
-QUOTING = {"shell.quote", "shell.join", "shell.operands", "quote_arguments", "format_command", "key_options"}
+QUOTING = {
+    "shell.quote",
+    "shell.join",
+    "shell.operands",
+    "quote_arguments",
+    "format_command",
+    "key_options",
+    "nested_target_urls",
+}
 #: Sentences that only look like commands.
 NOT_PASTED = ("read --", "--deadline {} is not", "a checkout of bao-backup")
 

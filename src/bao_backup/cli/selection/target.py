@@ -356,7 +356,10 @@ def _is_cluster_name(cluster: str) -> bool:
 
 
 def nested_target_urls(target: OpenTarget, clusters: Sequence[ClusterBackups]) -> tuple[str, ...]:
-    """Return the --target URLs for the clusters that were found under a longer path prefix."""
+    """Return quoted --target URLs for the clusters that were found under a longer path prefix.
+
+    The URLs are percent-encoded, so a shell expands nothing between their double quotes.
+    """
 
     def nested_target(cluster: ClusterBackups) -> Target:
         folder = cluster.backups[0].key.rpartition("/")[0]
@@ -366,7 +369,7 @@ def nested_target_urls(target: OpenTarget, clusters: Sequence[ClusterBackups]) -
     by_prefix = {
         cluster.path_prefix: cluster for cluster in clusters if cluster.path_prefix != target.path_prefix
     }
-    return tuple(format_target_url(nested_target(by_prefix[prefix])) for prefix in sorted(by_prefix))
+    return tuple(f'"{format_target_url(nested_target(by_prefix[prefix]))}"' for prefix in sorted(by_prefix))
 
 
 def _direct_clusters(target: OpenTarget, clusters: Sequence[ClusterBackups]) -> list[ClusterBackups]:
@@ -382,9 +385,10 @@ def _explain_missing_cluster(
     if len(namesakes) != 1:
         return _describe_available_clusters(target, clusters)
     other = f"{namesakes[0].namespace}/{namesakes[0].cluster}"
-    if urls := nested_target_urls(target, namesakes):
+    urls = nested_target_urls(target, namesakes)
+    if urls:
         why = f"the backups of {other} are below a longer prefix"
-        return why, f"give --target {shell.quote(urls[0])} --cluster {shell.quote(other)}"
+        return why, f"give --target {urls[0]} --cluster {shell.quote(other)}"
     return _describe_available_clusters(target, clusters)[0], f"did you mean --cluster {shell.quote(other)}?"
 
 
@@ -397,7 +401,7 @@ def _describe_available_clusters(target: OpenTarget, clusters: Sequence[ClusterB
         return f"there are {format_names(names, MAX_LISTED_NAMES)}", "name one of them with --cluster"
     urls = nested_target_urls(target, clusters)
     if urls:
-        nested = format_names([*map(shell.quote, urls)], MAX_LISTED_NAMES)
+        nested = format_names(urls, MAX_LISTED_NAMES)
         return "the target itself has no backups", f"backups are below {nested}: give that as --target"
     hint = foreign_snapshots_hint(target) or "check the bucket and the prefix"
     return "the target has no backups of any cluster", hint

@@ -330,7 +330,7 @@ def _list_all_clusters(source: ClusterSelection, selection: Selection, output: s
     if not clusters and (hint := foreign_snapshots_hint(target)):
         print_message(hint)
     for url in nested_target_urls(target, clusters):
-        print_message(f"there are more backups below {shell.quote(url)}: give that as --target to list them")
+        print_message(f"there are more backups below {url}: give that as --target to list them")
 
 
 def _print_total(backups: Sequence[StoredBackup], location: str, qualifier: str = "") -> None:
