@@ -118,7 +118,7 @@ def test_a_disabled_engine_comes_back(ca):
     ca.back_up()
     ca.ask("DELETE", "sys/mounts/ca")
 
-    done = restore(ca, *WHOLE, "--enable")
+    done = restore(ca, *WHOLE, "--enable", "--verbose")
 
     assert done.code == 0, done.err
     assert "PRIVATE KEY" not in done.out + done.err
