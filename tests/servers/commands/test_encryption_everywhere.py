@@ -116,7 +116,8 @@ def words_for(name, past, world, key):
     command, cluster = COMMANDS[name], past.cluster
     values = dict.fromkeys(("key", "what", "old", "new", "first", "second"), key)
     values |= {"path": SECRET, "file": "got.snap"}
-    arguments = [values[each.name] for each in command.params if isinstance(each, click.Argument)]
+    positional = [each for each in command.params if isinstance(each, click.Argument)]
+    arguments = [values[each.name] for each in positional if each.name != "more_keys"]
     options = {
         "--identity": [past.owner.identity],
         "--unseal-keys": [past.folder / "keys"],
