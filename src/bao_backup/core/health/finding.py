@@ -134,7 +134,7 @@ CODES = {
     Code.CHECK_FAILED: CodeFacts(_WARNING, "run bao-backup check, and follow its advice"),
     Code.RETENTION_FAILED: CodeFacts(
         _WARNING,
-        "fix the cause in the message; bao-backup check tests the clocks, and whether runs may delete",
+        "fix the cause in the message, such as a wrong clock or a denied deletion",
     ),
     Code.SCRUB_FAILED: CodeFacts(_EITHER, "run bao-backup scrub --verbose"),
     Code.SCRUB_OVERDUE: CodeFacts(_WARNING, "check spec.backup.scrub, and the cluster's events"),
