@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import shlex
+import subprocess
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -89,10 +89,10 @@ def test_hostile_texts_in_the_status_page(tab: Tab) -> None:
         link = tab.value("document.querySelector('tbody a').href")
         check(tab, f"{url}?q={link.rpartition('=')[2]}", 8)
         assert tab.value("document.querySelector('input').value").strip() == TEXT
-        check(tab, link, 17)
+        check(tab, link, 14)  # the three in the command are escaped for the shell
         assert tab.value("document.title").count(TEXT) == 2
-        words = shlex.split(tab.texts("pre")[0])[3:]
-        assert words == ["--cluster", f"{TEXT} /{TEXT} ", "--key", f"{TEXT} "]
+        pasted = subprocess.check_output(["bash", "-c", f"printf '%s\\n' {tab.texts('pre')[0]}"], text=True)
+        assert pasted.splitlines()[3:] == ["--cluster", f"{HOSTILE}/{HOSTILE}", "--key", HOSTILE]
 
 
 def test_hostile_texts_in_the_report(tab: Tab, tmp_path: Path) -> None:
