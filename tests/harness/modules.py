@@ -1,6 +1,7 @@
 """Tells which modules a real process has loaded, and those of each process that it starts."""
 
 import json
+import os
 from pathlib import Path
 
 #: The packages and modules that take unseal keys, or decrypt a snapshot's records.
@@ -27,7 +28,8 @@ class ModuleRecorder:
         folder.mkdir()
         (folder / "sitecustomize.py").write_text(_AT_EXIT)
         self._folder = folder
-        self.variables = {"PYTHONPATH": str(folder)}
+        inherited = filter(None, [os.environ.get("PYTHONPATH")])
+        self.variables = {"PYTHONPATH": os.pathsep.join([str(folder), *inherited])}
 
     def decrypting(self, command: str) -> set[str]:
         """Those of `DECRYPTING` that this command has loaded. Fails if no such command has ended."""
