@@ -21,7 +21,7 @@ from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.executor.restore import RestorePorts, execute_restore
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.restore.initialize import CheckedKeys
+from bao_backup.flows.restore.initialize import CheckedKeys, join_nodes
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
 
@@ -247,6 +247,23 @@ def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
     assert "failed to get raft challenge" in result.message
     assert "only if one had the node_id of https://node0:8200: correct it, stop all" in result.message
     assert_tells_the_truth(result, run)
+
+
+def test_the_short_wait_of_an_automatic_seal_is_only_for_sealed_nodes():
+    """A server responds with an error for some seconds while it loads a snapshot."""
+    states = iter([NodeState.OTHER, NodeState.OTHER, NodeState.SEALED])
+    node = MemoryServers(1, "static").nodes[0]
+    node.status = lambda: NodeStatus(address=node.address, state=next(states))
+    clock = SystemClock()
+    (status,) = join_nodes(
+        [node],
+        leader_addresses=["https://first:8200"],
+        keys=(),
+        context=RunContext(clock, Cancellation(clock), RestoreSite().reporter),
+        retry=RestoreRetryPolicy(pause=0.001, automatic_join_wait=0),
+        state_size=0,
+    )
+    assert status.state is NodeState.SEALED
 
 
 @pytest.mark.parametrize("behind", ["the first node", "production", "nothing"])

@@ -336,10 +336,12 @@ def join_nodes(
     """
     clock, cancellation, reporter, _ = context
     joiners = [_Joiner(node, leader_addresses, keys, context, retry) for node in nodes]
-    deadline = clock.monotonic() + retry.join_timeout(state_size, automatic=not keys)
+    started = clock.monotonic()
     while True:
         statuses = tuple(joiner.advance() for joiner in joiners)
-        if all(status.is_unsealed for status in statuses) or clock.monotonic() >= deadline:
+        waiting = {status.state for status in statuses if not status.is_unsealed}
+        timeout = retry.join_timeout(state_size, may_stay_sealed=not keys and waiting == {NodeState.SEALED})
+        if not waiting or clock.monotonic() - started >= timeout:
             return statuses
         reporter.waiting("the other nodes to join")
         cancellation.wait(min(retry.pause, MAX_POLL_INTERVAL))

@@ -44,14 +44,14 @@ class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     #: state. A slow disk needs much more than the idle machine of docs/explanation/benchmarks.md.
     settle_wait: float = 600.0
     settle_wait_per_gib: float = 300.0
-    #: The time for new nodes to join a restored leader, with `settle_wait_per_gib` on top. With an automatic
-    #: seal it is shorter, since a node may stay sealed until the leader is restarted.
+    #: The time for new nodes to join a restored leader, with `settle_wait_per_gib` on top. It is shorter
+    #: for sealed nodes with an automatic seal, since they may stay sealed until the leader is restarted.
     join_wait: float = 90.0
     automatic_join_wait: float = 15.0
 
-    def join_timeout(self, size: int, *, automatic: bool) -> float:
+    def join_timeout(self, size: int, *, may_stay_sealed: bool) -> float:
         """Return the seconds to wait for new nodes to join, for a snapshot state of `size` bytes."""
-        base = self.automatic_join_wait if automatic else self.join_wait
+        base = self.automatic_join_wait if may_stay_sealed else self.join_wait
         return base + self.settle_wait_per_gib * size / GIB
 
     def settle_timeout(self, size: int) -> float:
