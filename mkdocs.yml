@@ -79,6 +79,7 @@ nav:
       - Fields of the documents: docs/reference/fields.md
       - Options of a target: docs/reference/options.md
       - What secrets restore brings back: docs/reference/restorable.md
+      - Reading backups: docs/reference/reading-backups.md
       - Retention in detail: docs/reference/retention-rules.md
       - Several targets in detail: docs/reference/several-targets.md
       - Stores: docs/reference/stores.md
