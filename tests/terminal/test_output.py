@@ -119,6 +119,17 @@ def test_no_control_character_reaches_a_terminal(capsys, monkeypatch, printer):
     assert printed.replace("\n", "").isprintable()
 
 
+@pytest.mark.parametrize(
+    "value",
+    ["a\tb\nc", "-----BEGIN X-----\r\nAAAA\r\n", "10\u00a0€\u202f!", "山田\u3000太郎", "\u0645\u200c\u062e"],
+)
+def test_an_ordinary_value_is_shown_as_it_is(capsys, monkeypatch, value):
+    """People copy a secret from the terminal, and would take an escape for a part of it."""
+    on_terminal(monkeypatch)
+    write_data(value, raw=True)
+    assert capsys.readouterr().out == f"{value}\n"
+
+
 def test_a_message_stays_in_its_line(capsys):
     """Otherwise a server's version could pose as our advice."""
     print_message("version 1\nnext: run this")

@@ -9,15 +9,17 @@ from datetime import UTC, datetime, timedelta
 
 SIZE_UNITS = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
 _SECONDS_PER_UNIT = (("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1))
-_NOT_PLAIN_ASCII = re.compile(r"[^\t\n -~]")
+#: Python does not call all harmless text printable: the line ends of Windows, spaces such as the no-break and
+#: the ideographic one, and the joiners that Persian, Indic scripts and emoji need.
+_MAY_BE_CONTROL = re.compile(r"(?!\r\n)[^\t\n -~\u00a0\u2000-\u200a\u202f\u205f\u3000\u200c\u200d]")
 
 
 def escape_controls(text: str) -> str:
     r"""Replace each character that could manipulate a terminal with its JSON escape, such as `\u001b`.
 
-    Line feeds and tabs stay. A JSON document keeps its value.
+    Line ends, tabs and spaces stay. A JSON document keeps its value.
     """
-    return _NOT_PLAIN_ASCII.sub(
+    return _MAY_BE_CONTROL.sub(
         lambda match: match[0] if match[0].isprintable() else json.dumps(match[0])[1:-1], text
     )
 
