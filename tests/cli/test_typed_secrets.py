@@ -119,6 +119,8 @@ def test_a_key_among_other_text(text):
     [
         f"show 7aaaa14e {NAME} k8s/eu1/v2/prod1/{NAME}",
         "secrets get latest secret/teams/AppOne/EU1/db/MySQL8/rootUser --field=connectionStringForReporting",
+        "secrets get latest secret/production/eu/MyAppV2/OAuth2ClientSecretV2",
+        "secrets get latest kv/Apps/PaymentsAPI/ProdEU1/StripeApiKeyV2Live",
         f"secrets get latest secret/ldap/cn=admin secret/hashes/{DIGEST}",
         f"list --target s3://state-20261122020000000100000001?endpoint=https://{DIGEST[:32]}.example:9000",
         f"restore --expect-sha256 {DIGEST} --expect-cluster-id 0e3c5a1f-9d2b-4c7e-8a64-1b5f7d9e2c30",

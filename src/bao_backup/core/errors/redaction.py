@@ -33,8 +33,9 @@ _SECRET_PATTERN = re.compile(
 )
 #: Public keys of age and SSH look as random as private ones.
 _PUBLIC_KEY_PREFIXES = ("age1", "AAAA")
-#: Base64 has slashes, as a path does. But a key is long, has capitals, and has few slashes.
-_KEY_WITH_SLASHES_PATTERN = re.compile(r"(?=.*[A-Z])[A-Za-z0-9+/=]{40,}")
+#: Base64 has slashes, as a path does. But a key is long, has capitals, and has few slashes. It does not
+#: start with the usual name of a KV engine, as a secret's path in camel case does.
+_KEY_WITH_SLASHES_PATTERN = re.compile(r"(?!secret/|kv/)(?=.*[A-Z])[A-Za-z0-9+/=]{40,}")
 _MIN_CHARACTERS_PER_SLASH = 8
 _LONG_RUN_PATTERN = re.compile(r"[A-Za-z0-9+]{20,}")
 #: Messages normalise the slashes and spaces of a value, and escape its quotes and line breaks.
