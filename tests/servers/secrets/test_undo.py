@@ -27,7 +27,7 @@ def test_the_printed_command_brings_the_value_back(accident, tmp_path, monkeypat
             ["secrets", "history", target, path, f"--unseal-keys={accident.keys}", "--since=1d"]
         )
 
-    names = ("twice", "deleted", "destroyed", "vanished", "metadata")
+    names = ("twice", "deleted", "destroyed", "vanished", "metadata", "repeated")
     for name in names:
         accident.put(name, RIGHT)
     accident.put("rotated", {"password": "superseded"})
@@ -35,6 +35,7 @@ def test_the_printed_command_brings_the_value_back(accident, tmp_path, monkeypat
     accident.cluster.policy("undone", RULES % "read")
     accident.enable("disabled", 1)
     accident.ask("PUT", "disabled/a", RIGHT)
+    accident.ask("PUT", "disabled/ab/c", RIGHT)
     good = back_up()
 
     accident.put("twice", WRONG)
@@ -47,11 +48,13 @@ def test_the_printed_command_brings_the_value_back(accident, tmp_path, monkeypat
     accident.lose("vanished")
     accident.ask("PUT", "two/metadata/metadata", {"max_versions": 7})
     accident.put("new", WRONG)
+    accident.put("repeated", WRONG)
     accident.ask("PUT", "one/plain", WRONG)
     accident.cluster.policy("undone", RULES % "delete")
     accident.ask("DELETE", "sys/mounts/disabled")
     back_up()
     accident.lose("rotated")
+    accident.put("repeated", WRONG)
     back_up()
 
     assert good[-13:-5] in history("two/twice").out.splitlines()[-1]
@@ -64,6 +67,8 @@ def test_the_printed_command_brings_the_value_back(accident, tmp_path, monkeypat
     for name in (*names, "rotated"):
         assert accident.secret(name)[0] == RIGHT, name
     assert accident.secret("metadata")[1]["max_versions"] == 0
-    assert accident.read("one/plain") == accident.read("disabled/a") == RIGHT
+    assert (
+        accident.read("one/plain") == accident.read("disabled/a") == accident.read("disabled/ab/c") == RIGHT
+    )
     assert accident.read("sys/policies/acl/undone")["policy"] == RULES % "read"
     accident.ask("DELETE", "sys/mounts/disabled")

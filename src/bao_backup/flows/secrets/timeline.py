@@ -128,7 +128,9 @@ class Timeline:
         elif old is not None:
             last_with_value = self._emit_pending_change(old)
             version_options = old.version_options
-            if kind is ChangeKind.CHANGED:
+            # Writing a wrong value again leaves nothing to undo: an earlier row has the accident.
+            is_repeated = (old.state.value, old.state.settings) == (state.value, state.settings)
+            if kind is ChangeKind.CHANGED and not is_repeated:
                 # Metadata, and a password that the server does not return, come back only with --overwrite.
                 change = replace(
                     change, undo_from=last_with_value, undo_options=(*version_options, "--overwrite")

@@ -20,7 +20,7 @@ from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.formatting import format_count, format_time
-from bao_backup.core.secrets.changes import ChangeKind, SecretChange, UnopenedBackup
+from bao_backup.core.secrets.changes import ChangeKind, SecretChange, UnopenedBackup, choose_undo_scope
 from bao_backup.executor.secrets.history import find_history
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.history import History
@@ -149,9 +149,11 @@ def _print_undo_hint(changes: Iterable[SecretChange], namespace: str) -> None:
     print_message(_RESTORE_FROM_LEGEND)
     for change in deque((change for change in changes if change.undo_from), maxlen=1):
         line = CommandLine.current().without("since", "until", "kind", "values", "output")
-        path = (change.namespace + change.path).removeprefix(namespace)
-        command = format_secrets_restore(line, change.undo_options, display_id(str(change.undo_from)), path)
-        print_message(f"to undo the last row that names a backup, run: {command}")
+        full_path, options = choose_undo_scope(change, changes)
+        path = full_path.removeprefix(namespace) or "/"
+        command = format_secrets_restore(line, options, display_id(str(change.undo_from)), path)
+        undone = f"the last change of {path} ({change.change} by {format_time(change.by)})"
+        print_message(f"to undo only {undone}, run: {command}")
 
 
 def _print_warnings(history: History) -> None:
