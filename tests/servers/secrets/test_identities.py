@@ -453,7 +453,8 @@ def test_templates_with_the_old_accessor_are_named(company):
     for named in ("sys/policies/acl/sso-staff", "identity/oidc/scope/sso-login", "hosts/roles/own"):
         assert named in refused.err
     company.policy("sso-staff", rules % company.accessor())
-    assert company.restore(*WHOLE).code == 0
+    done = company.restore(*WHOLE)
+    assert (done.code, "acl/sso-staff" in done.err, "hosts/roles/own" in done.err) == (0, False, True)
     assert (company.login("alice"), company.login("prod")) == ("reads", "denied")
 
 

@@ -53,7 +53,7 @@ class SecretNotWrittenError(ConfigurationError):
     )
     #: The hint if the token lacks a permission. It may be the document's, which must not get any more.
     denied_hint = (
-        "use another login than the backups', from bao login or --token-file; bao-backup secrets restore"
+        "use another login, from bao login or --token-file; bao-backup secrets restore"
         " --help lists all required permissions"
     )
 

@@ -154,7 +154,8 @@ def role_write_warning(backup: Mapping[str, Any], server: Mapping[str, Any] | No
     `server` is the existing role, if any. An existing role keeps its secret IDs.
     """
     if server is None:
-        return f"{_APPROLE_NOTE}; issue new ones" if backup.get("bind_secret_id") else ""
+        remedy = "issue new ones, or write an application's own to the role's custom-secret-id"
+        return f"{_APPROLE_NOTE}; {remedy}" if backup.get("bind_secret_id") else ""
     if _CREATE_ONLY_FIELD in differing_role_fields(backup, server):
         return f"{_CREATE_ONLY_FIELD} cannot be restored while the role exists"
     return ""

@@ -59,6 +59,10 @@ _DENIED_REASON = (
     "logins would lose their entities and groups, because the token cannot rebind aliases; run the same "
     f"command again with permissions on identity/*, which finishes the restore, {_ACCEPT_RISK_HINT}"
 )
+_UNCOMPARED_REASON = (
+    "the method's configuration cannot be compared; restore with --enable while the method is disabled or "
+    "not configured yet, and configure it afterwards"
+)
 #: The maximum number of paths in the warning about templates.
 _MAX_TEMPLATES = 20
 
@@ -153,7 +157,7 @@ class BindingPlanner:
             backup_accessors={other.accessor for other in self._mounts().auth_mounts},
         )
         withheld, needs = self._add_bindings(mount, target.namespace, method)
-        self._warn_about_templates_and_lockout(mount, method)
+        self._warn_about_templates_and_lockout(mount, target.namespace, method)
         if target.full_path == mount.full_path:
             self.add_quotas(mount.full_path, needs=(mount_api_path(mount),))
         else:
@@ -289,7 +293,7 @@ class BindingPlanner:
             if target.type in ROLE_FOLDERS or not any(name.startswith("config") for name in stored.names()):
                 return ""
             unconfigured = enable and not is_configured(self._session.read(f"{target.full_path}config"))
-            return "" if unconfigured else f"the configuration of a {target.type} method cannot be compared"
+            return "" if unconfigured else _UNCOMPARED_REASON
         for item in config_part.load(stored, None):
             if item.absent_reason:
                 return f"its configuration cannot be compared: {item.absent_reason}"
@@ -318,10 +322,20 @@ class BindingPlanner:
                 return f"the method trusts a certificate that it did not trust in the backup ({folder}{name})"
         return ""
 
-    def _warn_about_templates_and_lockout(self, mount: Mount, method: RestoredAuthMethod) -> None:
+    def _warn_about_templates_and_lockout(
+        self, mount: Mount, namespace: str, method: RestoredAuthMethod
+    ) -> None:
         old = method.old_accessor
         new = method.accessor or "the new one, which bao auth list shows"
-        if paths := self._stored_bindings.templates.get(old):
+        directory = self._directory(mount, namespace)
+        policies = mount.namespace + POLICIES
+        paths = [
+            path
+            for path in self._stored_bindings.templates[old]
+            # Somebody may have replaced the accessor in the server's policy already.
+            if not path.startswith(policies) or old in directory.policy(path.removeprefix(policies))
+        ]
+        if paths:
             more = f" and {len(paths) - _MAX_TEMPLATES:,} more" if len(paths) > _MAX_TEMPLATES else ""
             self._warn(
                 f"the backup has templates with the old accessor of {method.path} in "

@@ -147,9 +147,9 @@ def unrestored_warnings(
     for namespace, titles in sorted(_unrestored_titles(source, keyrings, mounts).items()):
         if namespace.startswith(top):
             yield (
-                f"warning: not restored in {namespace or 'the root namespace'}: "
-                f"{'; '.join(sorted(titles))}. Recreate whatever was lost: until then, its policies and "
-                "limits do not apply"
+                f"warning: not compared and not restored in {namespace or 'the root namespace'}: "
+                f"{'; '.join(sorted(titles))}. If any were lost, recreate them: until then, their "
+                "policies and limits do not apply"
             )
 
 
