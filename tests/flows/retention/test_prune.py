@@ -11,11 +11,11 @@ from typing import cast
 import pytest
 from msgspec.structs import replace
 from tests.fakes.store import Fault, FaultyStore, Method
-from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
+from tests.flows.site import EARLIER, KEY, PREFIX, SLOT, Site, plan_of
 
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.listing import build_catalog
-from bao_backup.core.catalog.names import parse_history_key, receipt_key
+from bao_backup.core.catalog.names import attestation_key, parse_history_key, receipt_key
 from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageUnavailableError
@@ -473,6 +473,17 @@ def test_a_lost_backup_that_is_pinned_or_held_stays(state):
     site = with_a_lost_backup()
     backups = [replace(backup, **state) if backup.lost else backup for backup in site.catalogue()]
     assert build_justified_plan(site.store, backups, FIVE, site.clock.now()).plan.dropped == ()
+
+
+@pytest.mark.parametrize(("kind", "moment"), [("pinned", FOREVER), ("shrunk", SLOT)])
+def test_a_lost_backup_keeps_its_pin_or_mark_when_others_are_deleted(kind, moment):
+    """Otherwise the next prune would delete what it holds."""
+    site = with_a_lost_backup()
+    hold = attestation_key(EARLIER, kind, moment)
+    site.store.create(hold, b"{}")
+    assert pruned(site, NEWEST_ONLY).dropped
+    assert pruned(site, NEWEST_ONLY).dropped == ()
+    assert {hold, receipt_key(EARLIER)} <= set(site.visible())
 
 
 def test_a_lost_backup_of_another_cluster_stays():

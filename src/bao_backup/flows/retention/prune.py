@@ -390,7 +390,10 @@ def delete_orphaned_attestations(
 
 
 def _find_orphans(keys: AbstractSet[str], now: datetime | None) -> dict[str, str]:
-    """Map the key of each deletable orphaned attestation to the key of its missing backup."""
+    """Map the key of each deletable orphaned attestation to the key of its missing backup.
+
+    A lost backup still has its receipt, and keeps its attestations: its pin or mark must go on holding.
+    """
 
     def is_expired(name: AttestationName) -> bool:
         return name.kind not in MARKS_BY_RELEASE or (
@@ -398,7 +401,11 @@ def _find_orphans(keys: AbstractSet[str], now: datetime | None) -> dict[str, str
         )
 
     parsed = ((key, parse_attestation_key(key)) for key in keys)
-    return {key: name.backup for key, name in parsed if name and name.backup not in keys and is_expired(name)}
+    return {
+        key: name.backup
+        for key, name in parsed
+        if name and keys.isdisjoint((name.backup, receipt_key(name.backup))) and is_expired(name)
+    }
 
 
 def check_newest_kept(store: Store, plan: Plan) -> None:
