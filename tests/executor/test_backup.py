@@ -60,6 +60,14 @@ def test_a_run_never_deletes_its_own_backup(run):
     assert run.site.proven() == {KEY, other}
 
 
+@pytest.mark.parametrize("is_lost", [True, False])
+def test_a_target_with_only_receipts_was_empty(run, is_lost):
+    """As after `rm *.snap`, or a lifecycle rule that spares small objects."""
+    if is_lost:
+        run.site.store.delete(EARLIER)
+    assert run.end().result.holdings.was_empty == is_lost
+
+
 def test_a_failure_is_written_and_answered(run: Run) -> None:
     """With reason, exit code, key, slot and attempts; and the error itself for output."""
     run.bao = MemoryBao(

@@ -159,12 +159,14 @@ def _finish_backup(
     if nesting := describe_nesting(store, settings):
         warnings += (nesting,)
     backups, fault = _list_backups(settings.prefix, store, completed)
+    # A target that has only the receipts left has lost its backups, too.
+    present = [backup for backup in backups if not backup.lost]
     holdings = summarize_holdings(
         store.location,
         settings.target.endpoint,
         settings.prefix,
-        backups,
-        was_empty=len(backups) == 1,
+        present,
+        was_empty=len(present) == 1,
         by_slot=True,
     )
     holdings = replace(
