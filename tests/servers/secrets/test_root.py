@@ -97,7 +97,7 @@ def test_vault_comes_back_after_everything_was_destroyed(new_site):
         "sys/policies/acl/default-ceiling": "unchanged",
     }
     assert "logins get this policy" in done.notes["sys/policies/acl/default"]
-    [warning] = (text for text in json.loads(done.out)["warnings"] if text.startswith("not restored"))
+    [warning] = (text for text in json.loads(done.out)["warnings"] if "not restored in" in text)
     assert "root namespace: the audit devices; the token roles; the tuning of auth/token/." in warning
     assert "this restore's token" not in done.err
 

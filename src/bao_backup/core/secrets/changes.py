@@ -6,7 +6,6 @@ import hashlib
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from enum import StrEnum
-from os.path import commonprefix
 from typing import Any, NamedTuple
 
 import msgspec
@@ -197,7 +196,8 @@ def choose_undo_scope(change: SecretChange, changes: Iterable[SecretChange]) -> 
     if {*change.undo_options} <= {"--enable"}:
         for other in changes:
             if (other.undo_from, other.undo_options) == (change.undo_from, change.undo_options):
-                common = commonprefix([common, other.namespace + other.path])  # noqa: RUF071 - cut to a folder below
+                while not (other.namespace + other.path).startswith(common):
+                    common = common[:-1]
     if common == path:
         return path, change.undo_options
     return common[: common.rfind("/") + 1], (*change.undo_options, "--recursive")
