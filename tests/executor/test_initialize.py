@@ -249,9 +249,19 @@ def test_a_node_that_cannot_join_fails_the_run_and_gets_no_key(run):
     assert_tells_the_truth(result, run)
 
 
-def test_the_short_wait_of_an_automatic_seal_is_only_for_sealed_nodes():
-    """A server responds with an error for some seconds while it loads a snapshot."""
-    states = iter([NodeState.OTHER, NodeState.OTHER, NodeState.SEALED])
+@pytest.mark.parametrize(("failing", "reason"), [(True, "RestoreSucceeded"), (False, "NodesNotJoined")])
+def test_a_node_that_fails_after_its_join_needs_only_the_restart(tmp_path, failing, reason):
+    """It unsealed itself a moment before the restore. A proxy's error is no sign that it has joined."""
+    run = InitRun(tmp_path, "static")
+    node = run.servers.nodes[1]
+    status = node.status
+    node.status = lambda: replace(status(), state=NodeState.OTHER, failing=failing) if node.data else status()
+    assert run.end().reason == reason
+
+
+def test_the_short_wait_of_an_automatic_seal_is_only_for_joined_nodes():
+    """Any other node gets as much time as with unseal keys."""
+    states = iter([NodeState.UNREACHABLE, NodeState.OTHER, NodeState.SEALED])
     node = MemoryServers(1, "static").nodes[0]
     node.status = lambda: NodeStatus(address=node.address, state=next(states))
     clock = SystemClock()

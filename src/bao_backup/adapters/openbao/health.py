@@ -69,6 +69,8 @@ class ProbeResult:
     permanent: bool = False
     #: Whether nothing listens at the port.
     refused: bool = False
+    #: Whether the server itself responded with an internal error.
+    failing: bool = False
 
 
 def probe_health(
@@ -171,7 +173,8 @@ def _parse_health_response(address: ServerAddress, response: ApiResponse) -> Pro
         description = "returned 200, but is not OpenBao"
     elif state is not NodeState.OTHER and "sealed" not in health:
         state = NodeState.OTHER  # a proxy may also respond with 503
-    return ProbeResult(address, description, state, responded=True)
+    failing = response.status == 500 and "errors" in health
+    return ProbeResult(address, description, state, responded=True, failing=failing)
 
 
 def _wrong_listener_reason(response: ApiResponse) -> str:

@@ -313,6 +313,7 @@ def _to_node_status(result: ProbeResult) -> NodeStatus:
         # A name that does not resolve also fails permanently, but has neither an IP address nor a response.
         tls_mismatch=result.untrusted or (result.permanent and bool(address.ip or result.responded)),
         untrusted=result.untrusted,
+        failing=result.failing,
         version=leader.version if leader else "",
         product=leader.product if leader else "",
         cluster_id=leader.cluster_id if leader else "",

@@ -195,6 +195,9 @@ def remaining_init_steps(
         if seal.automatic and node.state is NodeState.SEALED:
             steps.append(f"leave {node.name} running: it unseals itself within a minute of that restart")
             continue
+        if seal.automatic and node.failing:
+            steps.append(f"{node.name} is one of the servers to restart: it returns errors until then")
+            continue
         step = f"let {node.name} join, by its retry_join or with {_join_command(proposal, node)}"
         if node in proposal.absent:
             step = f"start the server with an empty data folder, and {step}"

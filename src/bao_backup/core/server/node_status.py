@@ -20,6 +20,8 @@ class NodeStatus(Value, frozen=True, kw_only=True):
     tls_mismatch: bool = False
     #: Whether that is because its certificate fails verification.
     untrusted: bool = False
+    #: Whether the server itself responds with an internal error.
+    failing: bool = False
     version: str = ""
     #: "OpenBao" or "Vault". Empty if it is unknown.
     product: str = ""
@@ -37,3 +39,11 @@ class NodeStatus(Value, frozen=True, kw_only=True):
     def is_unsealed(self) -> bool:
         """Whether it is the leader or a standby."""
         return self.state in (NodeState.ACTIVE, NodeState.STANDBY)
+
+    @property
+    def awaits_restart(self) -> bool:
+        """Whether a joining node with an automatic seal needs only the restarts that follow every restore.
+
+        See docs/decisions/0035-restore-into-new-servers.md.
+        """
+        return self.state is NodeState.SEALED or self.failing

@@ -256,9 +256,7 @@ class InitFlow:
                 state_size=proposal.contents.meta.size,
             )
         waiting = [other for other in others if not other.is_unsealed]
-        # With an automatic seal, a node that has joined may stay sealed until the first one is restarted.
-        tolerated_states = {NodeState.SEALED} if proposal.seal.automatic else set()
-        if not sealed and any(other.state not in tolerated_states for other in waiting):
+        if not sealed and not all(proposal.seal.automatic and other.awaits_restart for other in waiting):
             raise not_joined_error(proposal, waiting)
         if sealed:
             evidence = f"{status.name} has the backup, and waits for its unseal keys"
@@ -339,8 +337,9 @@ def join_nodes(
     started = clock.monotonic()
     while True:
         statuses = tuple(joiner.advance() for joiner in joiners)
-        waiting = {status.state for status in statuses if not status.is_unsealed}
-        timeout = retry.join_timeout(state_size, may_stay_sealed=not keys and waiting == {NodeState.SEALED})
+        waiting = [status for status in statuses if not status.is_unsealed]
+        awaits_restart = not keys and all(status.awaits_restart for status in waiting)
+        timeout = retry.join_timeout(state_size, awaits_restart=awaits_restart)
         if not waiting or clock.monotonic() - started >= timeout:
             return statuses
         reporter.waiting("the other nodes to join")

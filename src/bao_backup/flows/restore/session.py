@@ -45,13 +45,13 @@ class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     settle_wait: float = 600.0
     settle_wait_per_gib: float = 300.0
     #: The time for new nodes to join a restored leader, with `settle_wait_per_gib` on top. It is shorter
-    #: for sealed nodes with an automatic seal, since they may stay sealed until the leader is restarted.
+    #: for nodes with an automatic seal that have joined, since they may not work until a restart.
     join_wait: float = 90.0
     automatic_join_wait: float = 15.0
 
-    def join_timeout(self, size: int, *, may_stay_sealed: bool) -> float:
+    def join_timeout(self, size: int, *, awaits_restart: bool) -> float:
         """Return the seconds to wait for new nodes to join, for a snapshot state of `size` bytes."""
-        base = self.automatic_join_wait if may_stay_sealed else self.join_wait
+        base = self.automatic_join_wait if awaits_restart else self.join_wait
         return base + self.settle_wait_per_gib * size / GIB
 
     def settle_timeout(self, size: int) -> float:
