@@ -11,25 +11,19 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import PublicKey
-from bao_backup.core.catalog.backups import KeysProof, StoredBackup, VerifyLevel
-from bao_backup.core.catalog.listing import build_catalog, count_damaged
-from bao_backup.core.catalog.names import backup_key, display_id
+from bao_backup.core.catalog.backups import KeysProof, StoredBackup
+from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, find_encryption_stop, find_slot_duplicates
-from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, wrap_if_unexpected
-from bao_backup.core.retention.continuity import FORK_HINT, describe_loss_hold
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import build_backup_result, build_failure_result
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.credential_expiry import sort_expiries
-from bao_backup.core.targets.emptied import has_recorded_deletion, summarize_holdings
 from bao_backup.executor.retention import apply_retention
 from bao_backup.executor.targets.nesting import describe_nesting
-from bao_backup.flows.attestations.last_checks import PassedDrill, find_last_drill, find_last_verification
+from bao_backup.flows.backup.diagnosis import TargetDiagnosis, diagnose_target
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
-from bao_backup.flows.catalog.unmanaged import describe_shared_folder, find_unmanaged_after_change
 from bao_backup.flows.retention.continuity import InventoryWatch
-from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.wiring import (
@@ -93,8 +87,21 @@ def execute_backup(
         completed = flow.take()
 
         def finish() -> Result:
-            with_warnings = replace(completed, warnings=settings.warnings + completed.warnings)
-            result = _finish_backup(settings, with_warnings, watch, store, bao, context, trusted)
+            warnings = settings.warnings + completed.warnings
+            if nesting := describe_nesting(store, settings):
+                warnings += (nesting,)
+            # Before retention, which may delete the backups that were last checked.
+            diagnosis = diagnose_target(
+                settings,
+                completed,
+                watch,
+                store,
+                context,
+                trusted,
+                credentials=credentials_for_commands(settings.credentials),
+            )
+            with_warnings = replace(completed, warnings=warnings + diagnosis.warnings)
+            result = _finish_backup(settings, with_warnings, diagnosis, store, bao, context, trusted)
             expiries = (
                 *bao.lifetimes().expiries,
                 *store_credential_expiries(settings.target, settings.credentials, environment),
@@ -143,7 +150,7 @@ def _result_without_retention(
 def _finish_backup(
     settings: RunSettings,
     completed: CompletedBackup,
-    watch: InventoryWatch,
+    diagnosis: TargetDiagnosis,
     store: Store,
     bao: Bao,
     context: RunContext,
@@ -156,41 +163,8 @@ def _finish_backup(
     clock = context.clock
     receipt = completed.receipt
     warnings = completed.warnings
-    if nesting := describe_nesting(store, settings):
-        warnings += (nesting,)
-    backups, fault = _list_backups(settings.prefix, store, completed)
-    # A target that has only the receipts left has lost its backups, too.
-    present = [backup for backup in backups if not backup.lost]
-    holdings = summarize_holdings(
-        store.location,
-        settings.target.endpoint,
-        settings.prefix,
-        present,
-        was_empty=len(present) == 1,
-        by_slot=True,
-    )
-    holdings = replace(
-        holdings, pruned=has_recorded_deletion(completed.listed or (), settings.prefix, backups)
-    )
-    damaged = None if fault else count_damaged(backups)
-    loss = describe_loss(store, backups)
-    if watch.lost_areas:
-        warnings += watch.describe_loss(settings, receipt, credentials_for_commands(settings.credentials))
-    elif loss:
-        warnings += (describe_loss_hold(loss),)
-    if forked := describe_fork(store, backups):
-        name = display_id(next(backup.key for backup in backups if backup.forked))
-        warnings += (f"{forked}; retention is on hold: {FORK_HINT} {name}",)
-    if sharing := describe_shared_folder(store, find_slot_duplicates(backups)):
-        warnings += (sharing,)
-    else:
-        warnings += _describe_unmanaged(settings, receipt, store, backups, context, trusted)
-    has_stopped_encrypting = find_encryption_stop(backups) is not None
-    if has_stopped_encrypting:
-        warnings += (ENCRYPTION_STOPPED,)
-    fault = watch.failure or fault
-    # Before retention, which may delete the backups that were checked.
-    last_verified, last_drill = _find_last_checks(receipt, store, backups, trusted, clock.now())
+    backups = diagnosis.backups
+    fault = diagnosis.fault
     retention = None
     if settings.retention is not None:
         if fault:
@@ -221,75 +195,21 @@ def _finish_backup(
         retention=retention,
         keys=_find_keys_proof(receipt, store, backups, context.reporter, trusted),
     )
-    shrunk_key = next((backup.key for backup in backups if backup.shrunk), "")
+    last_drill = diagnosis.last_drill
     return replace(
         result,
-        shrunk=shrunk_key.rpartition("/")[2],
-        loss=loss,
-        forked=forked,
-        encryption_stopped=has_stopped_encrypting,
-        last_verified=last_verified,
+        shrunk=diagnosis.shrunk,
+        loss=diagnosis.loss,
+        forked=diagnosis.forked,
+        encryption_stopped=diagnosis.encryption_stopped,
+        last_verified=diagnosis.last_verified,
         last_drilled=last_drill.time if last_drill else None,
         last_drill_level=last_drill.level if last_drill else "",
-        damaged=damaged,
-        holdings=holdings if backups else None,
+        damaged=diagnosis.damaged,
+        holdings=diagnosis.holdings,
         location=store.location,
         stored=len(backups) - (retention.dropped_count if retention else 0),
     )
-
-
-def _find_last_checks(
-    receipt: Receipt,
-    store: Store,
-    backups: Sequence[StoredBackup],
-    trusted: Sequence[PublicKey],
-    now: datetime,
-) -> tuple[datetime | None, PassedDrill | None]:
-    """Return the time of the last verification, and the last passed drill.
-
-    This is how a manager learns of checks that it did not start.
-    """
-    is_full = receipt.verification.level is VerifyLevel.FULL
-    verified = receipt.verification.time if is_full else find_last_verification(store, backups, trusted, now)
-    return verified, find_last_drill(store, backups, trusted, now)
-
-
-def _list_backups(
-    prefix: str, store: Store, completed: CompletedBackup
-) -> tuple[tuple[StoredBackup, ...], str]:
-    """Return the cluster's backups and "", or no backups and the reason why listing failed."""
-    try:
-        return build_catalog(completed.listed or store.list(prefix), prefix), ""
-    except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
-        wrapped = wrap_if_unexpected("list", error)
-        return (), f"cannot list the backups: {wrapped.why}"
-
-
-def _describe_unmanaged(
-    settings: RunSettings,
-    receipt: Receipt,
-    store: Store,
-    backups: Sequence[StoredBackup],
-    context: RunContext,
-    trusted: Sequence[PublicKey],
-) -> tuple[str, ...]:
-    """Return warnings about earlier backups that no longer match the document. Errors are only logged."""
-    try:
-        found = find_unmanaged_after_change(
-            store,
-            receipt,
-            backups,
-            trusted,
-            target=settings.target,
-            credentials=credentials_for_commands(settings.credentials),
-            now=context.clock.now(),
-        )
-    except BaoBackupError as error:
-        context.reporter.report(
-            f"cannot check whether earlier backups still match the document: {error.message}"
-        )
-        return ()
-    return tuple(unmanaged.message for unmanaged in found)
 
 
 def _find_keys_proof(
