@@ -20,7 +20,7 @@ from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.policies.lifecycle import CENTURY_PREFIX
 from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin, rule_deletes_before
-from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy, deletes_backups
+from bao_backup.core.retention.policy import KEEP_PERIODS, ClassPolicy, RetentionPolicy, deletes_backups
 from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
 from bao_backup.core.values import Value
 
@@ -29,8 +29,6 @@ FACT_LINE_NAMES = ("versioning", "lock", "lifecycle", "uploads", "encryption", "
 _SECONDS_PER_DAY = 24 * 3600
 #: Backups up to this age should be readable immediately.
 _RECENT_DAYS = 7
-#: The average number of days for each unit of a keep rule.
-_DAYS_PER_PERIOD = {"hourly": 1 / 24, "daily": 1, "weekly": 7, "monthly": 30.44, "yearly": 365.25}
 
 
 class StoreExpectations(Value, frozen=True, kw_only=True):
@@ -222,7 +220,9 @@ def max_retention_days(policy: ClassPolicy | None, interval: timedelta = timedel
     by_age = math.ceil((policy.max_age or timedelta()) / day)
     # The oldest period's backup is its last one, and stays until the first backup of a new period.
     by_keep_rules = (
-        max((count - 1) * _DAYS_PER_PERIOD[rule] + interval_days, max(count, policy.min_keep) * interval_days)
+        max(
+            (count - 1) * KEEP_PERIODS[rule].days + interval_days, max(count, policy.min_keep) * interval_days
+        )
         for rule, count, _ in policy.keep_rules
     )
     by_limits = min(filter(None, (by_count, by_age)), default=0)

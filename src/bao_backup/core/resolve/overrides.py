@@ -16,16 +16,15 @@ from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
-from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.retention.policy import KEEP_FIELDS, RetentionPolicy
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.verify.scrub import ScrubPolicy
 
 #: The retention rules, all unset. They only make sense together, so one option replaces them all.
 _NO_RULES: Mapping[str, Any] = {
-    **dict.fromkeys(
-        ("max_count", "keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly"), 0
-    ),
+    **dict.fromkeys(KEEP_FIELDS, 0),
+    "max_count": 0,
     "max_age": None,
     "pre_upgrade": None,
 }

@@ -11,6 +11,27 @@ from bao_backup.core.values import Value
 EVIDENCE_DAYS = 400
 
 
+class KeepPeriod(Value, frozen=True, kw_only=True):
+    """The period of a keep rule, which keeps one backup of each."""
+
+    unit: str
+    #: The average length.
+    days: float
+    #: Names the period that a time is in.
+    bucket: Callable[[datetime], str]
+
+
+#: The keep rules. Each has a field `keep_NAME` in `ClassPolicy`, and in the document's `ClassRetention`.
+KEEP_PERIODS = {
+    "hourly": KeepPeriod(unit="hour", days=1 / 24, bucket=lambda taken: f"{taken:%Y-%m-%dT%H}"),
+    "daily": KeepPeriod(unit="day", days=1, bucket=lambda taken: f"{taken:%Y-%m-%d}"),
+    "weekly": KeepPeriod(unit="week", days=7, bucket=lambda taken: f"{taken:%G-W%V}"),
+    "monthly": KeepPeriod(unit="month", days=30.44, bucket=lambda taken: f"{taken:%Y-%m}"),
+    "yearly": KeepPeriod(unit="year", days=365.25, bucket=lambda taken: f"{taken:%Y}"),
+}
+KEEP_FIELDS = {f"keep_{name}": period for name, period in KEEP_PERIODS.items()}
+
+
 class ClassPolicy(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The rules for one class of backups. 0 and None mean that a rule is not set."""
 
@@ -34,12 +55,8 @@ class ClassPolicy(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     @property
     def keep_rules(self) -> tuple[tuple[str, int, Callable[[datetime], str]], ...]:
         """The keep rules that are set: name, count, and the function that names a time's bucket."""
-        rules: tuple[tuple[str, int, Callable[[datetime], str]], ...] = (
-            ("hourly", self.keep_hourly, lambda taken: f"{taken:%Y-%m-%dT%H}"),
-            ("daily", self.keep_daily, lambda taken: f"{taken:%Y-%m-%d}"),
-            ("weekly", self.keep_weekly, lambda taken: f"{taken:%G-W%V}"),
-            ("monthly", self.keep_monthly, lambda taken: f"{taken:%Y-%m}"),
-            ("yearly", self.keep_yearly, lambda taken: f"{taken:%Y}"),
+        rules = (
+            (name, getattr(self, f"keep_{name}"), period.bucket) for name, period in KEEP_PERIODS.items()
         )
         return tuple(rule for rule in rules if rule[1] > 0)
 

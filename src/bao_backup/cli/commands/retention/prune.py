@@ -19,7 +19,7 @@ from bao_backup.core.formatting import format_size, format_time
 from bao_backup.core.resolve.overrides import override_retention
 from bao_backup.core.retention.leftovers import describe_leftovers
 from bao_backup.core.retention.plan import Plan
-from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.retention.policy import KEEP_FIELDS, RetentionPolicy
 from bao_backup.core.run.tasks import KILL_MARGIN_SECONDS, PRUNE_SECONDS
 from bao_backup.core.schedule.cron import check_time_zone
 from bao_backup.executor.tasks.prune import PruneRequest
@@ -47,15 +47,16 @@ Backups without a receipt, such as those of the OpenBao operator, are an
 exception: they do not count for the other rules, and only --max-age deletes
 them, once they are a day old and there are --min-keep good backups.
 """
-_COUNT_OPTIONS = (
-    "max_count",
-    "keep_hourly",
-    "keep_daily",
-    "keep_weekly",
-    "keep_monthly",
-    "keep_yearly",
-    "min_keep",
-)
+#: The policy's fields that are counts, and the help of their options.
+_COUNT_OPTIONS = {
+    "max_count": "Keep the newest N. Any --max-* or --keep-* option replaces the document's rules.",
+    **{
+        field: f"Keep the newest backup of each of the last N {period.unit}s that have one."
+        for field, period in KEEP_FIELDS.items()
+    },
+    "min_keep": "Always keep the newest N good backups, whatever the rules say. Default: the"
+    " document's, or 1.",
+}
 
 
 def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -82,18 +83,12 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
         metavar="DURATION",
         help="Delete backups older than this, e.g. 7d. Keep rules take precedence.",
     )(with_policy)
-    for name in reversed(_COUNT_OPTIONS):
-        help_texts = {
-            "max_count": "Keep the newest N. Any --max-* or --keep-* option replaces the document's rules.",
-            "min_keep": "Always keep the newest N good backups, whatever the rules say. Default: the"
-            " document's, or 1.",
-        }
-        unit = name.removeprefix("keep_").replace("daily", "day").removesuffix("ly")
+    for name, help_text in reversed(_COUNT_OPTIONS.items()):
         with_policy = click.option(
             f"--{name.replace('_', '-')}",
             type=click.IntRange(min=0 if name == "min_keep" else 1),
             metavar="N",
-            help=help_texts.get(name, f"Keep the newest backup of each of the last N {unit}s that have one."),
+            help=help_text,
         )(with_policy)
     return with_policy
 
