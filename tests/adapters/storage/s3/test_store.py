@@ -237,6 +237,7 @@ def test_put_recovers(s3_store: Store, proxy: FaultyProxy, call: Call) -> None:
     """A single error at any step has no effect."""
     proxy.set(CallFault(CallFaultKind.ANSWER, call, status=503, code="SlowDown"))
     s3_store.put(KEY, blocks(11))
+    assert proxy.reached.is_set()
     assert read(s3_store) == b"".join(blocks(11))
 
 
