@@ -33,6 +33,8 @@ jobs:
           path: ~/.cache/bao-backup
           key: servers-${{ runner.arch }}-${{ hashFiles('tests/harness/modules/**', 'tests/harness/packages/**', 'requirements/*.lock') }}
           restore-keys: servers-${{ runner.arch }}-
+      # Ubuntu restricts user namespaces, which drills and several tests need.
+      - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
 
   other-pythons:
