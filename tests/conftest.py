@@ -32,7 +32,7 @@ os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 os.environ["GCE_METADATA_HOST"] = os.environ["GCE_METADATA_IP"] = "127.0.0.1:9"
 os.environ["AZURE_POD_IDENTITY_AUTHORITY_HOST"] = "http://127.0.0.1:9"
 
-trust.distrust_public_authorities()
+os.environ.update(trust.OF_TESTS)
 tuning.apply()
 
 # The time to make or to run an example depends on the machine, so it fails no property.

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 from tests.deploy.rendering import ROOT
-from tests.harness import build, trust
+from tests.harness import build
+from tests.harness.environment import for_downloads
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 
@@ -188,7 +189,7 @@ def test_a_run_needs_no_more_than_its_image_has(tmp_path: Path) -> None:
     options = ("--quiet", "--no-index", "--find-links", build.binary("image-wheels"), "--target", libraries)
     lock = ROOT / "requirements" / "executor.lock"
     subprocess.run(
-        [sys.executable, "-m", "pip", "install", *options, "-r", lock], env=trust.for_downloads(), check=True
+        [sys.executable, "-m", "pip", "install", *options, "-r", lock], env=for_downloads(), check=True
     )
     path = {"PYTHONPATH": f"{libraries}:{ROOT / 'src'}"}
     start = "import sys; from bao_backup.cli.main import run; sys.exit(run())"

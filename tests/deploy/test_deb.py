@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 from tests.deploy.rendering import ROOT
-from tests.harness import debian, trust
+from tests.harness import debian
+from tests.harness.environment import for_downloads
 
 pytestmark = pytest.mark.servers
 
@@ -66,7 +67,7 @@ def run(*command: str | Path, **variables: str) -> str:
     done = subprocess.run(
         [str(word) for word in command],
         cwd=ROOT,
-        env=trust.for_downloads() | variables,
+        env=for_downloads() | variables,
         capture_output=True,
         text=True,
         check=False,

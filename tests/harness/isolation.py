@@ -5,13 +5,14 @@ refuses every access to the real files, in this process and in forked programs, 
 """
 
 import atexit
-import json
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
+
+from tests.harness import environment
 
 OF_SYSTEM = ("/var/lib/bao-backup", "/etc/bao-backup")
 IN_HOME = (
@@ -37,21 +38,6 @@ _FILES = (
     *("KUBECONFIG", "AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "GOOGLE_APPLICATION_CREDENTIALS"),
     *("CLOUDSDK_CONFIG", "AZURE_CONFIG_DIR"),
 )
-_OF_HOME = ("HOME", "XDG_")
-_OF_CLOUDS = ("AWS_", "AZURE_", "GOOGLE_", "CLOUDSDK_", "IDENTITY_", "MSI_")
-_OF_PRODUCT = (
-    "BAO_",
-    "VAULT_",
-    "BACKUP_",
-    "CLUSTER_",
-    "STATE_DIRECTORY",
-    "KUBECONFIG",
-    "KUBERNETES_SERVICE_",
-)
-#: These say where the test servers are installed, and stay.
-_OF_SERVERS = {"BAO_BACKUP_SERVERS", "XDG_CACHE_HOME"}
-#: Passes the machine's own values on to pytest's workers.
-_SAVED = "TESTS_VARIABLES_OF_MACHINE"
 #: The audit events whose first argument is a path.
 _EVENTS = frozenset(
     (
@@ -67,14 +53,8 @@ _log: list[str] = []
 
 def isolate() -> None:
     """For this process, and those that it starts."""
-    own = {
-        name: value
-        for name, value in os.environ.items()
-        if name.startswith((*_OF_HOME, *_OF_CLOUDS, *_OF_PRODUCT))
-    }
-    machine = json.loads(os.environ.setdefault(_SAVED, json.dumps({"HOME": str(Path.home())} | own)))
-    for name in own.keys() - _OF_SERVERS:
-        del os.environ[name]
+    environment.reset()
+    machine = environment.of_shell()
     folder = Path(tempfile.mkdtemp(prefix="bao-backup-tests-"))
     atexit.register(_remove, folder, os.getpid())
     (folder / "home").mkdir()
@@ -166,17 +146,7 @@ def _called_by_product() -> bool:
     return frame.f_globals.get("__name__", "").startswith("bao_backup")
 
 
-def with_home_of_machine(variables: dict[str, str]) -> dict[str, str]:
-    """The variables with the real home, in which pip, npm and Go have their mirrors and caches."""
-    machine = json.loads(variables.get(_SAVED, "{}"))
-    others = {name: value for name, value in variables.items() if name != _SAVED}
-    return others | {name: value for name, value in machine.items() if name.startswith(_OF_HOME)}
-
-
 def use_cloud_logins() -> None:
     """Give this process the machine's logins of the clouds, for a store that a person names."""
-    machine = json.loads(os.environ[_SAVED])
-    os.environ.update(
-        {name: value for name, value in machine.items() if name.startswith((*_OF_HOME, *_OF_CLOUDS))}
-    )
+    environment.restore_cloud_access()
     _protected[:] = OF_SYSTEM

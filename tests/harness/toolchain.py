@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.harness import trust
+from tests.harness.environment import for_downloads
 from tests.harness.errors import HarnessError
 from tests.harness.wheels import FROM_LOCK
 
@@ -22,7 +22,7 @@ def environment() -> dict[str, str]:
     GOTOOLCHAIN=local: a toolchain that is too old is replaced by the pinned wheel, and never by Go's own
     download.
     """
-    return trust.for_downloads() | {
+    return for_downloads() | {
         "CGO_ENABLED": "0",
         "GOFLAGS": "-mod=readonly -buildvcs=false",
         "GOGC": "400",

@@ -1,12 +1,11 @@
 """No test reaches the machine's own state, configuration or logins, and one that tries fails."""
 
 import json
-import os
 import subprocess
 import sys
 from pathlib import Path
 
-from tests.harness import forks, isolation
+from tests.harness import environment, forks, isolation
 from tests.project.tree import ROOT
 
 WHERE = "from bao_backup.managers.folders import default_state_directory; print(default_state_directory())"
@@ -55,14 +54,13 @@ def test_the_guard_fails_each_test_that_tries(tmp_path):
     (home / ".vault-token").write_text("token")
     (home / "clusters.yaml").write_text(json.dumps({}))
     (tmp_path / "test_offenders.py").write_text(OFFENDERS.format(home=str(home)))
-    machine = isolation.with_home_of_machine(dict(os.environ)) | {
+    machine = environment.for_another_run() | {
         "HOME": str(home),
         "STATE_DIRECTORY": str(home / "state"),
         "BAO_BACKUP_CONFIG": str(home / "clusters.yaml"),
         "BAO_TOKEN": "token",
         "AWS_SECRET_ACCESS_KEY": "key",
     }
-    machine.pop("XDG_STATE_HOME", None)
     command = [
         sys.executable,
         "-m",

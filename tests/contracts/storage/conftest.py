@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 from tests.contracts.storage.named_store import NamedStore
 from tests.contracts.storage.stores import STORES, Place
-from tests.harness import trust
+from tests.harness import isolation
 
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
@@ -24,7 +24,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     """Open the named store, and stop if the tests could leave something there."""
     if (url := config.getoption("store", None)) is not None:
-        trust.trust_as_the_machine()
+        isolation.use_cloud_logins()
         try:
             config.stash[NAMED] = NamedStore(parse_target_url(url))
         except BaoBackupError as error:

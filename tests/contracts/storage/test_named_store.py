@@ -9,7 +9,7 @@ import pytest
 from tests.contracts.storage.named_store import InFolder
 from tests.contracts.storage.operations import KEY
 from tests.contracts.storage.streaming import ROOT
-from tests.harness import trust
+from tests.harness import environment
 
 from bao_backup.ports import Store
 
@@ -23,7 +23,7 @@ def run_suite(minio, bucket, keys, tests, cache):
     return subprocess.run(
         [*command, f"--store={url}", "-o", f"cache_dir={cache}"],
         cwd=ROOT,
-        env=trust.for_downloads() | given,
+        env=environment.for_another_run() | given,
         capture_output=True,
         text=True,
         check=False,
