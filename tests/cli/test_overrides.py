@@ -135,7 +135,7 @@ def test_a_wrong_zone_deletes_nothing(command, world):
 
 @pytest.mark.parametrize(
     ("options", "due", "postponed"),
-    [((), 1, 2), (("--max-bytes", "0"), 3, 0), (("--every-days", "30"), 0, 0), (("--every-days", "1"), 1, 2)],
+    [((), 1, 2), (("--max-bytes", "0"), 3, 0), (("--every-days", "30"), 1, 0), (("--every-days", "1"), 1, 2)],
 )
 def test_scrub(command, world, options, due, postponed):
     """The option counts also if it has the value of the default."""

@@ -87,7 +87,7 @@ def assert_true_report(year):
 
 
 def test_a_healthy_year_raises_no_finding(begin):
-    """Under a retention so short that no backup ever becomes due for a scrub."""
+    """Under a retention so short that a scrub only ever reads the newest backup."""
     year = begin(1, maxCount=5)
     for day in (3, 45, 200, 365):
         year.until(day)
@@ -100,7 +100,7 @@ def test_a_healthy_year_raises_no_finding(begin):
     assert evaluate_report(report, year.world.document).state == "healthy"
     readings = sorted(each.time for _, each in report.checks if each.kind == "verified")
     assert max(later - earlier for earlier, later in pairwise(readings)) < 8 * DAY
-    assert len(readings) < 365 / 3, "a scrub reads what the objective needs, and not a backup a day"
+    assert len(readings) == report.totals.verified == 365, "each backup is read once"
 
 
 def outage(year, day):

@@ -29,6 +29,19 @@ def test_in_turn_within_the_budget(command: Command, world: World) -> None:
     assert (plan["due"], plan["postponed"]) == ([], [])
 
 
+def test_the_newest_is_read_once(command: Command, world: World, tmp_path: Path) -> None:
+    """The next scrub reads nothing, and its result says when a backup was last read."""
+    for day in range(3):
+        world.add(day)
+    assert "never" in command("scrub", "--dry-run").out
+    file = tmp_path / "result"
+    for count in (1, 0):
+        assert len(command("scrub", "--output", "json", "--result", str(file)).json["backups"]) == count
+    assert verified(command) == [1, 0, 0]
+    result = json.loads(file.read_text())
+    assert result["lastVerified"][:10] in result["message"]
+
+
 def test_a_dry_run_reads_nothing(command: Command, world: World) -> None:
     """The output names the due backups."""
     key = world.add(0)

@@ -81,7 +81,7 @@ def test_when_a_scrub_must_read(age, after_next, needed):
         ([backup(1), backup(2), backup(3)], [1]),
         ([backup(1, 0), backup(2), backup(3, 2)], [2]),
         ([backup(4, 0), backup(5, 3), backup(6, 2)], [5]),
-        ([backup(1), backup(40)], [40]),
+        ([backup(1, 0), backup(2), backup(40)], [40]),
         ([backup(1, proven=False), replace(backup(2), archived=True), backup(3)], [3]),
         ([backup(1), backup(40, proven=False, damaged=True)], [1, 40]),
         ([], []),

@@ -21,7 +21,7 @@ def backup(age: int, *read: int, size: int = 10, proven: bool = True, damaged: b
     """A backup that is this many days old, and was last read this many days ago."""
     taken = NOW - age * DAY
     return StoredBackup(
-        key=backup_key("default/prod", taken, f"{age:08x}"),
+        key=backup_key("default/prod", taken, f"{abs(age):08x}"),
         taken=taken,
         size=size,
         modified=taken,
@@ -34,7 +34,23 @@ def backup(age: int, *read: int, size: int = 10, proven: bool = True, damaged: b
 MONTH, WEEK = ScrubPolicy(), ScrubPolicy(every_days=7)
 #: What is stored, the policy, and by age: what is chosen, what is postponed, and how many are overdue.
 PLANS: dict[str, tuple[tuple[StoredBackup, ...], ScrubPolicy, list[int], list[int], int]] = {
-    "nothing is due": ((backup(3), backup(28)), MONTH, [], [], 0),
+    "nothing is due": ((backup(3, 2), backup(28)), MONTH, [], [], 0),
+    "of the unread ones, only the newest": ((backup(0), backup(1), backup(28)), MONTH, [0], [], 0),
+    "the newest waits for an older one": ((backup(0), backup(29)), ScrubPolicy(max_bytes=19), [29], [0], 0),
+    "the newest is the one that a restore would take": (
+        (
+            replace(backup(-9), modified=NOW),
+            replace(backup(0), kind="pre-restore"),
+            backup(1, proven=False),
+            backup(2),
+        ),
+        MONTH,
+        [2],
+        [],
+        0,
+    ),
+    "a misdated one, if there is no other": ((replace(backup(-9), modified=NOW),), MONTH, [-9], [], 0),
+    "the newest is archived": ((replace(backup(0), archived=True),), MONTH, [], [], 0),
     "a day before its time is over": ((backup(29), backup(30), backup(31)), MONTH, [31, 30, 29], [], 0),
     "those longest unread first": ((backup(90, 10), backup(60, 20), backup(8)), WEEK, [60, 90, 8], [], 0),
     "the newest reading counts": ((backup(90, 60, 2),), WEEK, [], [], 0),
@@ -75,7 +91,7 @@ PLANS: dict[str, tuple[tuple[StoredBackup, ...], ScrubPolicy, list[int], list[in
         0,
     ),
     "a damaged one, though it is larger than the budget": (
-        (backup(60, size=99, proven=False, damaged=True), backup(3)),
+        (backup(60, size=99, proven=False, damaged=True), backup(3, 2)),
         ScrubPolicy(max_bytes=20),
         [60],
         [],
@@ -112,7 +128,9 @@ def test_checked_times_replace_those_of_the_listing() -> None:
     """The backup was read yesterday, according to its receipt."""
     forged = backup(90, 1)
     assert plan_scrub([forged], MONTH, NOW).chosen == ()
-    assert plan_scrub([forged], MONTH, NOW, {forged.key: forged.modified}).chosen == (forged,)
+    assert plan_scrub([forged], MONTH, NOW, {forged.key: None}).chosen == (forged,)
+    new = backup(1, 0)
+    assert plan_scrub([new], MONTH, NOW, {new.key: None}).chosen == (new,)
 
 
 @given(st.lists(st.integers(1, 50), min_size=1, max_size=12), st.integers(2, 20), st.integers(50, 200))

@@ -8,6 +8,7 @@ from types import MappingProxyType
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS
 from bao_backup.core.values import Value
 
 DEFAULT_SCRUB_INTERVAL_DAYS = 30
@@ -71,20 +72,34 @@ def fits_budget(backup: StoredBackup, spent_bytes: int, max_bytes: int) -> bool:
     return spent_bytes + backup.size <= max_bytes
 
 
-def last_verified_time(backup: StoredBackup, now: datetime) -> datetime:
-    """Return when the backup was last verified, or else when it was uploaded."""
-    return max((time for time in backup.verified if time <= now), default=backup.modified)
+def last_verified_time(backup: StoredBackup, now: datetime) -> datetime | None:
+    """Return when the backup was last read back, or None if it never was."""
+    return max((time for time in backup.verified if time <= now), default=None)
+
+
+def _newest(backups: Iterable[StoredBackup]) -> StoredBackup | None:
+    """Return the backup that "latest" means, or else the newest with a receipt and without known damage."""
+    return max(
+        (backup for backup in backups if backup.proven),
+        key=lambda backup: (backup.good, backup.kind not in EXPLICIT_ONLY_KINDS, age_sort_key(backup)),
+        default=None,
+    )
 
 
 def plan_scrub(
     backups: Iterable[StoredBackup],
     policy: ScrubPolicy,
     now: datetime,
-    confirmed_times: Mapping[str, datetime] = MappingProxyType({}),
+    confirmed_times: Mapping[str, datetime | None] = MappingProxyType({}),
     *,
     at_least_one: bool = False,
 ) -> ScrubPlan:
     """Choose the backups to verify. Backups without a receipt are left to `verify`.
+
+    A backup is due when the interval since its last verification, or its upload, ends. The newest good backup
+    is also due if it was never read back. It waits behind the older ones: there may be a new one for every
+    scrub, which would take all of a small budget. A receipt's `verify: Full` does not count, because a copy
+    has the same receipt, and was not read.
 
     Lost backups are always chosen: reading them fails, which reports the loss. The first other backup is read
     even if it exceeds the budget, since it would otherwise never be read. Damaged backups are due at every
@@ -95,9 +110,11 @@ def plan_scrub(
     any.
     """
     backups = tuple(backups)
-    verified_at = {
+    read_at = {
         backup.key: confirmed_times.get(backup.key, last_verified_time(backup, now)) for backup in backups
     }
+    verified_at = {backup.key: read_at[backup.key] or backup.modified for backup in backups}
+    newest = _newest(backups)
     interval = timedelta(days=policy.every_days)
     due = [
         backup
@@ -105,6 +122,7 @@ def plan_scrub(
         if backup.lost
         or backup.damaged
         or (backup.proven and now - verified_at[backup.key] >= interval - _DUE_MARGIN)
+        or (backup is newest and read_at[backup.key] is None)
     ]
     readable = [backup for backup in backups if backup.good and not backup.archived]
     if at_least_one and readable and not any(backup.good and not backup.archived for backup in due):

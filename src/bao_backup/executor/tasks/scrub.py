@@ -7,7 +7,7 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
-from bao_backup.core.formatting import format_count, format_size
+from bao_backup.core.formatting import format_count, format_size, format_time
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.verify.scrub import NOTHING_READ, ScrubPlan, ScrubPolicy, VerifyObjective, plan_scrub
@@ -90,10 +90,17 @@ def build_result(outcome: ScrubOutcome, started: datetime, finished: datetime) -
 
 
 def format_scrub_summary(outcome: ScrubOutcome) -> str:
-    """Format the numbers of read, intact, deferred and archived backups."""
+    """Format the numbers of read, intact, deferred and archived backups.
+
+    If none was read, the time of the last verification is added.
+    """
     read = format_count(len(outcome.backups), "backup")
     size = format_size(sum(backup.size for backup in outcome.backups))
     intact = sum(backup.verdict is not VerifyVerdict.FAILED for backup in outcome.backups)
     deferred = f"{outcome.postponed} deferred, {outcome.overdue} of them overdue"
     archived = f"; {len(outcome.archived)} archived, and not checked" if outcome.archived else ""
-    return f"{read} read ({size}), {intact} intact; {deferred}{archived}"
+    summary = f"{read} read ({size}), {intact} intact; {deferred}{archived}"
+    if outcome.backups:
+        return summary
+    last = format_time(outcome.last_verified) if outcome.last_verified else "none on record"
+    return f"{summary}; last verification: {last}"

@@ -98,17 +98,17 @@ def still_damaged_verdict(key: str) -> VerifiedBackup:
 
 def trusted_verification_times(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
-) -> dict[str, datetime]:
-    """Map each key to the time of its last `verified` attestation with a trusted signature.
+) -> dict[str, datetime | None]:
+    """Map each key to the time of its last `verified` attestation with a trusted signature, or to None.
 
-    The default is the upload time. If unsigned attestations counted, anyone with write access could keep a
-    backup from being scrubbed. Returns an empty mapping without trusted keys.
+    If unsigned attestations counted, anyone with write access could keep a backup from being scrubbed.
+    Returns an empty mapping without trusted keys.
     """
     if not trusted:
         return {}
     by_key = {backup.key: backup for backup in backups}
 
-    def last_verified(key: str) -> datetime:
+    def last_verified(key: str) -> datetime | None:
         for moment in reversed(by_key[key].verified):
             try:
                 name = AttestationName(key, AttestationKind.VERIFIED, moment)
@@ -116,6 +116,6 @@ def trusted_verification_times(
                     return moment
             except (VerificationError, ObjectNotFoundError, ObjectArchivedError):
                 continue
-        return by_key[key].modified
+        return None
 
     return map_concurrently(last_verified, list(by_key))

@@ -39,6 +39,7 @@ Examples:
   bao-backup scrub --config clusters.yaml --max-bytes 50000000000
   bao-backup scrub --target s3://backups --cluster default/vault --dry-run
 Run it once a day. The time of each check is recorded beside the backup.
+The newest good backup is due at once, unless scrub or verify has read it.
 A damaged backup no longer counts, neither as "latest" nor for retention.
 The document's `scrub` sets the defaults of --every-days and --max-bytes.
 The exit code is that of the first backup that failed: 6 if it is damaged.
@@ -135,7 +136,7 @@ def _print_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
     rows = [
         (
             format_size(backup.size),
-            format_age(last_verified_time(backup, now), now),
+            format_age(time, now) if (time := last_verified_time(backup, now)) else "never",
             display_id(backup.key),
             backup.key,
         )
