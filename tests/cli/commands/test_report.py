@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from html.parser import HTMLParser
 
 import pytest
+from tests.cli.commands.test_verify import flip
 from tests.cli.conftest import Command
 from tests.cli.world import FIRST, World
 
@@ -162,3 +163,30 @@ def test_a_failed_check_spoils_the_verdict(command: Command, world: World, since
     page = command("report", "--since", since, "--output", "html").out
     assert 'class="verdict warning"' in page
     assert "1 check failed." in page
+
+
+@pytest.mark.parametrize("period", ["2026-10-01", "1h"])
+@pytest.mark.parametrize(
+    ("fault", "removal"), [("lost", "prune"), ("lost", "discard"), ("damaged", "discard")]
+)
+def test_a_bad_backup_stays_in_every_format(command: Command, world: World, fault, removal, period) -> None:
+    """Before and after it moves into the history, also if it was taken before the period."""
+    world.configure(world.document(retention={"maxCount": 1}))
+    key, *_ = (world.add(day) for day in range(3))
+    if fault == "lost":
+        (world.target / key).unlink()
+    else:
+        flip(world.target / key, -20)
+        assert command("verify", key).code == 6
+
+    def assert_shown(field: str) -> None:
+        report = ("report", "--since", period, "--output")
+        (bad,) = (backup for backup in command(*report, "json").json[field] if not backup["good"])
+        assert bad["key"] == key
+        assert any(key in line and bad["why"] in line for line in command(*report, "table").out.splitlines())
+        page = "".join(Page(command(*report, "html").out).texts)
+        assert bad["why"] in page.partition(key)[2]
+
+    assert_shown("backups")
+    assert command(*(["prune"] if removal == "prune" else ["discard", key, "--yes"])).code == 0
+    assert_shown("deleted")

@@ -109,6 +109,10 @@ def deleted_check_rows(report: Report) -> list[tuple[str, ...]]:
 
 def extra_tables(report: Report) -> Iterator[tuple[str, tuple[str, ...], list[tuple[str, ...]]]]:
     """Yield title, columns and rows of each table that follows the backups. The last column is free text."""
+    bad = [
+        (format_time(backup.taken), backup.key, backup.why) for backup in report.deleted if not backup.good
+    ]
+    yield "Deleted backups that were not good", ("Taken", "Deleted backup", "Why not good"), list(bad)
     holds = [(hold.kind, hold.backup, hold.description) for hold in report.holds]
     yield "Retention holds", ("Hold", "Backup", "Who and why"), list(holds)
     releases = [(release.kind, release.backup, release.description) for release in report.releases]

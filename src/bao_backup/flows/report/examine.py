@@ -12,6 +12,7 @@ from bao_backup.core.attestations.predicates import DamagedBackup, DrilledBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
 from bao_backup.core.catalog.doubts import find_doubt
+from bao_backup.core.catalog.listing import is_broken
 from bao_backup.core.catalog.names import (
     AttestationName,
     attestation_key,
@@ -75,9 +76,9 @@ class Examiner:
         self._is_stored = stored
 
     def is_relevant(self, backup: StoredBackup) -> bool:
-        """Whether the backup was taken or checked in the report period, or is damaged."""
+        """Whether the backup was taken or checked in the report period, or is damaged or lost."""
         is_in_period = backup.real_time >= self._since
-        return is_in_period or backup.damaged or any(self._attestations_in_period(backup))
+        return is_in_period or is_broken(backup) or any(self._attestations_in_period(backup))
 
     def _attestations_in_period(self, backup: StoredBackup) -> Iterator[AttestationName]:
         """Yield the names of the attestations of the backup's checks in the report period."""

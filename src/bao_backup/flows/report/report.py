@@ -81,7 +81,9 @@ class ReportFlow:
         examined = map_concurrently(lambda key: self._examiner.examine(relevant[key]), list(relevant))
         stored = {key: backup for key, (backup, _) in examined.items()}
         deleted = _merge_history(stored, {backup.key for backup in backups}, history.backups)
-        deleted_in_period = [backup for backup in deleted if backup.taken >= self._since or backup.findings]
+        deleted_in_period = [
+            backup for backup in deleted if backup.taken >= self._since or backup.findings or not backup.good
+        ]
         reported = [*stored.values(), *deleted_in_period]
         releases, invalid_releases = self._read_releases(prefix, keys)
         rejected = [attestation for _, rejections in examined.values() for attestation in rejections]
