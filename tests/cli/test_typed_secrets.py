@@ -150,3 +150,25 @@ def test_a_record_names_the_backup_and_no_url(command, world, trail):  # noqa: F
     assert command("pin", url, "--reason", reason).code == 0
     about = records(trail)[0]["about"]
     assert about == {"key": NAME, "reason": f"see URL for {REDACTED_NAME}"}
+
+
+@pytest.mark.parametrize("secret", [*SECRETS[:4], DIGEST, "db_pw=two words", "secret_id=my/file.txt"])
+@pytest.mark.parametrize("text", ["ticket=OPS-123 leaked {}", "ticket=OPS-123 old={}", "ticket=OPS-123,{}"])
+def test_a_reason_keeps_its_ticket_and_no_secret(command, trail, text, secret):  # noqa: F811
+    """The record is written even though there is no backup to pin."""
+    command("pin", "latest", "--reason", text.format(secret))
+    assert records(trail)[0]["about"]["reason"] == text.format(REDACTED_NAME)
+
+
+def test_only_a_reason_may_have_fields():
+    """However it is given."""
+    text = "ticket=OPS-123 author=alice@example.com legal hold"
+    variables = {"BAO_BACKUP_PIN_REASON": text, "BAO_BACKUP_REASON": text}
+    assert find_typed_secrets(["--reason", text, f"--reason={text}", "-reason", text], variables) == set()
+    assert find_typed_secrets([f"--reason={text}", "db=hunter2"], {}) == {"db=hunter2"}
+
+
+def test_several_ids_are_a_list(command, trail):  # noqa: F811
+    """Each is redacted by itself."""
+    command("discard", "7aaaa14d", "7aaaa14e", SECRETS[1])
+    assert records(trail)[0]["about"] == {"key": "7aaaa14d", "more_keys": ["7aaaa14e", REDACTED_NAME]}

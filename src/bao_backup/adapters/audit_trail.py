@@ -49,7 +49,7 @@ def current_user() -> str:
     return f"{user}@{socket.gethostname()}"
 
 
-def write_audit_record(command: str, parameters: Mapping[str, object], outcome: str) -> None:
+def write_audit_record(command: str, parameters: Mapping[str, str | list[str]], outcome: str) -> None:
     """Record that the current user ran this command.
 
     Args:
@@ -59,7 +59,10 @@ def write_audit_record(command: str, parameters: Mapping[str, object], outcome: 
 
     Raises ConfigurationError if the file cannot be written: no command runs without its record.
     """
-    sanitized = {name: one_line(str(value))[:_MAX_VALUE_LENGTH] for name, value in parameters.items()}
+    sanitized = {
+        name: list(map(_sanitize, value)) if isinstance(value, list) else _sanitize(value)
+        for name, value in parameters.items()
+    }
     record = {
         "time": datetime.now(UTC).isoformat(timespec="seconds").replace("+00:00", "Z"),
         "by": current_user(),
@@ -84,6 +87,10 @@ def write_audit_record(command: str, parameters: Mapping[str, object], outcome: 
             ) from error
 
 
+def _sanitize(value: str) -> str:
+    return one_line(value)[:_MAX_VALUE_LENGTH]
+
+
 def _append(file: str, line: str) -> None:
     # One short write in append mode: lines of several processes do not mix.
     with open(file, "ab", buffering=0, opener=open_file) as trail:
@@ -97,4 +104,4 @@ def _read_jwt_subject(token_file: Path) -> str:
         claims = json.loads(urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
     except (OSError, ValueError):
         return ""
-    return one_line(str(claims.get("sub", "")))[:_MAX_VALUE_LENGTH] if isinstance(claims, dict) else ""
+    return _sanitize(str(claims.get("sub", ""))) if isinstance(claims, dict) else ""

@@ -92,7 +92,9 @@ def _wrap_with_audit(callback: Callable[..., Any], name: str) -> Callable[..., A
 
         parameters = click.get_current_context().params
         recorded = {
-            key: _redact(value) for key, value in parameters.items() if key in RECORDED_PARAMETERS and value
+            key: list(map(_redact, value)) if isinstance(value, tuple) else _redact(value)
+            for key, value in parameters.items()
+            if key in RECORDED_PARAMETERS and value
         }
         write_audit_record(name, recorded, "started")
         try:

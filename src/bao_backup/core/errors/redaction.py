@@ -27,9 +27,15 @@ _SECRET_PATTERN = re.compile(
     | -----BEGIN[A-Z ]+PRIVATE[ ]KEY.*
     | (?<=://)[^\s/:@]*:\S*@                            # the user and password of a URL
     | (?<=[?&])[\w-]*(?i:sig|signature|credential|token|password|secret|key)=[^\s&]+
-    | (?<!\S)[\w.-]+=.+                                 # a field and its value, as `kv put` takes them
     """,
     re.VERBOSE | re.DOTALL,
+)
+#: A field and its value, as `kv put` takes them.
+_FIELD_PATTERN = re.compile(r"(?<!\S)[\w.-]+=.+", re.DOTALL)
+#: A field whose name suggests a secret. Its value may have spaces, so the rest of the text belongs to it.
+_SECRET_FIELD_PATTERN = re.compile(
+    r"(?<![\w.-])[\w.-]*(?:pass|pw|secret|token|key|cred|auth(?!or=)|private|otp|\bpin\b)[\w.-]*=.+",
+    re.IGNORECASE | re.DOTALL,
 )
 #: Public keys of age and SSH look as random as private ones.
 _PUBLIC_KEY_PREFIXES = ("age1", "AAAA")
@@ -65,7 +71,18 @@ def resembles_key(word: str) -> bool:
 def find_secrets(text: str) -> list[str]:
     """Return the parts of a typed value that have the form of a key, a token or a password."""
     words = re.split(r"""[\s,"']+""", text)  # a list of keys, or the JSON of `operator init`
-    return [*_SECRET_PATTERN.findall(text), *filter(_is_generated_secret, words)]
+    return [
+        *_SECRET_PATTERN.findall(text),
+        *_FIELD_PATTERN.findall(text),
+        *filter(_is_generated_secret, words),
+    ]
+
+
+def find_secrets_in_prose(text: str) -> list[str]:
+    """Like `find_secrets`, for free text, in which a field such as `ticket=OPS-123` is no secret."""
+    words = re.findall(r"[\w+/.-]*[\w+/]=*", text)
+    fields = _SECRET_FIELD_PATTERN.findall(text)
+    return [*_SECRET_PATTERN.findall(text), *fields, *filter(_is_generated_secret, words)]
 
 
 def _is_generated_secret(word: str) -> bool:
