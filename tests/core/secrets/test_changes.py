@@ -7,12 +7,9 @@ from datetime import UTC, datetime
 import pytest
 
 from bao_backup.core.secrets.changes import (
-    ChangeKind,
-    SecretChange,
     SecretState,
     build_secret_state,
     choose_restore_source,
-    choose_undo_scope,
     find_change,
 )
 from bao_backup.core.secrets.kv import SecretMetadata, VersionState
@@ -61,36 +58,3 @@ def test_the_source_of_what_was_never_seen_alive() -> None:
     """A deleted version still has its value."""
     assert choose_restore_source(state(3, ends=2), "last", None) == "last"
     assert choose_restore_source(state(3, fields=None), "last", None) is None
-
-
-def change(path, *options, undo_from="monday"):
-    """A row of the history that `undo_from` undoes with `options`."""
-    return SecretChange(
-        change=ChangeKind.CHANGED if "--overwrite" in options else ChangeKind.VANISHED,
-        namespace="team/",
-        path=path,
-        version=None,
-        state=None,
-        after=None,
-        by=datetime(2026, 1, 2, tzinfo=UTC),
-        not_opened=0,
-        backup="tuesday",
-        undo_from=undo_from,
-        undo_options=options,
-    )
-
-
-@pytest.mark.parametrize(
-    ("changes", "path", "options"),
-    [
-        ([change("kv/app/db"), change("kv/app/db2")], "kv/app/", ("--recursive",)),
-        ([change("kv/a/b", "--enable"), change("kv/c", "--enable")], "kv/", ("--enable", "--recursive")),
-        ([change("kv/a", undo_from="sunday"), change("kv/b")], "kv/b", ()),
-        ([change("kv/a", "--overwrite"), change("kv/b")], "kv/b", ()),
-        ([change("kv/a", "--overwrite"), change("kv/b", "--overwrite")], "kv/b", ("--overwrite",)),
-        ([change("kv/a", "--version=2"), change("kv/b", "--version=2")], "kv/b", ("--version=2",)),
-    ],
-)
-def test_what_was_lost_together_is_restored_together(changes, path, options):
-    """Overwrites are not: the folder may have later work."""
-    assert choose_undo_scope(changes[-1], changes) == (f"team/{path}", options)

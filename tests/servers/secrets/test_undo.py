@@ -11,8 +11,9 @@ RIGHT, WRONG = {"password": "right"}, {"password": "wrong"}
 RULES = 'path "a" { capabilities = ["%s"] }'
 
 
-def test_the_printed_command_brings_the_value_back(accident, tmp_path, monkeypatch):
-    """After each kind of accident. The shell names the server, as it does for `bao`."""
+@pytest.fixture
+def commands(accident, tmp_path, monkeypatch):
+    """`backup` and `secrets history` on a new target. The shell names the server, as it does for `bao`."""
     (tmp_path / "target").mkdir()
     target = f"--target=file://{tmp_path}/target"
     monkeypatch.setenv("BAO_ADDR", accident.cluster.leader().url)
@@ -27,6 +28,12 @@ def test_the_printed_command_brings_the_value_back(accident, tmp_path, monkeypat
             ["secrets", "history", target, path, f"--unseal-keys={accident.keys}", "--since=1d"]
         )
 
+    return back_up, history
+
+
+def test_the_printed_command_brings_the_value_back(accident, commands):
+    """After each kind of accident."""
+    back_up, history = commands
     names = ("twice", "deleted", "destroyed", "vanished", "metadata", "repeated")
     for name in names:
         accident.put(name, RIGHT)
@@ -72,3 +79,36 @@ def test_the_printed_command_brings_the_value_back(accident, tmp_path, monkeypat
     )
     assert accident.read("sys/policies/acl/undone")["policy"] == RULES % "read"
     accident.ask("DELETE", "sys/mounts/disabled")
+
+
+def test_the_printed_command_leaves_deleted_what_was_meant_to_go(accident, commands):
+    """Some secrets were deleted on purpose: before the accident, or since the last backup."""
+    back_up, history = commands
+    lost = ("db", "db/replica", "part/a", "part/b", "whole/a", "whole/sub/b")
+    retired = ("leaked", "part/leaked")
+    names = (*lost, *retired, "whole/x-deleted", "whole/x-destroyed")
+    for name in (*names, "whole/x-destroyed"):
+        accident.put(name, RIGHT)
+    accident.ask("PUT", "one/elsewhere", RIGHT)
+    back_up()
+    accident.ask("DELETE", "two/data/whole/x-deleted")
+    accident.ask("PUT", "two/destroy/whole/x-destroyed", {"versions": [2]})
+    back_up()
+    for name in (*lost, "whole/x-deleted", "whole/x-destroyed"):
+        accident.lose(name)
+    accident.ask("DELETE", "one/elsewhere")
+    back_up()
+    for name in retired:
+        accident.lose(name)
+
+    restored = set()
+    for path, expected in {
+        "two/db": {"db/replica"},
+        "two/part": {"part/b"},
+        "/": {"whole/a", "whole/sub/b"},
+    }.items():
+        command = shlex.split(history(path).err.partition("run: bao-backup ")[2].splitlines()[0])
+        done = accident.run([*command, "--yes"])
+        restored |= expected
+        assert done.code == 0, done.err
+        assert {name for name in names if accident.read(f"two/data/{name}")} == restored

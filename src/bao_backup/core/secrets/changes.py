@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Any, NamedTuple
@@ -184,23 +183,6 @@ def choose_restore_source(state: SecretState, last_backup: str, last_with_value:
     if state.state == PRESENT:
         return last_backup
     return last_with_value or (last_backup if state.state == DELETED else None)
-
-
-def choose_undo_scope(change: SecretChange, changes: Iterable[SecretChange]) -> tuple[str, tuple[str, ...]]:
-    """Return the full path and the options of the restore that undoes `change`.
-
-    If other `changes` were lost with it, the path is their common folder. Overwrites are undone one at a
-    time, because a recursive one would also revert everybody else's later work in the folder.
-    """
-    path = common = change.namespace + change.path
-    if {*change.undo_options} <= {"--enable"}:
-        for other in changes:
-            if (other.undo_from, other.undo_options) == (change.undo_from, change.undo_options):
-                while not (other.namespace + other.path).startswith(common):
-                    common = common[:-1]
-    if common == path:
-        return path, change.undo_options
-    return common[: common.rfind("/") + 1], (*change.undo_options, "--recursive")
 
 
 def _classify_change(old: SecretState, new: SecretState, *, written: bool) -> ChangeKind | None:

@@ -58,6 +58,8 @@ class History:
     warnings: tuple[str, ...]
     #: The keys of those in `not_opened` whose missing signature is no failure, as before signing began.
     unsigned: frozenset[str] = frozenset()
+    #: The full paths of the engines that were searched, in any of the backups.
+    engines: tuple[str, ...] = ()
 
 
 class _Opened(NamedTuple):
@@ -211,6 +213,7 @@ class HistoryFlow:
         newest_mounts = MountCollector()
         skipped = 0  # backups since the last readable one
         warnings: set[str] = set()
+        engines: set[str] = set()
 
         for number, backup in enumerate(backups, 1):
             contents = None
@@ -230,6 +233,7 @@ class HistoryFlow:
             timeline.add(backup.stored.key, backup.times, contents, skipped)
             skipped = 0
             newest_mounts = contents.mounts
+            engines.update(mount.full_path for mount in contents.engines.values())
             warnings.update(_skipped_warnings(newest_mounts, contents.closed, path))
 
         errors = [backup.error for backup in backups if backup.error is not None]
@@ -247,7 +251,9 @@ class HistoryFlow:
             _as_unopened(backup, backup.error) for backup in backups if backup.error is not None
         )
         unsigned = frozenset(backup.stored.key for backup in backups if backup.unsigned)
-        return History(opened_keys, not_opened, changes, tuple(sorted(warnings)), unsigned)
+        return History(
+            opened_keys, not_opened, changes, tuple(sorted(warnings)), unsigned, tuple(sorted(engines))
+        )
 
     def _warn_if_failed(self, backup: _Backup) -> None:
         if backup.error is not None and not backup.unsigned:

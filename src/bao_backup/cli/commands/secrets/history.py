@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterable, Iterator
 from heapq import merge
 
@@ -20,7 +19,8 @@ from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.formatting import format_count, format_time
-from bao_backup.core.secrets.changes import ChangeKind, SecretChange, UnopenedBackup, choose_undo_scope
+from bao_backup.core.secrets.changes import ChangeKind, SecretChange, UnopenedBackup
+from bao_backup.core.secrets.undo import choose_undo
 from bao_backup.executor.secrets.history import find_history
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.history import History
@@ -95,7 +95,7 @@ def history_command(
         )
         write_lines(_value_lines(history.changes if values else ()))
         if not opening.quiet:
-            _print_undo_hint(history.changes, namespace)
+            _print_undo_hint(history, path, namespace)
     _print_warnings(history)
 
 
@@ -144,12 +144,12 @@ def _value_lines(changes: Iterable[SecretChange]) -> Iterator[str]:
                 yield f"  {name}: {format_value(value)}".replace("\n", "\n    ")
 
 
-def _print_undo_hint(changes: Iterable[SecretChange], namespace: str) -> None:
-    """Explain RESTORE FROM, and print the command for the last row that has one."""
+def _print_undo_hint(history: History, searched: str, namespace: str) -> None:
+    """Explain RESTORE FROM, and print the command that undoes the last change."""
     print_message(_RESTORE_FROM_LEGEND)
-    for change in deque((change for change in changes if change.undo_from), maxlen=1):
+    if undo := choose_undo(history.changes, history.backups, history.engines, searched):
         line = CommandLine.current().without("since", "until", "kind", "values", "output")
-        full_path, options = choose_undo_scope(change, changes)
+        change, full_path, options = undo
         path = full_path.removeprefix(namespace) or "/"
         command = format_secrets_restore(line, options, display_id(str(change.undo_from)), path)
         undone = f"the last change of {path} ({change.change} by {format_time(change.by)})"
