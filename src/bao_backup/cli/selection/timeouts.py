@@ -31,7 +31,7 @@ wait_option = click.option(
     "--wait",
     metavar="DURATION",
     help="How long to wait for a leader, e.g. 10m. Default: 5m; 20s at a terminal if connections are refused;"
-    " 10s for a restore if no server is initialised; no wait for an invalid address.",
+    " no wait for an invalid address.",
 )
 
 
