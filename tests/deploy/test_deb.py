@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import platform
 import re
 import shutil
 import subprocess
@@ -85,6 +86,9 @@ def test_from_the_package_to_a_drill(tmp_path: Path, server_binary: Path) -> Non
     debian.require("systemd", "systemd-analyze")
     trial, machine = tmp_path / "trial", tmp_path / "machine"
     run(ROOT / "deploy" / "deb" / "build", trial, PYTHON=sys.executable)
+    (package,) = trial.glob("*.deb")
+    system = platform.freedesktop_os_release()
+    assert f"_{system['ID']}{system.get('VERSION_ID', '')}" in package.name
     shutil.copy(server_binary, trial / "bao")
     (trial / "server.json").write_text(json.dumps(SERVER))
     (trial / "page").write_text(PAGE.read_text().partition("```sh\n")[2].partition("```")[0])
