@@ -277,7 +277,7 @@ spec:
                         path:
                           type: string
                           maxLength: 4096
-                          description: Folder of a mounted volume; provider file only.
+                          description: 'Provider file only, which requires it: the folder of the backups.'
                           x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                               message: expected an absolute path, without ".."
@@ -315,7 +315,7 @@ spec:
                           pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                           minimum: 5242880
                           maximum: 5368709120
-                          description: Size of each part of an upload, in bytes.
+                          description: Size of each part of an upload.
                           default: 10485760
                         concurrency:
                           type: integer
@@ -547,8 +547,7 @@ spec:
                             stsEndpoint:
                               type: string
                               maxLength: 2048
-                              description: 'URL of the STS endpoint. Default: the store''s own endpoint,
-                                or Amazon''s.'
+                              description: 'HTTPS URL of STS. Default: the store''s own endpoint, or Amazon''s.'
                               x-kubernetes-validations:
                                 - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                                     ]*)?\??#?)$')
@@ -1251,7 +1250,7 @@ spec:
                             path:
                               type: string
                               maxLength: 4096
-                              description: Folder of a mounted volume; provider file only.
+                              description: 'Provider file only, which requires it: the folder of the backups.'
                               x-kubernetes-validations:
                                 - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                                   message: expected an absolute path, without ".."
@@ -1289,7 +1288,7 @@ spec:
                               pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                               minimum: 5242880
                               maximum: 5368709120
-                              description: Size of each part of an upload, in bytes.
+                              description: Size of each part of an upload.
                               default: 10485760
                             concurrency:
                               type: integer
@@ -1525,7 +1524,7 @@ spec:
                                 stsEndpoint:
                                   type: string
                                   maxLength: 2048
-                                  description: 'URL of the STS endpoint. Default: the store''s own endpoint,
+                                  description: 'HTTPS URL of STS. Default: the store''s own endpoint,
                                     or Amazon''s.'
                                   x-kubernetes-validations:
                                     - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
@@ -1767,7 +1766,8 @@ spec:
                               path:
                                 type: string
                                 maxLength: 4096
-                                description: Folder of a mounted volume; provider file only.
+                                description: 'Provider file only, which requires it: the folder of the
+                                  backups.'
                                 x-kubernetes-validations:
                                   - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                                     message: expected an absolute path, without ".."
@@ -1805,7 +1805,7 @@ spec:
                                 pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                                 minimum: 5242880
                                 maximum: 5368709120
-                                description: Size of each part of an upload, in bytes.
+                                description: Size of each part of an upload.
                                 default: 10485760
                               concurrency:
                                 type: integer
@@ -2043,7 +2043,7 @@ spec:
                                   stsEndpoint:
                                     type: string
                                     maxLength: 2048
-                                    description: 'URL of the STS endpoint. Default: the store''s own endpoint,
+                                    description: 'HTTPS URL of STS. Default: the store''s own endpoint,
                                       or Amazon''s.'
                                     x-kubernetes-validations:
                                       - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
@@ -2491,7 +2491,7 @@ spec:
                                 type: string
                                 description: SHA-256 of the secret's fields as JSON, as jq -cjS prints
                                   them.
-                          description: Secrets that the server must return.
+                          description: Secrets that the server must return; requires unseal.
                         deadlineSeconds:
                           type: integer
                           format: int32
@@ -2604,7 +2604,7 @@ spec:
                                 pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                               - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
                             description: Trust the key only for backups up to this time.
-                      description: If set, only backups signed by one of these keys are trusted.
+                      description: Trust only backups signed by one of these keys; requires signing.
                     auth:
                       description: How to log in.
                       type: object
@@ -2693,7 +2693,7 @@ spec:
                         mountPath:
                           type: string
                           maxLength: 512
-                          description: 'Mount path of the auth method. Default: the method''s standard
+                          description: 'Mount of the auth method, without auth/. Default: its standard
                             path.'
                           x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:[^/ ]+(?:/[^/ ]+)*/?)$') && !self.matches(r'^auth/'))
@@ -2819,6 +2819,7 @@ spec:
                               - name
                             properties:
                               name:
+                                description: Name of the variable.
                                 type: string
                                 minLength: 1
                             x-kubernetes-preserve-unknown-fields: true
@@ -2947,7 +2948,7 @@ spec:
                     caFile:
                       type: string
                       maxLength: 4096
-                      description: 'Outside Kubernetes: the CA certificate file.'
+                      description: 'Outside Kubernetes: the CA certificate file, instead of caSecretRef.'
                       x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                           message: expected an absolute path, without ".."
@@ -2977,7 +2978,7 @@ spec:
                     clientKeyFile:
                       type: string
                       maxLength: 4096
-                      description: 'Outside Kubernetes: the client key file, in PEM format.'
+                      description: 'Outside Kubernetes: the key of clientCertFile, in PEM format.'
                       x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                           message: expected an absolute path, without ".."
@@ -2995,8 +2996,9 @@ spec:
                   description: Pause all work for this cluster.
                 profile:
                   type: string
+                  description: 'Field of the OpenBao operator: accepted and ignored.'
                 network:
-                  description: '`spec.network`.'
+                  description: Network settings of runs on Kubernetes.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
@@ -3005,48 +3007,59 @@ spec:
                       items:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
+                      description: Egress rules for the NetworkPolicy of runs, if the installation allows
+                        them.
                 selfInit:
-                  description: '`spec.selfInit`.'
+                  description: What the OpenBao operator sets up in a new cluster.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     oidc:
-                      description: '`spec.selfInit.oidc`: whether the existing operator has set up JWT
-                        logins.'
+                      description: The JWT logins that the OpenBao operator has set up.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         enabled:
                           type: boolean
+                          description: Log in with the OpenBao operator's JWT roles, unless another login
+                            is set.
                         audience:
                           type: string
+                          description: 'Audience of the JWT, unless auth names one. Default: the manager''s.'
                         issuer:
                           type: string
+                          description: Issuer of the JWT, for the script that the policy command prints.
                 restore:
-                  description: '`spec.restore`.'
+                  description: Defaults for the restores of this cluster.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     jwtAuthRole:
                       type: string
+                      description: JWT role for restores that name no login of their own.
                 upgrade:
-                  description: '`spec.upgrade`.'
+                  description: The OpenBao operator's settings for upgrades.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:
                     preUpgradeSnapshot:
                       type: boolean
+                      description: 'Field of the OpenBao operator: accepted and ignored.'
                     blueGreen:
-                      description: '`spec.upgrade.blueGreen`.'
+                      description: The OpenBao operator's settings for blue-green upgrades.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         preUpgradeSnapshot:
                           type: boolean
+                          description: 'Field of the OpenBao operator: accepted and ignored.'
                 deletionPolicy:
                   type: string
+                  description: 'Field of the OpenBao operator: accepted and ignored.'
                 breakGlassAck:
                   type: string
+                  description: The nonce of status.breakGlass, once an administrator has followed its
+                    steps.
             status:
               description: The status that others write. Unknown content is ignored, so that it cannot
                 stop backups.

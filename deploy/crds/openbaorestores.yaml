@@ -79,7 +79,7 @@ spec:
                     - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
                       message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                 source:
-                  description: The backup to restore.
+                  description: The backup to restore, by one of key, latest and before.
                   type: object
                   x-kubernetes-validations:
                     - rule: '[(has(self.key) && self.key != ''''), (has(self.latest) && self.latest),
@@ -227,7 +227,7 @@ spec:
                         path:
                           type: string
                           maxLength: 4096
-                          description: Folder of a mounted volume; provider file only.
+                          description: 'Provider file only, which requires it: the folder of the backups.'
                           x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                               message: expected an absolute path, without ".."
@@ -265,7 +265,7 @@ spec:
                           pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                           minimum: 5242880
                           maximum: 5368709120
-                          description: Size of each part of an upload, in bytes.
+                          description: Size of each part of an upload.
                           default: 10485760
                         concurrency:
                           type: integer
@@ -497,8 +497,7 @@ spec:
                             stsEndpoint:
                               type: string
                               maxLength: 2048
-                              description: 'URL of the STS endpoint. Default: the store''s own endpoint,
-                                or Amazon''s.'
+                              description: 'HTTPS URL of STS. Default: the store''s own endpoint, or Amazon''s.'
                               x-kubernetes-validations:
                                 - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                                     ]*)?\??#?)$')
@@ -724,7 +723,7 @@ spec:
                     mountPath:
                       type: string
                       maxLength: 512
-                      description: 'Mount path of the auth method. Default: the method''s standard path.'
+                      description: 'Mount of the auth method, without auth/. Default: its standard path.'
                       x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:[^/ ]+(?:/[^/ ]+)*/?)$') && !self.matches(r'^auth/'))
                           message: expected a mount such as "jwt" or "team/jwt", without the "auth/" prefix
@@ -864,6 +863,7 @@ spec:
                           - name
                         properties:
                           name:
+                            description: Name of the variable.
                             type: string
                             minLength: 1
                         x-kubernetes-preserve-unknown-fields: true

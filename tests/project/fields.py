@@ -7,27 +7,29 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 from bao_backup.adapters.kubernetes.crds.schema import build_schema
 from bao_backup.core.documents.cluster import ClusterSpec
+from bao_backup.core.documents.provider_options import Encryption
 from bao_backup.core.documents.restore import RestoreSpec
-from bao_backup.core.values import Value
+from bao_backup.core.formatting import format_size
 
 PAGE = Path(__file__).parents[2] / "docs/reference/fields.md"
 HEAD = """\
 # Fields of the documents
 
-This page is generated from the code.
+This page is generated from the code. `[]` stands for each item of a list. A required field is only required
+if its parent is set.
 
 - [clusters.yaml](../examples/clusters.yaml) and [restores.yaml](../examples/restores.yaml) show
   the fields in use.
 - [options.md](options.md) explains the options of a target, and which store has them.
 - [document-authors.md](document-authors.md) says which fields need the installer's permission on Kubernetes.
 
-| value | is written as |
+| type | is written as |
 |---|---|
 | duration | `500ms`, `90s`, `1h30m`, `30d`, `2w`. `m` means minutes |
 | schedule | five fields of cron, `@hourly`, `@daily`, `@weekly`, `@monthly`, `@yearly`, or `@every 5m` |
@@ -35,6 +37,7 @@ This page is generated from the code.
 | path | an absolute path, without `..` |
 | size | bytes, `10MB` (10,000,000), or `10MiB` and `10Mi` (10,485,760) |
 | time | `2026-11-22T02:00:00Z`, or `2026-11-22T02-00-00Z` as in a backup's key |
+| Secret | `{name: NAME}` |
 | choice | as listed, in lower or upper case, or capitalised: `s3`, `S3` |
 
 The existing OpenBao operator knows no days, units or other cases. With its CRD, write `720h`, bytes and `s3`.
@@ -44,22 +47,9 @@ A file may hold what `kubectl get` prints, also a `List`. Unknown fields in `spe
 gives a warning. So do a `maxAge` shorter than the schedule's period, and in a file an octal number
 (`010` is 8). Commands print warnings. Managers put them into the condition `DocumentValid`, or their log.
 """
-COLUMNS = "| field | value | meaning and rules |\n|---|---|---|\n"
-PARTS: dict[str, tuple[type[Value], str]] = {
-    "OpenBaoCluster: `spec.backup`": (ClusterSpec, "backup"),
-    "OpenBaoCluster: `spec.connection`": (ClusterSpec, "connection"),
-    "OpenBaoRestore: `spec`": (RestoreSpec, ""),
-}
-
-#: Type in the schema -> its name here, and the field with its largest size.
-KINDS = {
-    "integer": ("whole number", ""),
-    "string": ("text", "maxLength"),
-    "boolean": ("`true`, `false`", ""),
-    "array": ("list", "maxItems"),
-    "object": ("map", "maxProperties"),
-}
-
+COLUMNS = "| field | type | default | meaning |\n|---|---|---|---|\n"
+#: The schema's types, by their names here.
+TYPES = {"string": "string", "boolean": "boolean", "object": "map", None: "any"}
 #: Forms of text that the head explains -> how their rule begins.
 FORMS = {
     "duration": "expected a duration like",
@@ -67,90 +57,90 @@ FORMS = {
     "name": "expected a Kubernetes name",
     "path": "expected an absolute path",
 }
-#: Parts that have the fields of another one.
-SAME = {"retentionPolicy": "retention", "target.s3.tags": "tags", "target.s3.storageClass": "storageClass"}
-#: Rules that repeat the field's description, or options.md.
-REPEATED = re.compile(
-    r"no value with provider|only with (provider (file|gcs|azure)|method)|or its alias"
-    r"|SSE-C is not supported|cannot specify a scope|with immediate access"
-)
+#: Parts that have the fields of a part of `spec.backup`, where they are listed once.
+SAME_IN_BACKUP = {
+    "retentionPolicy": "retention",
+    "copy.target": "target",
+    "secondaryTargets[].target": "target",
+    "secondaryTargets[].retention": "retention",
+}
+SAME_IN_RESTORE = {"source.target": "target", "auth": "auth", "jobTemplate": "jobTemplate"}
+#: In the schema only so that its error can say why it is refused.
+REFUSED_CHOICES = (Encryption.CUSTOMER,)
+DEFAULT = re.compile(r" Default: (.*?)\.(?= [A-Z]|$)")
+MAX_INT32 = 2**31 - 1
 
 Schema = Mapping[str, Any]
 
 
 def page() -> str:
     """The whole page."""
-    parts = [HEAD]
-    for title, (struct, field) in PARTS.items():
-        schema = build_schema(struct, strict=True)
-        schema = schema["properties"][field] if field else schema
-        # A restore has some parts of the cluster's document: they are explained once.
-        explained = () if field else ("target", "auth", "jobTemplate")
-        parts.append(f"## {title}\n\n{COLUMNS}{''.join(rows(schema, explained=explained))}")
-    return "\n".join(parts)
+    cluster = build_schema(ClusterSpec, strict=True)
+    backup, connection = (cluster["properties"].pop(name) for name in ("backup", "connection"))
+    tables = {
+        "OpenBaoCluster: `spec.backup`": rows(backup, SAME_IN_BACKUP),
+        "OpenBaoCluster: `spec.connection`": rows(connection, {}),
+        "OpenBaoCluster: the rest of `spec`": rows(cluster, {}),
+        "OpenBaoRestore: `spec`": rows(build_schema(RestoreSpec, strict=True), SAME_IN_RESTORE),
+    }
+    return "\n".join([HEAD, *(f"## {title}\n\n{COLUMNS}{''.join(lines)}" for title, lines in tables.items())])
 
 
-def rows(schema: Schema, path: str = "", *, explained: Sequence[str] = ()) -> Iterator[str]:
-    """A row for each field below a part, but for the fields of parts that are explained elsewhere.
-
-    A target below a part of `spec.backup` has the fields of the backups' target.
-    """
-    rules = schema.get("x-kubernetes-validations", ())
-    for name, inner in schema.get("properties", {}).items():
-        place = f"{path}.{name}" if path else name
-        texts = [rule["message"] for rule in rules if rule.get("fieldPath") == f".{name}"]
-        if place in SAME:
-            yield row(place, f"as `{SAME[place]}`", inner["description"], [])
-            continue
-        if list(inner.get("properties", ())) == ["name"]:
-            yield row(place, "`{name: NAME}`", inner["description"], texts)
-            continue
-        if "properties" in inner:
-            own = [
-                rule["message"]
-                for rule in inner.get("x-kubernetes-validations", ())
-                if "fieldPath" not in rule
-            ]
-            if place == "retention.preUpgrade":
-                yield row(place, "the rules above", inner["description"], texts)
-                continue
-            if name in explained:
-                yield row(place, f"as `spec.backup.{name}`", inner["description"], texts)
-                continue
-            yield row(place, "object", inner["description"], [*own, *texts])
-            yield from rows(inner, place, explained=explained or ("target",))
-            continue
-        # Further rules of a text only say its first one more precisely.
-        texts = [*(rule["message"] for rule in inner.get("x-kubernetes-validations", ())[:1]), *texts]
-        form = next((each for each in FORMS if texts and texts[0].startswith(FORMS[each])), "")
-        required = ["required"] if name in schema.get("required", ()) else []
-        default = [f"default `{json.dumps(inner['default'])}`"] if inner.get("default") else []
-        value = ", ".join([value_of(inner, form), *default, *required])
-        yield row(place, value, inner.get("description", ""), texts[bool(form) :])
+def rows(schema: Schema, same: Mapping[str, str], prefix: str = "") -> Iterator[str]:
+    """A row for each field below a part, also for those inside its lists."""
+    for name, field in schema.get("properties", {}).items():
+        path = f"{prefix}{name}"
+        kind = f"as `spec.backup.{same[path]}`" if path in same else type_of(field)
+        default = "required" if name in schema.get("required", ()) else default_of(field)
+        yield f"| `{path}` | {kind} | {default} | {DEFAULT.sub('', field['description'])} |\n"
+        if kind == "object":
+            yield from rows(field, same, f"{path}.")
+        elif "items" in field:
+            yield from rows(field["items"], same, f"{path}[].")
 
 
-def row(path: str, value: str, meaning: str, rules: list[str]) -> str:
-    """One line of the table. Messages begin with "expected"."""
-    told = [rule for rule in dict.fromkeys(rules) if not REPEATED.search(rule)]
-    expected = "; ".join(rule.removeprefix("expected ") for rule in told)
-    return f"| `{path}` | {value} | {meaning}{f' **Expected:** {expected}.' if expected else ''} |\n"
+def default_of(field: Schema) -> str:
+    """The default that the API server fills in, the one that the description names, or the empty value."""
+    if "default" in field:
+        return format_size(field["default"]) if is_size(field) else json.dumps(field["default"]).strip('"')
+    if described := DEFAULT.search(field["description"]):
+        return described[1]
+    if field.get("type") == "boolean":
+        return "false"
+    return "0" if field.get("minimum") == 0 else "none"
 
 
-def value_of(schema: Schema, form: str = "") -> str:
-    """The type, with its bounds. `form` names a kind of text."""
-    if "enum" in schema:
-        first = {each.lower(): each for each in reversed(schema["enum"])}
-        return ", ".join(f"`{each}`" for each in schema["enum"] if first[each.lower()] == each)
-    if schema.get("x-kubernetes-int-or-string"):
-        return f"size, {schema['minimum']} to {schema['maximum']}"
-    if "anyOf" in schema:
+def is_size(field: Schema) -> bool:
+    """Whether the field takes bytes, or a number with a unit."""
+    return "x-kubernetes-int-or-string" in field
+
+
+def type_of(field: Schema) -> str:
+    """The type, with the range of a number and the length of a list."""
+    if "items" in field:
+        limit = f"up to {field['maxItems']} " if "maxItems" in field else ""
+        return f"list of {limit}{field['items']['type']}s"
+    if "properties" in field:
+        return "Secret" if list(field["properties"]) == ["name"] else "object"
+    if "enum" in field:
+        spellings: dict[str, str] = {}
+        for choice in field["enum"]:
+            spellings.setdefault(choice.lower(), choice)
+        return ", ".join(f"`{choice}`" for choice in spellings.values() if choice not in REFUSED_CHOICES)
+    if "maximum" in field:
+        return number_type(field)
+    if "anyOf" in field:
         return "time"
-    if "maximum" in schema:
-        largest = schema["maximum"] == 2**31 - 1
-        return f"{schema['minimum']} or more" if largest else f"{schema['minimum']} to {schema['maximum']}"
-    kind, bound = KINDS.get(schema.get("type", ""), ("anything", ""))
-    kind = form or kind
-    return f"{kind}, at most {schema[bound]}" if bound in schema else kind
+    messages = "".join(rule["message"] for rule in field.get("x-kubernetes-validations", ()))
+    return next((form for form in FORMS if messages.startswith(FORMS[form])), TYPES[field.get("type")])
+
+
+def number_type(field: Schema) -> str:
+    """An integer or a size, with its range."""
+    low, high = field["minimum"], field["maximum"]
+    if is_size(field):
+        return f"size, {format_size(low)} to {format_size(high)}"
+    return f"integer, {low} or more" if high == MAX_INT32 else f"integer, {low} to {high}"
 
 
 def main() -> None:

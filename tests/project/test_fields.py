@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+import re
+
+import pytest
+import yaml
 from tests.project.fields import PAGE, page
+from tests.project.tree import ROOT
 
 
 def test_the_page_is_up_to_date() -> None:
@@ -10,8 +15,55 @@ def test_the_page_is_up_to_date() -> None:
     assert PAGE.read_text(encoding="utf-8") == page(), "run `make manifests`"
 
 
-def test_a_rule_stands_beside_its_field() -> None:
-    """The sentence of the reader's error and of the CRD."""
-    lines = [line for line in page().splitlines() if line.startswith("| `target.s3.stsEndpoint`")]
-    assert len(lines) == 1
-    assert "an https URL." in lines[0]
+def rows_of(kind):
+    """The page's type, default and meaning of each field of a document, by the field's whole path."""
+    found = {}
+    for section in PAGE.read_text(encoding="utf-8").split("\n## "):
+        if section.startswith(kind):
+            parent = section.split("`")[1]
+            for path, *cells in re.findall(r"^\| `(.+?)` \| (.*) \| (.*) \| (.*) \|$", section, re.MULTILINE):
+                found[f"{parent}.{path}"] = cells
+    return found
+
+
+def paths_in(schema, path):
+    """The paths of all fields below a schema."""
+    for name, inner in schema.get("properties", {}).items():
+        yield f"{path}.{name}"
+        yield from paths_in(inner, f"{path}.{name}")
+    if "items" in schema:
+        yield from paths_in(schema["items"], f"{path}[]")
+
+
+@pytest.mark.parametrize(
+    "file", sorted((ROOT / "deploy/crds").glob("*openbao*.yaml")), ids=lambda file: file.stem
+)
+def test_the_page_has_exactly_the_fields_of_the_crd(file):
+    """Each has a row, or is below a row that refers to another one."""
+    crd = yaml.safe_load(file.read_text(encoding="utf-8"))["spec"]
+    rows, of_cluster = rows_of(crd["names"]["kind"]), rows_of("OpenBaoCluster")
+    for path, (kind, _, _) in list(rows.items()):
+        if kind.startswith("as "):
+            model = kind.split("`")[1]
+            below = (name for name in of_cluster if name.startswith(f"{model}."))
+            rows |= {path + name.removeprefix(model): of_cluster[name] for name in below}
+    documented = {*rows, *(f"{path}.name" for path, cells in rows.items() if cells[0] == "Secret")}
+    spec = crd["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+    assert documented == set(paths_in(spec, "spec")) - {"spec.backup", "spec.connection"}
+    assert [path for path, cells in rows.items() if not all(cells)] == []
+
+
+@pytest.mark.parametrize(
+    ("path", "kind", "default"),
+    [
+        ("schedule", "schedule", "required"),
+        ("retention.maxAge", "duration", "no limit"),
+        ("retention.minKeep", "integer, 0 or more", "1"),
+        ("secondaryTargets[].fallback", "boolean", "false"),
+        ("target.provider", "`s3`, `gcs`, `azure`, `file`", "s3"),
+        ("target.s3.sse", "`AES256`, `aws:kms`, `aws:kms:dsse`", "none"),
+    ],
+)
+def test_types_and_defaults(path, kind, default):
+    """The length of a text is no range, and a choice that is refused is not offered."""
+    assert rows_of("OpenBaoCluster")[f"spec.backup.{path}"][:2] == [kind, default]

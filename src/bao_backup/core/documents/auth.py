@@ -70,7 +70,7 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
     mount_path: Annotated[
         str,
         Meta(max_length=512),
-        with_rule(check_mount, "Mount path of the auth method. Default: the method's standard path."),
+        with_rule(check_mount, "Mount of the auth method, without auth/. Default: its standard path."),
     ] = ""
     role: Annotated[
         str,

@@ -231,7 +231,7 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     signing: Annotated[SigningSpec | None, Meta(description="Sign each backup.")] = None
     trusted_keys: Annotated[
         tuple[TrustedKey, ...],
-        Meta(max_length=16, description="If set, only backups signed by one of these keys are trusted."),
+        Meta(max_length=16, description="Trust only backups signed by one of these keys; requires signing."),
     ] = ()
     auth: Annotated[Auth | None, Meta(description="How to log in.")] = None
     jwt_auth_role: JwtAuthRole = ""

@@ -66,40 +66,57 @@ class Metadata(DocumentPart, frozen=True, kw_only=True):
 class Oidc(DocumentPart, frozen=True, kw_only=True):
     """`spec.selfInit.oidc`: whether the existing operator has set up JWT logins."""
 
-    enabled: bool = False
-    audience: str = ""
-    issuer: str = ""
+    enabled: Annotated[
+        bool, Meta(description="Log in with the OpenBao operator's JWT roles, unless another login is set.")
+    ] = False
+    audience: Annotated[
+        str, Meta(description="Audience of the JWT, unless auth names one. Default: the manager's.")
+    ] = ""
+    issuer: Annotated[
+        str, Meta(description="Issuer of the JWT, for the script that the policy command prints.")
+    ] = ""
 
 
 class SelfInit(DocumentPart, frozen=True, kw_only=True):
     """`spec.selfInit`."""
 
-    oidc: Oidc = Oidc()
+    oidc: Annotated[Oidc, Meta(description="The JWT logins that the OpenBao operator has set up.")] = Oidc()
 
 
 class NetworkSpec(DocumentPart, frozen=True, kw_only=True):
     """`spec.network`."""
 
-    egress_rules: tuple[dict[str, Any], ...] = ()
+    egress_rules: Annotated[
+        tuple[dict[str, Any], ...],
+        Meta(description="Egress rules for the NetworkPolicy of runs, if the installation allows them."),
+    ] = ()
 
 
 class RestoreOptions(DocumentPart, frozen=True, kw_only=True):
     """`spec.restore`."""
 
-    jwt_auth_role: str = ""
+    jwt_auth_role: Annotated[
+        str, Meta(description="JWT role for restores that name no login of their own.")
+    ] = ""
 
 
 class BlueGreen(DocumentPart, frozen=True, kw_only=True):
     """`spec.upgrade.blueGreen`."""
 
-    pre_upgrade_snapshot: bool = False
+    pre_upgrade_snapshot: Annotated[
+        bool, Meta(description="Field of the OpenBao operator: accepted and ignored.")
+    ] = False
 
 
 class Upgrade(DocumentPart, frozen=True, kw_only=True):
     """`spec.upgrade`."""
 
-    pre_upgrade_snapshot: bool = False
-    blue_green: BlueGreen = BlueGreen()
+    pre_upgrade_snapshot: Annotated[
+        bool, Meta(description="Field of the OpenBao operator: accepted and ignored.")
+    ] = False
+    blue_green: Annotated[
+        BlueGreen, Meta(description="The OpenBao operator's settings for blue-green upgrades.")
+    ] = BlueGreen()
 
 
 class ClusterSpec(DocumentPart, frozen=True, kw_only=True):
@@ -114,15 +131,24 @@ class ClusterSpec(DocumentPart, frozen=True, kw_only=True):
     replicas: Annotated[int, Meta(ge=1, le=99, description="Number of servers in the cluster.")] = 3
     paused: Annotated[bool, Meta(description="Pause all work for this cluster.")] = False
     #: "Hardened" or "Development"; empty if unset.
-    profile: str = ""
-    network: NetworkSpec = NetworkSpec()
-    self_init: SelfInit = SelfInit()
-    restore: RestoreOptions = RestoreOptions()
-    upgrade: Upgrade = Upgrade()
+    profile: Annotated[str, Meta(description="Field of the OpenBao operator: accepted and ignored.")] = ""
+    network: Annotated[NetworkSpec, Meta(description="Network settings of runs on Kubernetes.")] = (
+        NetworkSpec()
+    )
+    self_init: Annotated[
+        SelfInit, Meta(description="What the OpenBao operator sets up in a new cluster.")
+    ] = SelfInit()
+    restore: Annotated[RestoreOptions, Meta(description="Defaults for the restores of this cluster.")] = (
+        RestoreOptions()
+    )
+    upgrade: Annotated[Upgrade, Meta(description="The OpenBao operator's settings for upgrades.")] = Upgrade()
     #: "Retain", "DeletePVCs" or "DeleteAll"; empty if unset.
-    deletion_policy: str = ""
-    #: The nonce of `status.breakGlass`, once an administrator has followed its steps.
-    break_glass_ack: str = ""
+    deletion_policy: Annotated[
+        str, Meta(description="Field of the OpenBao operator: accepted and ignored.")
+    ] = ""
+    break_glass_ack: Annotated[
+        str, Meta(description="The nonce of status.breakGlass, once an administrator has followed its steps.")
+    ] = ""
 
 
 class ClusterStatus(DocumentPart, frozen=True, kw_only=True):

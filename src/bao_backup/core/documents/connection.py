@@ -101,7 +101,9 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
     ] = ""
     ca_secret_ref: Annotated[CaSecret | None, Meta(description="Secret with the CA to trust.")] = None
     ca_file: Annotated[
-        str, Meta(max_length=4096), with_rule(check_folder, "Outside Kubernetes: the CA certificate file.")
+        str,
+        Meta(max_length=4096),
+        with_rule(check_folder, "Outside Kubernetes: the CA certificate file, instead of caSecretRef."),
     ] = ""
     client_cert_secret_ref: Annotated[
         ClientCertificateSecret | None,
@@ -115,7 +117,7 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
     client_key_file: Annotated[
         str,
         Meta(max_length=4096),
-        with_rule(check_folder, "Outside Kubernetes: the client key file, in PEM format."),
+        with_rule(check_folder, "Outside Kubernetes: the key of clientCertFile, in PEM format."),
     ] = ""
     allow_insecure: Annotated[
         bool, Meta(description="Allow http addresses that are not on this machine.")

@@ -232,7 +232,8 @@ class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fi
         SecretName | None, Meta(description="Secret with the identities (private keys) that decrypt backups.")
     ] = None
     canaries: Annotated[
-        tuple[Canary, ...], Meta(max_length=64, description="Secrets that the server must return.")
+        tuple[Canary, ...],
+        Meta(max_length=64, description="Secrets that the server must return; requires unseal."),
     ] = ()
     deadline_seconds: Annotated[int, Meta(ge=60, le=24 * 3600, description="Timeout for a drill.")] = 3600
     valid_days: Annotated[

@@ -159,7 +159,7 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
     sts_endpoint: Annotated[
         str,
         Meta(max_length=2048),
-        with_rule(check_endpoint, "URL of the STS endpoint. Default: the store's own endpoint, or Amazon's."),
+        with_rule(check_endpoint, "HTTPS URL of STS. Default: the store's own endpoint, or Amazon's."),
     ] = ""
     object_lock: Annotated[
         bool,

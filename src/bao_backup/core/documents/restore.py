@@ -105,7 +105,9 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
     cluster: Annotated[
         str, Meta(min_length=1), with_rule(check_object_name, "Name of the OpenBaoCluster to overwrite.")
     ]
-    source: Annotated[RestoreSourceSpec, Meta(description="The backup to restore.")]
+    source: Annotated[
+        RestoreSourceSpec, Meta(description="The backup to restore, by one of key, latest and before.")
+    ]
     initialize: Annotated[
         bool,
         Meta(

@@ -144,7 +144,9 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         ),
     ] = ""
     path: Annotated[
-        str, Meta(max_length=4096), with_rule(check_folder, "Folder of a mounted volume; provider file only.")
+        str,
+        Meta(max_length=4096),
+        with_rule(check_folder, "Provider file only, which requires it: the folder of the backups."),
     ] = ""
     require_mount: Annotated[
         bool, Meta(description="Provider file only: back up only while a disk is mounted at the path.")
@@ -159,7 +161,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         int,
         STORED_DEFAULT,
         SIZE,
-        Meta(ge=5 * MIB, le=5 * 1024 * MIB, description="Size of each part of an upload, in bytes."),
+        Meta(ge=5 * MIB, le=5 * 1024 * MIB, description="Size of each part of an upload."),
     ] = 10 * MIB
     concurrency: Annotated[
         int, STORED_DEFAULT, Meta(ge=1, le=10, description="Number of parts to upload in parallel.")

@@ -56,7 +56,9 @@ _FIELD_EXTRAS: dict[tuple[type[Any], str], Schema] = {
         "items": {
             "type": "object",
             "required": ["name"],
-            "properties": {"name": {"type": "string", "minLength": 1}},
+            "properties": {
+                "name": {"description": "Name of the variable.", "type": "string", "minLength": 1}
+            },
             PRESERVE_UNKNOWN_FIELDS: True,
         }
     },
