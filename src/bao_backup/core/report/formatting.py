@@ -13,8 +13,8 @@ from bao_backup.core.report.report import RecoveryPoint, Report, ReportedBackup,
 SIGNATURES_UNCHECKED = "not checked: no trusted key was given"
 #: A note on what the report cannot cover.
 COVERAGE_NOTE = (
-    "The history keeps a record of each backup that bao-backup deleted. Backups deleted by a lifecycle rule, "
-    "by hand or by an earlier release are not in this report."
+    "The history keeps a record of each backup that bao-backup deleted. Backups whose receipts were "
+    "deleted by a lifecycle rule, by hand or by an earlier release are not in this report."
 )
 BACKUP_COLUMNS = ("TAKEN", "SIZE", "GOOD", "SIGNED BY", "VERIFIED", "OPENED", "DRILLED", "KEY", "WHY")
 
