@@ -1,5 +1,7 @@
 """New servers in memory, which behave as the real ones of `tests/servers/restore/test_init.py` do."""
 
+from itertools import cycle
+
 from bao_backup.core.errors.keys import KeysRefusedError
 from bao_backup.core.errors.restore import RestoreRefusedError, RestoreUnknownError
 from bao_backup.core.errors.server import LeaderLostError
@@ -19,6 +21,10 @@ class MemoryNode:
         self.state = NodeState.NOT_INITIALISED
         self.received_keys = []
         self.leaders_tried = set()
+        #: Address -> the nodes that respond there in turn, from its machine. None stands for no response.
+        self.routes = {}
+        #: The leader whose challenge it holds.
+        self.challenger = None
         self.loads = 0
         #: Whether it writes a snapshot that it has accepted, and whether it can reach a leader.
         self.applies = self.joins = True
@@ -86,9 +92,11 @@ class MemoryNode:
         """As the port."""
         self.leaders_tried.add(leader_address)
         with self.servers.call("join"):
-            if not self.joins:
+            direct = next((node for node in self.servers.nodes if node.address == leader_address), None)
+            leader = next(self.routes.get(leader_address, cycle([direct])))
+            if not (self.joins and leader and leader.is_active):
                 raise RestoreRefusedError(f"join {leader_address}", "failed to get raft challenge")
-            self.data, self.state = "challenge", NodeState.SEALED
+            self.data, self.state, self.challenger = "challenge", NodeState.SEALED, leader
 
     def interrupt(self):
         """No call of a node in memory blocks."""
@@ -101,7 +109,7 @@ class MemoryServers:
         self.nodes = [MemoryNode(self, f"https://node{number}:8200") for number in range(count)]
         self.seal_type, self.storage_type, self.version = seal_type, "raft", "2.4.4"
         self.balanced, self.has_seal_key = False, True
-        #: The nodes' `api_addr`, and the node that responds at each such address.
+        #: The nodes' `api_addr`, and the node that responds at each such address for the user's machine.
         self.advertised, self.routes = "https://balancer:8200", {}
         self.calls = []
         self.fault, self.fault_at, self.fault_after = None, -1, False
@@ -110,10 +118,11 @@ class MemoryServers:
         """As the port."""
         return tuple(node.status() for node in self.nodes)
 
-    def reaches_only(self, address, cluster_id):
+    def find_other_node(self, address, cluster_id):
         """As the port."""
         reached = self.routes.get(address)
-        return bool(reached and cluster_id) and reached.status().cluster_id == cluster_id
+        status = reached.status() if reached else NodeStatus(address=address, state=NodeState.UNREACHABLE)
+        return None if status.cluster_id == cluster_id else status
 
     def node(self, status):
         """As the port."""

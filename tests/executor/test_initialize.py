@@ -21,16 +21,24 @@ from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.executor.restore import RestorePorts, execute_restore
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.restore.initialize import CheckedKeys, join_nodes
+from bao_backup.flows.restore.initialize import CheckedKeys
+from bao_backup.flows.restore.other_nodes import OtherNodes
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
 
 QUICK = RestoreRetryPolicy(
-    pause=0.001, leader_wait=0.05, settle_wait=0.05, join_wait=0.2, automatic_join_wait=0.02
+    pause=0.001,
+    leader_wait=0.05,
+    settle_wait=0.05,
+    join_wait=0.2,
+    automatic_join_wait=0.02,
+    retry_join_wait=0,
+    probes=2,
 )
 SECRET = "hvs.do-not-tell"
-SHAMIR_CALLS = ["initialize", "is_only_node_at_address", "unseal", "membership", "load", "unseal", "unseal"]
-SHAMIR_CALLS += ["join", "join", "unseal", "unseal"]
+SHAMIR_CALLS = ["initialize", "is_only_node_at_address", "unseal", "membership", "load", "unseal"]
+SHAMIR_CALLS += ["join"] * 8  # two nodes probe two addresses twice
+SHAMIR_CALLS += ["unseal", "join", "join", "unseal", "unseal"]
 STATIC_CALLS = [
     "initialize",
     "is_only_node_at_address",
@@ -53,7 +61,7 @@ class InitRun:
         self.stop = Cancellation(SystemClock())
         self.on_proposal = lambda: None
         self.check_keys = lambda _backup: CheckedKeys(OLD_KEYS)
-        self.changes = {}
+        self.changes, self.retry = {}, QUICK
         if seal_type != "shamir":
             seal = json.dumps({"type": seal_type, "secret_shares": 1, "secret_threshold": 1}).encode()
             file = folder / "backup.snap"
@@ -65,7 +73,7 @@ class InitRun:
         settings = self.site.settings(initialize=True, safety=None, **self.changes, **changes)
         ports = RestorePorts(
             store=lambda *_: self.store,
-            retry=QUICK,
+            retry=self.retry,
             new_servers=lambda access: self.former if access.skip_verify else self.servers,
             check_keys=self.check_keys,
         )
@@ -262,32 +270,16 @@ def test_a_node_that_fails_after_its_join_needs_only_the_restart(tmp_path, faili
 def test_the_short_wait_of_an_automatic_seal_is_only_for_joined_nodes():
     """Any other node gets as much time as with unseal keys."""
     states = iter([NodeState.UNREACHABLE, NodeState.OTHER, NodeState.SEALED])
-    node = MemoryServers(1, "static").nodes[0]
-    node.status = lambda: NodeStatus(address=node.address, state=next(states))
+    servers = MemoryServers(1, "static")
     clock = SystemClock()
-    (status,) = join_nodes(
-        [node],
-        leader_addresses=["https://first:8200"],
-        keys=(),
-        context=RunContext(clock, Cancellation(clock), RestoreSite().reporter),
-        retry=RestoreRetryPolicy(pause=0.001, automatic_join_wait=0),
-        state_size=0,
-    )
+    context = RunContext(clock, Cancellation(clock), RestoreSite().reporter)
+    retry = RestoreRetryPolicy(pause=0.001, automatic_join_wait=0)
+    others = OtherNodes(servers, servers.fetch_statuses(), (), context, retry)
+    others.find_addresses(NodeStatus(address="https://first:8200", state=NodeState.ACTIVE), "")
+    (node,) = servers.nodes
+    node.status = lambda: NodeStatus(address=node.address, state=next(states))
+    (status,) = others.join(state_size=0)
     assert status.state is NodeState.SEALED
-
-
-@pytest.mark.parametrize("behind", ["the first node", "production", "nothing"])
-def test_the_advertised_address_is_tried_only_if_it_reaches_the_first_node(run, behind):
-    """After the restore, production has the same cluster id."""
-    production = run.former.nodes[0]
-    production.data, production.state = "backup", NodeState.ACTIVE
-    advertised = run.servers.advertised
-    run.servers.routes[advertised] = {"the first node": run.first, "production": production}.get(behind)
-    stuck = run.servers.nodes[1]
-    stuck.joins = False
-    assert run.end().reason == "NodesNotJoined"
-    assert (advertised in stuck.leaders_tried) == (behind == "the first node")
-    assert run.first.address in stuck.leaders_tried
 
 
 def test_an_address_without_a_server_is_left_out_with_a_warning(run):

@@ -59,6 +59,8 @@ def execute_init(
             completed = cancellation.wait_for(lambda: flow.execute(proposal))
     except BaseException as error:
         if isinstance(error, KeyboardInterrupt | SystemExit):
+            for step in flow.joins.first_steps:
+                error.add_note(step)
             raise
         doing = f"restore {settings.namespace}/{settings.name}"
         failure = flow.explain_failure(wrap_if_unexpected(doing, error))

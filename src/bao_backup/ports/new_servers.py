@@ -53,7 +53,10 @@ class NewNode(Protocol):
         ...
 
     def join(self, leader_address: str) -> None:
-        """Ask the node to join the cluster of this leader."""
+        """Ask the node to join the cluster of this leader.
+
+        With a Shamir seal it only fetches a challenge, which replaces any earlier one. `unseal` answers it.
+        """
         ...
 
     def interrupt(self) -> None:
@@ -68,8 +71,11 @@ class NewServers(Protocol):
         """Fetch the status at each IP address of every address, in their order. Sends no secret."""
         ...
 
-    def reaches_only(self, address: str, cluster_id: str) -> bool:
-        """Whether only the leader of this cluster responds at `address`, from here. Sends no secret."""
+    def find_other_node(self, address: str, cluster_id: str) -> NodeStatus | None:
+        """Return a status from `address` that lacks this cluster id, such as UNREACHABLE. Sends no secret.
+
+        Returns None if, from this machine, only that cluster's leader responds there.
+        """
         ...
 
     def node(self, status: NodeStatus) -> NewNode:

@@ -8,7 +8,12 @@ from msgspec.structs import replace
 from tests.core.restore.test_compatibility import CONTENTS, LEADER
 
 from bao_backup.core.errors.base import InterruptedRunError
-from bao_backup.core.restore.init_outcome import InitStage, explain_init_failure, remaining_init_steps
+from bao_backup.core.restore.init_outcome import (
+    InitStage,
+    JoinState,
+    explain_init_failure,
+    remaining_init_steps,
+)
 from bao_backup.core.restore.initialization import InitProposal
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
@@ -16,6 +21,7 @@ from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.storage.objects import Stored
 from bao_backup.terminal.output import print_error
 
+JOINS = JoinState(("https://a:8200",))
 PROPOSAL = InitProposal(
     namespace="default",
     name="vault",
@@ -37,7 +43,7 @@ PROPOSAL = InitProposal(
 )
 def test_each_command_has_a_line_of_its_own(capsys, stage, exit_code, commands):
     """The message, which the result and the API have, keeps them all."""
-    error = explain_init_failure(InterruptedRunError("restore", "interrupted"), stage, PROPOSAL)
+    error = explain_init_failure(InterruptedRunError("restore", "interrupted"), stage, PROPOSAL, JOINS)
     assert print_error(error) == exit_code
     counts = [line.count("`bao operator") for line in capsys.readouterr().err.splitlines()]
     assert (max(counts), sum(counts), error.message.count("`bao operator")) == (1, commands, commands)
@@ -63,5 +69,5 @@ def test_each_command_reaches_its_own_node_behind_a_shared_name(ips, flags):
     nodes = tuple(
         NodeStatus(address="https://all:8200", ip=ip, state=NodeState.NOT_INITIALISED) for ip in ips
     )
-    steps = remaining_init_steps(replace(PROPOSAL, new_nodes=nodes), sealed=True, waiting=nodes[1:])
+    steps = remaining_init_steps(replace(PROPOSAL, new_nodes=nodes), JOINS, sealed=True, waiting=nodes[1:])
     assert re.findall("`bao operator unseal (.*?)`", " ".join(steps)) == flags

@@ -113,7 +113,7 @@ def test_key_holders_follow_the_printed_steps(disaster: Disaster) -> None:
     audit_folder.touch()  # even root cannot create the folder now
     printed = restore_without_keys(person)
     assert "waits for its unseal keys" in printed
-    unseal_first, *unseal_others = (step for step in next_steps(printed) if "raft join" not in step)
+    unseal_first, *unseal_others = (step for step in next_steps(printed) if "operator unseal" in step)
     unseal_as_told(person, unseal_first)
 
     wait_until("the error", lambda: str(audit_folder) in first.process.log.read_text(), seconds=60)

@@ -17,6 +17,7 @@ from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, SEALED, STANDBY
 from tests.harness.openbao.seals import static_seal, transit_seal
 from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT
 from tests.harness.process import wait_until
+from tests.harness.proxies.tcp_proxy import TcpProxy
 from tests.servers.program import Site, Witness
 from tests.terminal.keyboard import Keyboard
 
@@ -137,17 +138,20 @@ def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
     assert_serves(cluster, lost)
 
 
+@pytest.mark.parametrize("server_name", [OPENBAO, VAULT], indirect=True)
 def test_new_nodes_that_advertise_production_join_each_other(site, new, openbao):
-    """A rehearsal reuses production's configuration, and its keys."""
+    """A rehearsal reuses production's configuration and keys. Only a repeated probe finds production."""
     folder = site.folder / "backups"
     folder.mkdir()
     site.describe("openbao", openbao, {"provider": "file", "path": str(folder)})
     assert site.backup("openbao").code == 0
     keys = site.folder.parent / "keys"
     keys.write_text(openbao.unseal_key)
-    copy = new(count=2, retry_join=False, api_addr=openbao.addresses[0])
-    ended = begin(site, SimpleNamespace(target=f"file://{folder}"), copy, "--unseal-keys", keys).wait(120)
+    with TcpProxy(*["https://127.0.0.1:9"] * 5, openbao.addresses[0]) as balancer:
+        copy = new(count=2, retry_join=False, api_addr=balancer.url)
+        ended = begin(site, SimpleNamespace(target=f"file://{folder}"), copy, "--unseal-keys", keys).wait(120)
     assert ended.code == 0, ended.err
+    assert f"reaches another cluster at {balancer.url}" in ended.err
     copy.root_token = openbao.root_token
     for cluster in (openbao, copy):
         members = cluster.ask("GET", "sys/storage/raft/configuration")["data"]["config"]["servers"]
@@ -162,10 +166,10 @@ def test_an_advertised_address_must_answer_with_the_cluster_id(openbao):
     connection = ConnectionSpec(addresses=(address,), ca_file=str(openbao.ca_file))
     servers = HttpNewServers(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN)))
     (status,) = servers.fetch_statuses()
-    assert servers.reaches_only(address, status.cluster_id)
-    assert not servers.reaches_only(address, "another")
-    assert not servers.reaches_only("https://127.0.0.1:9", "")
-    assert not servers.reaches_only("", status.cluster_id)
+    assert servers.find_other_node(address, status.cluster_id) is None
+    assert servers.find_other_node(address, "another").is_unsealed
+    assert not servers.find_other_node("https://127.0.0.1:9", status.cluster_id).is_unsealed
+    assert not servers.find_other_node("", status.cluster_id).is_unsealed
 
 
 def test_the_printed_commands_work_with_client_certificates(site, lost, new, authority, tmp_path):

@@ -93,15 +93,15 @@ class HttpNewServers:
         with ThreadPoolExecutor() as pool:
             return tuple(pool.map(self._detailed_status, results))
 
-    def reaches_only(self, address: str, cluster_id: str) -> bool:
+    def find_other_node(self, address: str, cluster_id: str) -> NodeStatus | None:
         """Query each IP address of `address` many times, since it may be a load balancer."""
         try:
             connection = replace(self._settings.connection, addresses=(address,))
             servers = HttpNewServers(replace(self._settings, connection=connection), self._resolve)
         except ConfigurationError:
-            return False
+            return NodeStatus(address=address, state=NodeState.UNREACHABLE)
         statuses = (status for _ in range(ROUTE_SAMPLES) for status in servers.fetch_statuses())
-        return bool(cluster_id) and all(status.cluster_id == cluster_id for status in statuses)
+        return next((status for status in statuses if status.cluster_id != cluster_id), None)
 
     def node(self, status: NodeStatus) -> HttpNewNode:
         address = ServerAddress(parse_address(status.address), status.ip)

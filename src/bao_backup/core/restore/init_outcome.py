@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from enum import Enum, auto
+from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from msgspec.structs import replace
@@ -18,7 +19,12 @@ from bao_backup.core.errors.restore import (
     RestoreUnknownError,
 )
 from bao_backup.core.errors.server import LeaderLostError
-from bao_backup.core.restore.initialization import UNCHANGED_HINT, InitProposal, describe_needed_keys
+from bao_backup.core.restore.initialization import (
+    UNCHANGED_HINT,
+    InitProposal,
+    describe_needed_keys,
+    drop_challenge_step,
+)
 from bao_backup.core.restore.node_commands import cli_name
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
@@ -47,8 +53,28 @@ class InitStage(Enum):
     SERVING = auto()
 
 
+class JoinState(NamedTuple):
+    """What is known about the joins of the other nodes."""
+
+    #: The first node's given address, then its `api_addr`, without those known to lead to another cluster.
+    addresses: tuple[str, ...] = ()
+    #: The names of the nodes that may hold another cluster's Raft challenge.
+    challenged: tuple[str, ...] = ()
+
+    @property
+    def first_steps(self) -> tuple[str, ...]:
+        """The steps that must precede all others."""
+        if not self.challenged:
+            return ()
+        too_late = (
+            "only if a restarted server has no retry_join and is still initialised, it has joined already:"
+            " stop it, empty its data folder, and check the other cluster's members"
+        )
+        return drop_challenge_step(self.challenged), too_late
+
+
 def explain_init_failure(
-    error: BaoBackupError, stage: InitStage, proposal: InitProposal | None
+    error: BaoBackupError, stage: InitStage, proposal: InitProposal | None, joins: JoinState
 ) -> BaoBackupError:
     """Return the error to report for a failure at `stage`, with the server's state and the next steps."""
     if proposal is None or stage is InitStage.UNTOUCHED:
@@ -65,22 +91,24 @@ def explain_init_failure(
             error = _convert_error(error, InitIncompleteError)
         return _with_hint(error, hint)
     if stage is InitStage.SENT:
-        return _with_steps(_convert_error(error, RestoreUnknownError), _unknown_outcome_steps(proposal))
-    return _explain_failure_after_restore(error, proposal, is_serving=stage is InitStage.SERVING)
+        return _with_steps(
+            _convert_error(error, RestoreUnknownError), _unknown_outcome_steps(proposal, joins)
+        )
+    return _explain_failure_after_restore(error, proposal, joins, is_serving=stage is InitStage.SERVING)
 
 
 def _explain_failure_after_restore(
-    error: BaoBackupError, proposal: InitProposal, *, is_serving: bool
+    error: BaoBackupError, proposal: InitProposal, joins: JoinState, *, is_serving: bool
 ) -> BaoBackupError:
     """Return the error to report for a failure after the first node has the backup."""
     if isinstance(error, RestoreSealedError | NodesNotJoinedError):
         return error
     first = proposal.new_nodes[0]
-    steps = remaining_init_steps(proposal, sealed=not is_serving, waiting=proposal.new_nodes[1:])
+    steps = remaining_init_steps(proposal, joins, sealed=not is_serving, waiting=proposal.new_nodes[1:])
     state = f"{first.name} {'serves' if is_serving else 'has'} the backup: {_NO_RETRY_HINT}"
     if not isinstance(error, InterruptedRunError):
         error = _convert_error(error, NodesNotJoinedError if is_serving else RestoreSealedError)
-    return _with_steps(error, (state, *steps))
+    return _with_steps(error, (*joins.first_steps, state, *steps))
 
 
 def _compose_hint(state: str, error: BaoBackupError, step: str) -> str:
@@ -117,7 +145,7 @@ def _convert_error(error: BaoBackupError, error_class: type[BaoBackupError]) -> 
     return replacement
 
 
-def _unknown_outcome_steps(proposal: InitProposal) -> tuple[str, ...]:
+def _unknown_outcome_steps(proposal: InitProposal, joins: JoinState) -> tuple[str, ...]:
     """Return how to check whether the first node has the backup, and what to do in either case.
 
     New servers hold no other data, so starting over is always safe. A cluster from before Vault 1.3 takes its
@@ -133,7 +161,7 @@ def _unknown_outcome_steps(proposal: InitProposal) -> tuple[str, ...]:
         criterion = f"{_format_command(proposal, 'status', first)} shows the cluster id {expected}"
     else:
         criterion = "a login from the time of the backup works"
-    steps = remaining_init_steps(proposal, sealed=False, waiting=proposal.new_nodes[1:])
+    steps = remaining_init_steps(proposal, joins, sealed=False, waiting=proposal.new_nodes[1:])
     return (
         f"{first.name} is initialised with throwaway keys, and may have the backup: it does if {criterion}",
         f"otherwise {_START_OVER_HINT}",
@@ -154,31 +182,31 @@ def wrong_seal_key_error(proposal: InitProposal) -> RestoreSealedError:
     return RestoreSealedError(f"restore into {first.name}", why, hint=hint)
 
 
-def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> BaoBackupError:
+def not_joined_error(
+    proposal: InitProposal, joins: JoinState, waiting: Sequence[NodeStatus]
+) -> BaoBackupError:
     """Build the error for the `waiting` nodes, which have not joined the cluster."""
     first = proposal.new_nodes[0]
     why = "; ".join(f"{node.name}: {node.description}" for node in waiting)
     state = (
         f"{first.name} serves the backup: {_NO_RETRY_HINT}; the logs of the others say why they do not join"
     )
-    causes = (
-        f"check that they reach {first.address} and each other's cluster_addr, and that each has its own"
-        " node_id; if that address is a port that is forwarded to this machine, end each join command with"
-        " the server's own address instead"
-    )
+    causes = "check that the servers reach each other's cluster_addr, and that each has its own node_id"
     # A node that joins under the leader's id replaces the leader's address in the Raft configuration.
     shared_id = f"only if one had the node_id of {first.name}: correct it, {_START_OVER_HINT}"
-    steps = (state, causes, *remaining_init_steps(proposal, sealed=False, waiting=waiting), shared_id)
+    remaining = remaining_init_steps(proposal, joins, sealed=False, waiting=waiting)
+    steps = (*joins.first_steps, state, causes, *remaining, shared_id)
     return _with_steps(NodesNotJoinedError(f"join the other nodes to {first.name}", why), steps)
 
 
 def remaining_init_steps(
-    proposal: InitProposal, *, sealed: bool, waiting: Sequence[NodeStatus]
+    proposal: InitProposal, joins: JoinState, *, sealed: bool, waiting: Sequence[NodeStatus]
 ) -> tuple[str, ...]:
     """Return the manual steps, in order, that remain until all nodes serve the backup.
 
     Args:
         proposal: the restore.
+        joins: where the other nodes may join.
         sealed: whether the first node is sealed.
         waiting: the other nodes that are not unsealed members, as they were last seen.
     """
@@ -191,6 +219,7 @@ def remaining_init_steps(
         steps.append(
             f"unseal {first.name} with {describe_needed_keys(seal)}: {_unseal_hint(proposal, first)}"
         )
+    address, check = _choose_join_address(proposal, joins)
     for node in (*waiting, *proposal.absent):
         if seal.automatic and node.state is NodeState.SEALED:
             steps.append(f"leave {node.name} running: it unseals itself within a minute of that restart")
@@ -198,7 +227,9 @@ def remaining_init_steps(
         if seal.automatic and node.failing:
             steps.append(f"{node.name} is one of the servers to restart: it returns errors until then")
             continue
-        step = f"let {node.name} join, by its retry_join or with {_join_command(proposal, node)}"
+        if check not in steps:
+            steps.append(check)
+        step = f"let {node.name} join, by its retry_join or with {_join_command(proposal, node, address)}"
         if node in proposal.absent:
             step = f"start the server with an empty data folder, and {step}"
         steps.append(step)
@@ -227,8 +258,24 @@ def _unseal_hint(proposal: InitProposal, node: NodeStatus) -> str:
     return f"run {_format_command(proposal, 'operator unseal', node)} for each key"
 
 
-def _join_command(proposal: InitProposal, node: NodeStatus) -> str:
-    leader = proposal.new_nodes[0].address
+def _choose_join_address(proposal: InitProposal, joins: JoinState) -> tuple[str, str]:
+    """Return the address for the printed joins, and the step that says to check where it leads."""
+    first = proposal.new_nodes[0].name
+    if not joins.addresses:
+        return "ADDRESS", (
+            f"for the other servers, every known address of {first} leads to another cluster: below, replace"
+            " ADDRESS with one that leads them to the restored server"
+        )
+    # With an automatic seal, the nodes were asked to join at the given address already.
+    address, *others = reversed(joins.addresses) if proposal.seal.automatic else joins.addresses
+    alternative = ", perhaps ".join(("an address that does", *others))
+    return address, (
+        f"before a server joins, check on its machine that {address} leads to the restored server, and not"
+        f" to production or any other cluster; otherwise end its join command with {alternative}"
+    )
+
+
+def _join_command(proposal: InitProposal, node: NodeStatus, leader: str) -> str:
     return _format_command(proposal, "operator raft join", node, *proposal.tls.leader_flags, leader)
 
 

@@ -136,7 +136,23 @@ def check_none_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: 
             " only if it is to be a member there, never in a rehearsal; otherwise stop the new servers,"
             " remove that retry_join and any initialize block, and empty their data folders"
         )
+    sealed = [node.name for node in nodes if node.state is NodeState.SEALED]
+    if sealed and not seal.automatic:
+        # A node that holds a challenge looks like any other sealed one.
+        rejoin = (
+            "a server that is not initialised after its restart must join again, at an address that leads"
+            " to the right cluster from its own machine"
+        )
+        hint = f"{drop_challenge_step(sealed)}; {rejoin}; {hint}"
     raise AlreadyInitializedError(_INIT_ACTION, "; ".join(problems), hint=hint)
+
+
+def drop_challenge_step(names: Sequence[str]) -> str:
+    """Return the instruction to restart these nodes. A node keeps a Raft challenge only in memory."""
+    return (
+        f"restart {', '.join(names)} before anybody enters an unseal key there: --init may have left another"
+        " cluster's Raft challenge, and unsealing would then join that cluster"
+    )
 
 
 def _running_cluster_hint(leader: NodeStatus, nodes: Sequence[NodeStatus], seal: Seal) -> str:

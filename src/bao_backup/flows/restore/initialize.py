@@ -8,16 +8,13 @@ other nodes to it, and unseals them too.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import cycle
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, InternalError
-from bao_backup.core.errors.keys import KeysRefusedError
-from bao_backup.core.errors.restore import RestoreError, RestoreRefusedError
-from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
+from bao_backup.core.errors.restore import RestoreError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.restore.compatibility import (
     backup_product,
@@ -27,6 +24,7 @@ from bao_backup.core.restore.compatibility import (
 )
 from bao_backup.core.restore.init_outcome import (
     InitStage,
+    JoinState,
     compare_cluster_ids,
     describe_unchecked,
     explain_init_failure,
@@ -49,18 +47,15 @@ from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.flows.restore.first_node import MAX_POLL_INTERVAL, FirstNode
+from bao_backup.flows.restore.first_node import FirstNode
 from bao_backup.flows.restore.next_backup import find_backups_to_pin
+from bao_backup.flows.restore.other_nodes import OtherNodes
 from bao_backup.flows.restore.printed_tls import tls_for_commands
 from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.restore.source import BackupSource, VerifiedSource
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.source import SnapshotSource
-from bao_backup.ports import Detail
-from bao_backup.ports.new_servers import NewNode, NewServers
-
-#: How many retry delays to wait before repeating a step that the node has accepted.
-_DELAYS_AFTER_ACCEPTED_STEP = 10
+from bao_backup.ports.new_servers import NewServers
 
 
 class CheckedKeys(NamedTuple):
@@ -120,6 +115,7 @@ class InitFlow:
         self._keys = CheckedKeys()
         self._proposal: InitProposal | None = None
         self._first_node: FirstNode | None = None
+        self._other_nodes: OtherNodes | None = None
         #: The proposal's warnings.
         self.warnings: tuple[str, ...] = ()
         #: The key or the file of the backup, when it is known.
@@ -130,9 +126,14 @@ class InitFlow:
         """How far the restore of the first node is known to have progressed."""
         return self._first_node.stage if self._first_node else InitStage.UNTOUCHED
 
+    @property
+    def joins(self) -> JoinState:
+        """Where the other nodes may join, and which of them must restart before they get a key."""
+        return self._other_nodes.state if self._other_nodes else JoinState()
+
     def explain_failure(self, error: BaoBackupError) -> BaoBackupError:
         """Return the error to report, with the server's state and the next steps in its hint."""
-        return explain_init_failure(error, self.stage, self._proposal)
+        return explain_init_failure(error, self.stage, self._proposal, self.joins)
 
     def prepare(self) -> InitProposal:
         """Verify the backup, then check the servers and the keys. Changes nothing."""
@@ -240,24 +241,21 @@ class InitFlow:
         self._first_node = first = FirstNode(node, proposal, self._source, self._context, self._retry)
         member = first.initialize()
         self._proposal = proposal = self._drop_aliases(proposal)
-        leader_addresses = self._find_join_addresses(node.status(), member.address, proposal)
+        others = proposal.new_nodes[1:]
+        joining = OtherNodes(self._servers, others, self._keys.shares, self._context, self._retry)
+        self._other_nodes = joining
+        joining.find_addresses(node.status(), member.address)
         status = first.restore()
         if status.state is NodeState.SEALED and self._keys.shares:
+            joining.probe()
+            self.warnings += joining.warnings
             status = first.unseal(self._keys.shares)
         sealed = not status.is_unsealed
-        others = proposal.new_nodes[1:]
         if not sealed:
-            others = join_nodes(
-                [self._servers.node(other) for other in others],
-                leader_addresses=leader_addresses,
-                keys=self._keys.shares,
-                context=self._context,
-                retry=self._retry,
-                state_size=proposal.contents.meta.size,
-            )
+            others = joining.join(proposal.contents.meta.size)
         waiting = [other for other in others if not other.is_unsealed]
         if not sealed and not all(proposal.seal.automatic and other.awaits_restart for other in waiting):
-            raise not_joined_error(proposal, waiting)
+            raise not_joined_error(proposal, self.joins, waiting)
         if sealed:
             evidence = f"{status.name} has the backup, and waits for its unseal keys"
         else:
@@ -274,7 +272,7 @@ class InitFlow:
             started=self.started,
             finished=self._context.clock.now(),
             evidence=evidence,
-            next_steps=remaining_init_steps(proposal, sealed=sealed, waiting=waiting),
+            next_steps=remaining_init_steps(proposal, self.joins, sealed=sealed, waiting=waiting),
             warnings=(*self.warnings, *compare_cluster_ids(proposal, status)),
             not_checked=describe_unchecked(proposal, status),
             node=replace(member, address=status.address, ip=status.ip),
@@ -283,16 +281,6 @@ class InitFlow:
             restart_required=proposal.seal.automatic,
             joined=tuple(other.name for other in others if other.is_unsealed),
         )
-
-    def _find_join_addresses(self, first: NodeStatus, advertised: str, proposal: InitProposal) -> list[str]:
-        """Return the first node's given address, and the advertised one if that reaches only this node.
-
-        A reused configuration may advertise production's load balancer. Call this before the restore:
-        afterwards the node has production's cluster id.
-        """
-        if proposal.new_nodes[1:] and self._servers.reaches_only(advertised, first.cluster_id):
-            return [first.address, advertised]
-        return [first.address]
 
     def _drop_aliases(self, proposal: InitProposal) -> InitProposal:
         """Drop the addresses that turn out to be aliases of the first node, with a warning for each."""
@@ -311,93 +299,3 @@ def _as_leader(node: NodeStatus) -> Leader:
         cluster_id=node.cluster_id,
         cluster_name=node.cluster_name,
     )
-
-
-def join_nodes(
-    nodes: Sequence[NewNode],
-    *,
-    leader_addresses: Sequence[str],
-    keys: Sequence[bytes],
-    context: RunContext,
-    retry: RestoreRetryPolicy,
-    state_size: int,
-) -> tuple[NodeStatus, ...]:
-    """Join `nodes` to the leader and unseal them. Returns their statuses on success or timeout.
-
-    Args:
-        nodes: the new nodes. They may already be joining through their own `retry_join`.
-        leader_addresses: the leader's addresses, which are tried in turn.
-        keys: the backup's unseal keys. Empty with an automatic seal.
-        context: the run's context.
-        retry: how long to try.
-        state_size: the bytes that each node must fetch from the leader.
-    """
-    clock, cancellation, reporter, _ = context
-    joiners = [_Joiner(node, leader_addresses, keys, context, retry) for node in nodes]
-    started = clock.monotonic()
-    while True:
-        statuses = tuple(joiner.advance() for joiner in joiners)
-        waiting = [status for status in statuses if not status.is_unsealed]
-        awaits_restart = not keys and all(status.awaits_restart for status in waiting)
-        timeout = retry.join_timeout(state_size, awaits_restart=awaits_restart)
-        if not waiting or clock.monotonic() - started >= timeout:
-            return statuses
-        reporter.waiting("the other nodes to join")
-        cancellation.wait(min(retry.pause, MAX_POLL_INTERVAL))
-
-
-class _Joiner:
-    """Takes one node from uninitialised through sealed to unsealed."""
-
-    def __init__(
-        self,
-        node: NewNode,
-        leader_addresses: Sequence[str],
-        keys: Sequence[bytes],
-        context: RunContext,
-        retry: RestoreRetryPolicy,
-    ) -> None:
-        self._node = node
-        self._leader_addresses = cycle(leader_addresses)
-        self._keys = keys
-        self._context = context
-        self._retry_delay = retry.pause
-        #: State -> when the step for a node in that state may be repeated.
-        self._next_attempt: dict[NodeState, float] = {}
-        self._last_error = ""
-
-    def advance(self) -> NodeStatus:
-        """Join or unseal the node, unless it is unsealed already or the retry delay has not passed.
-
-        Returns the node's status from before this attempt. If the latest attempt failed, its error is
-        appended to the description of the status.
-        """
-        clock, cancellation, _, _ = self._context
-        status = self._node.status()
-        if status.is_unsealed:
-            return status
-        if clock.monotonic() >= self._next_attempt.get(status.state, 0.0):
-            delay_factor = _DELAYS_AFTER_ACCEPTED_STEP
-            try:
-                with cancellation.close_on_cancel(self._node.interrupt):
-                    cancellation.raise_if_cancelled()
-                    self._join_or_unseal(status)
-                self._last_error = ""
-            # For a moment, a node with `retry_join` still has a challenge for the throwaway keys.
-            except (KeysRefusedError, RestoreRefusedError, LeaderLostError, ServerUntrustedError) as error:
-                self._last_error = error.summary
-                delay_factor = 1
-            self._next_attempt[status.state] = clock.monotonic() + delay_factor * self._retry_delay
-        description = "; ".join(filter(None, (status.description, self._last_error)))
-        return replace(status, description=description)
-
-    def _join_or_unseal(self, status: NodeStatus) -> None:
-        is_first_attempt = status.state not in self._next_attempt
-        if status.state is NodeState.NOT_INITIALISED:
-            if is_first_attempt:
-                self._context.reporter.report(f"joining {status.name} to the cluster")
-            self._node.join(next(self._leader_addresses))
-        elif status.state is NodeState.SEALED and self._keys:
-            if is_first_attempt:
-                self._context.reporter.report(Detail(f"unsealing {status.name}"))
-            self._node.unseal(self._keys)

@@ -48,6 +48,12 @@ class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     #: for nodes with an automatic seal that have joined, since they may not work until a restart.
     join_wait: float = 90.0
     automatic_join_wait: float = 15.0
+    #: A node repeats its own `retry_join` every two seconds.
+    retry_join_wait: float = 3.0
+    #: How often a new node must find no other cluster at an address before it may join there.
+    probes: int = 10
+    #: A sealed server refuses a join at once. A refusal that takes this long is a timeout.
+    probe_timeout: float = 20.0
 
     def join_timeout(self, size: int, *, awaits_restart: bool) -> float:
         """Return the seconds to wait for new nodes to join, for a snapshot state of `size` bytes."""
