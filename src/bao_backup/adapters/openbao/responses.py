@@ -14,6 +14,7 @@ import msgspec
 
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.server import (
+    ROLLING_RESTART_HINT,
     LeaderLostError,
     NoSnapshotsError,
     ServerFailedError,
@@ -71,7 +72,7 @@ def listener_hint(response: ApiResponse) -> str:
     errors = " ".join(_error_messages(response))
     for substrings, setting in _LISTENER_LIMITS:
         if all(substring in errors for substring in substrings):
-            return f"raise {setting} in the server's listener configuration"
+            return f"raise {setting} in every server's listener configuration; {ROLLING_RESTART_HINT}"
     return ""
 
 

@@ -28,7 +28,7 @@ from bao_backup.core.errors.restore import (
     RestoreUnknownError,
     restore_denied_hint,
 )
-from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
+from bao_backup.core.errors.server import ROLLING_RESTART_HINT, LeaderLostError, ServerThrottledError
 
 PATH = "sys/storage/raft/snapshot"
 FORCE_PATH = "sys/storage/raft/snapshot-force"
@@ -43,9 +43,9 @@ _ABORTED_MESSAGE = "bao-backup closed the connection"
 #: without an error message. If a restore is cut off after nearly this time, the hint explains the remedy.
 SLOW_UPLOAD_SECONDS = 25.0
 _TOO_SLOW_HINT = (
-    "nothing was applied; by default a server stops reading a request after 30 s: raise its listener's "
-    "http_read_timeout for the restore, or restore from a machine near the server (bao-backup download, then "
-    "restore --from FILE)"
+    "nothing was applied; by default a server stops reading a request after 30 s: restore from a machine near"
+    " the server (bao-backup download, then restore --from FILE), or raise http_read_timeout in every"
+    f" server's listener, and {ROLLING_RESTART_HINT}"
 )
 
 
@@ -202,8 +202,8 @@ class _SnapshotUpload:
             return RestoreRefusedError(self._doing, why, hint=f"nothing was applied; {limit_hint}")
         if response.status == _TOO_LARGE:
             hint = (
-                "raise the body size limit of any proxy (client_max_body_size), or the server's "
-                "max_request_size"
+                "raise the body size limit of any proxy (client_max_body_size), or raise max_request_size in"
+                f" every server's listener, and {ROLLING_RESTART_HINT}"
             )
             return RestoreRefusedError(self._doing, why, hint=hint)
         # A server also responds with 500 to a body that it cannot read.

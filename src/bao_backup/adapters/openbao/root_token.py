@@ -17,7 +17,7 @@ from bao_backup.adapters.openbao.session import LeaderSession
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.server import LoginError
+from bao_backup.core.errors.server import ROLLING_RESTART_HINT, LoginError
 from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.server.nodes import Leader
 
@@ -123,6 +123,6 @@ def _enable_endpoint_hint(server: Leader) -> str:
     both = f"{_OPENBAO_SETTING} (OpenBao), or {_VAULT_SETTING} (Vault)"
     setting = {OPENBAO: _OPENBAO_SETTING, VAULT: _VAULT_SETTING}.get(server.product, both)
     return (
-        f"set {setting} of the server's configuration, restart and unseal the server, and remove the line "
-        "afterwards"
+        f"set {setting} of every server's configuration; {ROLLING_RESTART_HINT}; run the command again with"
+        " one --to for each server; afterwards remove the line, and restart them again"
     )

@@ -47,7 +47,7 @@ class RestoreCutOffError(RestoreError):
 
     reason = "RestoreCutOff"
     default_hint = (
-        "nothing was applied; check for a restart of the server or a proxy, and the listener's "
+        "nothing was applied; check for a restart of the server or a proxy, and every server's "
         "http_read_timeout and max_request_size; then restore again"
     )
 
@@ -99,7 +99,7 @@ class OtherSealError(OtherKeysError):
     reason = "OtherSeal"
     default_hint = (
         "nothing was changed; use a server with the backup's seal in its configuration; or accept, with "
-        "acceptOtherKeys: true (--accept-other-keys), to change the configuration before the next start"
+        "acceptOtherKeys: true (--accept-other-keys), to reconfigure every server before the next start"
     )
 
 

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from bao_backup.core.errors.base import BaoBackupError
 
+#: How to apply a setting that the leader needs. Restarting only the leader would elect a node without it.
+ROLLING_RESTART_HINT = "restart and unseal the servers one at a time, the leader last, which moves the lead"
+
 
 class LoginError(BaoBackupError):
     """OpenBao did not accept the login."""

@@ -152,7 +152,9 @@ CODES = {
     Code.RECEIVER_UNKNOWN: CodeFacts(_WARNING, "fix the receiver's name, or add it to the manager"),
     Code.RESTORE_FAILED: CodeFacts(_EITHER, "read the restore's status before you restore again"),
     Code.RESTORE_UNFINISHED: CodeFacts(_CRITICAL, "follow the next step in the restore's status"),
-    Code.STALE_STANDBYS: CodeFacts(_WARNING, "restart the standbys now, one at a time; do not restore again"),
+    Code.STALE_STANDBYS: CodeFacts(
+        _WARNING, "restart the nodes that the restore's status lists, in that order; do not restore again"
+    ),
     Code.RUN_WARNING: CodeFacts(_WARNING, "follow the advice in the warning; the run's log has the details"),
 }
 #: A manager cannot detect when these are resolved. They are notified once, and do not affect health.

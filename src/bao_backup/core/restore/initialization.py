@@ -256,7 +256,7 @@ def check_new_node(node: NodeStatus, inventory: Inventory, seal: Seal) -> None:
     """Raise if the node's storage or seal type is incompatible with the backup."""
     doing = f"restore into {node.name}"
     if node.storage_type not in ("", "raft"):
-        hint = f'{UNCHANGED_HINT}; give the server a storage "raft" stanza, and start it again'
+        hint = f'{UNCHANGED_HINT}; give every server a storage "raft" stanza, and start them again'
         raise NoSnapshotsError(doing, f"its storage is {node.storage_type}, and not Raft", hint=hint)
     if node.seal_type != seal.type:
         why = f"the backup's seal is {inventory.seal_in_words}, the server's is {node.seal_type or 'unknown'}"
