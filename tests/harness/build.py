@@ -76,6 +76,7 @@ AZURITE = Package("azurite", "node_modules/azurite/dist/src/blob/main.js", PACKA
 #: Apart from the other programs, because `make test` needs none of those.
 MINIO = CondaPrograms("minio-server", REQUIREMENTS / "minio.lock", space=256 << 20)
 PROGRAMS = CondaPrograms("programs", REQUIREMENTS / "programs.lock", space=4 << 30)
+OLDEST_VAULT = CondaPrograms("vault-oldest", REQUIREMENTS / "vault-oldest.lock", space=1 << 30)
 NEWEST_PYTHON = NewestPython("newest-python", REQUIREMENTS / "dev.lock", PROGRAMS)
 OPENBAO = openbao("2.7.2")
 #: All that `make test` installs.
@@ -94,6 +95,7 @@ TARGETS: dict[str, AnyTarget] = {
         PROGRAMS,
         *QUICK,
         openbao("2.6.2"),
+        OLDEST_VAULT,
         PythonProgram("moto", REQUIREMENTS / "moto.lock"),
         Target("versitygw", "versitygw", "github.com/versity/versitygw/cmd/versitygw"),
         Target("fake-gcs-server", "fake-gcs-server", "github.com/fsouza/fake-gcs-server"),

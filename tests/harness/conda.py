@@ -1,4 +1,4 @@
-"""Programs of the channel conda-forge, pinned by hash in `requirements/minio.lock` and `programs.lock`.
+"""Programs of the channel conda-forge, pinned by hash in the lock beside each `requirements/NAME.in`.
 
 python -m tests.harness.conda                     pins the newest versions of what each `NAME.in` names
 python -m tests.harness.conda LOCK FRESH PLACE    installs a lock into FRESH, which then moves to PLACE

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.harness.openbao.server_program import OPENBAO, PROGRAMS
+from tests.harness.openbao.server_program import OLDEST_VAULT, OPENBAO, PROGRAMS
 
 README = Path(__file__).resolve().parents[2] / "README.md"
 BEGIN, END = "<!-- servers: python -m tests.project.compatibility -->\n", "<!-- end of servers -->\n"
@@ -18,6 +18,7 @@ PRODUCTS = {"openbao": "OpenBao", "vault": "Vault"}
 def table() -> str:
     """A row for each server: all tests use the first one."""
     rows = [(name, _extent(name)) for name in PROGRAMS]
+    rows.append((OLDEST_VAULT, "a backup, a restore, and `secrets restore`"))
     rows += [(folder.name.replace("-", " "), "recorded answers, and a snapshot") for folder in _recordings()]
     lines = [f"| {_named(name)} | {extent} |\n" for name, extent in rows]
     return "| server | tested with |\n|---|---|\n" + "".join(lines)

@@ -9,4 +9,4 @@ from tests.project.compatibility import table, written
 def test_the_table_is_current() -> None:
     """`python -m tests.project.compatibility` writes it."""
     assert written() == table()
-    assert len(table().splitlines()) == 2 + len(PROGRAMS) + 2
+    assert len(table().splitlines()) == 2 + len(PROGRAMS) + 3

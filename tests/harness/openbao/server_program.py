@@ -17,6 +17,8 @@ OPENBAO = "openbao 2.7.2"
 OPENBAO_BEFORE = "openbao 2.6.2"
 VAULT = f"vault {build.PROGRAMS.version_of('vault')}"
 PROGRAMS = (OPENBAO, OPENBAO_BEFORE, VAULT)
+#: Only the main paths run on it.
+OLDEST_VAULT = f"vault {build.OLDEST_VAULT.version_of('vault')}"
 
 
 @dataclass(frozen=True)
@@ -78,8 +80,10 @@ class ServerProgram:
 
 
 def program(name: str) -> ServerProgram:
-    """One of `PROGRAMS`, built or downloaded now if need be."""
+    """One of `PROGRAMS` or `OLDEST_VAULT`, built or downloaded now if need be."""
     product, version = name.split(" ")
+    if name == OLDEST_VAULT:
+        return ServerProgram(product, version, build.binary(build.OLDEST_VAULT.name) / "bin/vault")
     return ServerProgram(product, version, build.binary("vault" if product == "vault" else f"bao-{version}"))
 
 
