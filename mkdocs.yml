@@ -25,6 +25,7 @@ theme:
 
 use_directory_urls: false  # pages can be read from a disk, too; the search needs a web server
 plugins: [search]
+extra_css: [docs/site.css]
 
 # As GitHub reads the same pages.
 markdown_extensions:
