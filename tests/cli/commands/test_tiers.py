@@ -236,7 +236,8 @@ def test_a_rule_that_deletes_pinned_backups(world, bucket, command):
         "",
         "Passed",
     )
-    assert "after 300 days, despite the pin" in command("pin", key).err
+    pinned = command("pin", key)
+    assert ("after 300 days, despite the pin" in pinned.err, "forever" in pinned.out) == (True, False)
     line = lifecycle_line(bucket, command)
     assert (line["state"], f"the pinned backup {key}" in line["words"]) == ("Warning", True)
 

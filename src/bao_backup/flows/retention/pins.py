@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from datetime import datetime
+from typing import NamedTuple
 
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
@@ -29,6 +30,7 @@ from bao_backup.core.retention.holds import (
     rule_deletes_before,
 )
 from bao_backup.core.storage.facts import EXPIRY_TAG, UnknownFact
+from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Store
 
 #: The attestations that must be exempted with a backup. Without them it would not count, would look better
@@ -40,6 +42,14 @@ _ESSENTIAL_KINDS = {
     PINNED,
     *MARK_KINDS,
 }
+
+
+class Exemption(NamedTuple):
+    """The outcome of exempting a pinned backup from lifecycle rules."""
+
+    #: Whether it is exempt, or no rule would delete it. False if that is unknown.
+    is_safe: bool
+    warning: str | None = None
 
 
 def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes) -> None:
@@ -73,10 +83,15 @@ def _delete_if_orphaned(store: Store, key: str, pin: str) -> None:
         store.delete(pin)
 
 
-def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: datetime) -> str:
-    """Exempt a newly pinned backup from lifecycle rules. Returns a warning if one may still delete it."""
+def exempt_pinned(
+    store: Store, target: Target, backup: StoredBackup, until: datetime, *, tags_are_known: bool
+) -> Exemption:
+    """Exempt a newly pinned backup from lifecycle rules.
+
+    `tags_are_known` is false for a target from a URL, whose backups may have tags that it does not name.
+    """
     if not target.provider.facts.remote:
-        return ""
+        return Exemption(is_safe=True)
     unknown_reason = ""
     try:
         lifecycle = store.describe().lifecycle
@@ -90,24 +105,33 @@ def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: dat
         lifecycle = ()
     rules = [rule for rule in lifecycle if rule_deletes_before(rule, backup, until)]
     if not (rules or unknown_reason or EXPIRY_TAG in target.tags):
-        return ""
+        return Exemption(is_safe=True)
     is_exempt = False
     failure = ""
     try:
         is_exempt = _set_exemption(store, [*_essential_keys(backup), pin_key(backup.key, until)], until)
     except StorageError as error:
-        failure = f" (it was not exempted: {error.why})"
+        failure = f" (it was not exempted: {'; '.join(filter(None, (error.why, error.hint)))})"
     for rule in rules:
-        if failure or not can_exempt_pin(rule, until):
-            return f"{rule.description}, despite the pin{failure}; {PIN_EXEMPTION_HINT}"
-    if unknown_reason and may_read_rules and not is_exempt:
-        return (
-            f"the store's lifecycle rules are unknown: {unknown_reason}. If one expires backups, the pin "
-            f"does not stop it{failure}; in that case: {PIN_EXEMPTION_HINT}"
+        if not can_exempt_pin(rule, until):
+            return Exemption(False, f"{rule.description}, despite the pin{failure}; {PIN_EXEMPTION_HINT}")
+    if failure and (rules or EXPIRY_TAG in target.tags):
+        danger = (
+            rules[0].description
+            if rules
+            else f"a lifecycle rule for the tag {EXPIRY_TAG} would delete the backup"
         )
-    if failure and EXPIRY_TAG in target.tags:
-        return f"a lifecycle rule for the tag {EXPIRY_TAG} would delete the backup{failure}"
-    return ""
+        return Exemption(False, f"{danger}, despite the pin{failure}")
+    is_safe = is_exempt or not unknown_reason
+    # Azure never reports its rules, so each pin would warn.
+    is_untagged_azure = target.provider is Provider.AZURE and tags_are_known and EXPIRY_TAG not in target.tags
+    if is_safe or is_untagged_azure or not may_read_rules:
+        return Exemption(is_safe)
+    warning = (
+        f"the store's lifecycle rules are unknown: {unknown_reason}. If one expires backups, the pin "
+        f"does not stop it{failure}; in that case: {PIN_EXEMPTION_HINT}"
+    )
+    return Exemption(False, warning)
 
 
 def remove_exemption(store: Store, target: Target, backup: StoredBackup) -> str:

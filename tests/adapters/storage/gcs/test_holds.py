@@ -12,7 +12,7 @@ from tests.harness.storage.gcs_identities import AccountKey
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.catalog.backups import FOREVER
-from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError
 from bao_backup.core.storage.providers import Provider
 from bao_backup.flows.retention.pins import delete_mark
 
@@ -78,3 +78,15 @@ def test_a_missing_object_is_not_a_missing_bucket(failing_method):
         store = open_store(target, {"credentials.json": AccountKey().file})
         with pytest.raises(ObjectNotFoundError, match="gone"):
             store.exempt("gone", FOREVER)
+
+
+def test_a_denied_hold_names_the_permission():
+    """No printed role has it."""
+    denied = json_response(403, {"error": {"message": "Forbidden", "errors": [{"reason": "forbidden"}]}})
+    with HttpServer(
+        lambda request: denied if request.method == "PATCH" else json_response(200, {})
+    ) as service:
+        target = target_with(Provider.GCS, bucket="bucket", endpoint=service.url)
+        with pytest.raises(StorageDeniedError) as raised:
+            open_store(target, {"credentials.json": AccountKey().file}).exempt("a", FOREVER)
+    assert "storage.objects.update" in raised.value.hint

@@ -134,6 +134,7 @@ STORE_ERRORS = StoreErrors(
         "inspect": f"{_BLOB_ACTION_PREFIX}/read (SAS permissions: r)",
         "list": f"{_BLOB_ACTION_PREFIX}/read (SAS permissions: l)",
         "delete": f"{_BLOB_ACTION_PREFIX}/delete (SAS permissions: d)",
+        "tag": f"{_BLOB_ACTION_PREFIX}/tags/read and tags/write (SAS permissions: t)",
         "lock": f"{_BLOB_ACTION_PREFIX}/immutableStorage/runAsSuperUser/action (SAS permissions: i)",
     },
 )

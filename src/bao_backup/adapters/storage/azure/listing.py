@@ -105,7 +105,7 @@ class AzureTiers(NamedTuple):
         changes nothing, if the blob does not have that tag.
         """
         try:
-            tags = parse_xml(self.request("inspect", "GET", key, {"comp": "tags"}, b"").body)
+            tags = parse_xml(self.request("tag", "GET", key, {"comp": "tags"}, b"").body)
         except ValueError as error:
             raise StorageError(self.translator.format_action("inspect", key), str(error)) from error
         if not update_expiry_tag(tags, until):

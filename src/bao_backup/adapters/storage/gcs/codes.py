@@ -77,6 +77,7 @@ STORE_ERRORS = StoreErrors(
         "inspect": "storage.objects.get",
         "list": "storage.objects.list",
         "delete": "storage.objects.delete",
+        "hold": "storage.objects.update",
     },
 )
 

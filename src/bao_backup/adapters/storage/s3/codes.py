@@ -148,6 +148,7 @@ STORE_ERRORS = StoreErrors(
         "delete": "s3:DeleteObject",
         "clean up": "s3:ListBucketMultipartUploads on the bucket, s3:ListMultipartUploadParts"
         " and s3:AbortMultipartUpload",
+        "tag": "s3:GetObjectTagging and s3:PutObjectTagging",
         "lock": "s3:PutObjectRetention, on a bucket created with object lock",
     },
 )

@@ -88,7 +88,7 @@ class S3Tiers:
         This changes the value of the object's `EXPIRY_TAG`, on which a rule may filter. Returns False, and
         changes nothing, if the object does not have that tag.
         """
-        tags = self._request_with_retries("inspect", "GET", key, {"tagging": ""})
+        tags = self._request_with_retries("tag", "GET", key, {"tagging": ""})
         if not update_expiry_tag(tags, until):
             return False
         tags.set("xmlns", XML_NAMESPACE)

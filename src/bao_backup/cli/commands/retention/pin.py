@@ -65,11 +65,13 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
         raise ConfigurationError(f"pin {backup.key}", describe_fault(backup), hint=hint)
     pin = Pin(key=backup.key, time=now, by=current_user(), reason=one_line(reason))
     pin_backup(selected.store, backup, expiry, msgspec.json.encode(pin) + b"\n")
-    if warning := exempt_pinned(selected.store, selected.target.target, backup, expiry):
-        print_message(f"warning: {warning}")
-    print_result(
-        output, f"{backup.key}\npinned {_format_expiry(expiry)}", {"key": backup.key, "pinnedUntil": expiry}
+    exemption = exempt_pinned(
+        selected.store, selected.target.target, backup, expiry, tags_are_known=not source.target
     )
+    if exemption.warning:
+        print_message(f"warning: {exemption.warning}")
+    summary = _describe_pin(expiry, is_safe=exemption.is_safe)
+    print_result(output, f"{backup.key}\n{summary}", {"key": backup.key, "pinnedUntil": expiry})
 
 
 @click.command("unpin", epilog=UNPIN_EPILOG)
@@ -106,5 +108,8 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
     print_result(output, f"{backup.key}\nunpinned", {"key": backup.key, "pinnedUntil": None})
 
 
-def _format_expiry(expiry: datetime) -> str:
-    return "forever" if expiry == FOREVER else f"until {format_time(expiry)}"
+def _describe_pin(expiry: datetime, *, is_safe: bool) -> str:
+    caveat = "" if is_safe else ", unless a lifecycle rule of the store deletes it"
+    if expiry != FOREVER:
+        return f"pinned until {format_time(expiry)}{caveat}"
+    return "pinned forever" if is_safe else f"pinned with no end date{caveat}"

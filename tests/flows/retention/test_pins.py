@@ -1,0 +1,42 @@
+"""What `pin` knows and says about lifecycle rules."""
+
+import pytest
+from tests.adapters.storage.targets import target_with
+from tests.fakes.store.faulty import Fault, FaultyStore
+from tests.fakes.store.memory import MemoryStore
+
+from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.errors.storage import StorageDeniedError
+from bao_backup.core.storage.facts import EXPIRY_TAG, ExpiryRule, SparedPins, StoreFacts, UnknownFact
+from bao_backup.core.storage.providers import Provider
+from bao_backup.flows.retention.pins import exempt_pinned
+
+KEY = "default/prod/2026-01-01T00-00-00Z-0a1b2c3d.snap"
+
+
+@pytest.mark.parametrize(
+    ("provider", "rules", "tags", "warns"),
+    [
+        (Provider.AZURE, UnknownFact.NOT_OFFERED, {}, False),
+        (Provider.AZURE, UnknownFact.NOT_OFFERED, None, True),
+        (Provider.AZURE, UnknownFact.NOT_OFFERED, {EXPIRY_TAG: "true"}, True),
+        (Provider.S3, UnknownFact.NOT_OFFERED, {}, True),
+        (Provider.S3, UnknownFact.NOT_PERMITTED, {}, False),
+        (Provider.GCS, (ExpiryRule(days=30, spares=SparedPins.ENDLESS),), {}, True),
+    ],
+)
+def test_a_denied_exemption_and_then_a_granted_one(provider, rules, tags, warns):
+    """Only the second is safe. A warning names the missing permission. Tags of None stand for a URL."""
+    memory = MemoryStore()
+    memory.facts = StoreFacts(lifecycle=rules)
+    memory.create(KEY, b"snapshot")
+    (backup,) = build_catalog(memory.list("default/prod"), "default/prod")
+    store = FaultyStore(memory, [Fault("exempt", StorageDeniedError("tag", "denied", hint="grant this"))])
+    target = target_with(provider, bucket="bucket", tags=tags or {})
+    denied, granted = (
+        exempt_pinned(store, target, backup, FOREVER, tags_are_known=tags is not None) for _ in range(2)
+    )
+    assert not denied.is_safe
+    assert "grant this" in denied.warning if warns else denied.warning is None
+    assert (granted, memory.exempted) == ((True, None), {KEY})
