@@ -183,7 +183,8 @@ def test_a_deleted_namespace_comes_back(control_plane, pods, store, terminal, ol
     pods.install(replicas=3)
     control_plane.apply(old.objects)
     assert control_plane.objects("roles", NAMESPACE) == []
-    blocks = blocks_of(PAGE)
+    # These backups log in with a token. tests/servers/policies pastes the step for the method jwt.
+    blocks = [block for block in blocks_of(PAGE) if "bound_issuer" not in block.text]
     fill_in, upgrade, prepare, restore, store_keys, choose_pod, join, unseal, until_ready, back_up = blocks
     values = {"NAMESPACE": NAMESPACE, "RELEASE": RELEASE, "RELEASE_NAMESPACE": RELEASE, "CHART": str(CHART)}
     paste(

@@ -196,13 +196,14 @@ def test_who_prunes_writes_no_backup() -> None:
 
 @pytest.mark.parametrize("purpose", Purpose)
 def test_tags_need_a_right_wherever_something_is_written(purpose: Purpose) -> None:
-    """On AWS; MinIO asks for none."""
+    """`pin` reads them, too."""
     tagged = asked(cluster({"bucket": "b", "s3": {"tags": {"a": "b"}}}), purpose)
     actions = [
         action for each in statements(s3_policy.aws_policy(tagged)).values() for action in each["Action"]
     ]
-    assert actions.count("s3:PutObjectTagging") == 1
-    assert "Tagging" not in json.dumps(s3_policy.minio_policy(tagged))
+    assert actions.count("s3:PutObjectTagging") == actions.count("s3:GetObjectTagging") == 1
+    azure = role_definition(tagged)["DataActions"]
+    assert [action.partition("/tags/")[2] for action in azure[-2:]] == ["read", "write"]
 
 
 @pytest.mark.parametrize(
@@ -298,7 +299,7 @@ def test_who_prunes_on_azure_writes_no_backup() -> None:
     )
     sheet = to_json_value(azure_bundle(request))
     assert sheet["files"]["store-condition.txt"] == assignment_condition(request)
-    assert words_of(sheet["commands"][1])[-4:-2] == ["--condition", "@store-condition.txt"]
+    assert "--condition @store-condition.txt" in " ".join(words_of(sheet["commands"][1]))
     assert "--condition" not in " ".join(to_json_value(azure_bundle(asked(cluster(target))))["commands"])
 
 

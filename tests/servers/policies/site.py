@@ -34,9 +34,9 @@ class Printed:
         assert ended.code == 0, ended.err
         return ended.out
 
-    def paste(self, script: str, folder: Path) -> None:
+    def paste(self, script: str, folder: Path, **options: Any) -> str:
         """Run the script in a shell, in this folder, where `bao` is the server's own command line."""
-        paste(self.openbao, script, folder)
+        return paste(self.openbao, script, folder, **options)
 
     def give(self, folder: Path, *names: str) -> None:
         """Make the files that the script wrote the run's Secret; nobody else may read them."""
@@ -58,12 +58,20 @@ def tokens(cluster: RaftCluster) -> set[str]:
     return set(cluster.ask("LIST", "auth/token/accessors")["data"]["keys"])
 
 
-def paste(cluster: RaftCluster, script: str, folder: Path) -> None:
-    """Run a script in a shell as root, in this folder, where `bao` is the server's own command line."""
+def paste(cluster: RaftCluster, script: str, folder: Path, *, token: str = "", fails: bool = False) -> str:
+    """Run a script in this folder, where `bao` is the server's own command line. Returns its standard error.
+
+    Without `token`, it runs with the root token.
+    """
     tools = folder / "tools"
-    tools.mkdir(parents=True)
-    (tools / "bao").symlink_to(cluster.binary)
-    given = {"ADDR": cluster.leader().url, "TOKEN": cluster.root_token, "CACERT": str(cluster.ca_file)}
+    if not tools.exists():
+        tools.mkdir(parents=True)
+        (tools / "bao").symlink_to(cluster.binary)
+    given = {
+        "ADDR": cluster.leader().url,
+        "TOKEN": token or cluster.root_token,
+        "CACERT": str(cluster.ca_file),
+    }
     variables = {f"{tool}_{name}": value for tool in ("VAULT", "BAO") for name, value in given.items()}
     done = subprocess.run(
         ["sh", "-e", "-u", "-c", script],
@@ -73,4 +81,5 @@ def paste(cluster: RaftCluster, script: str, folder: Path) -> None:
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert bool(done.returncode) == fails, done.stdout + done.stderr
+    return done.stderr

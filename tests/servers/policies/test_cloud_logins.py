@@ -182,3 +182,24 @@ def test_a_managed_identity_of_azure(
         assert ended.code == code, ended.err
     assert "service principal not authorized" in ended.err
     assert "which identity the role is bound to" in ended.err
+
+
+@pytest.mark.parametrize(
+    ("auth", "endpoint", "field"),
+    [
+        ({"method": "ldap", "secretRef": {"name": "login"}}, "config", "userdn"),
+        ({"method": "aws", "role": "r", "audience": "ours"}, "config/client", "iam_server_id_header_value"),
+        ({"method": "azure", "role": "r", "audience": "ours"}, "config", "resource"),
+    ],
+)
+def test_an_enabled_method_gets_its_configuration(vault, site, in_folder, tmp_path, auth, endpoint, field):
+    """Only once. Without one, ldap reports its defaults."""
+    printed = Printed(site, in_folder, vault, f"bare-{auth['method']}")
+    vault.ask("POST", f"sys/auth/{printed.mount}", {"type": auth["method"]})
+    printed.describe(auth | {"mountPath": printed.mount})
+    script = printed.script().replace(" auth_type=iam", " auth_type=iam resolve_aws_unique_ids=false")
+    for name, value in {"LDAP_URL": "ldap://127.0.0.1", "USER_DN": "ours", "ROLE_ARN": USER}.items():
+        script = script.replace(f"<{name}>", value)
+    assert "warning:" not in printed.paste(script, tmp_path / "pasted")
+    assert printed.paste(script.replace("ours", "theirs"), tmp_path / "pasted").count("warning:") == 1
+    assert vault.ask("GET", f"auth/{printed.mount}/{endpoint}")["data"][field] == "ours"

@@ -50,13 +50,14 @@ def test_the_commands_for_tokens_of_accounts(
     script = printed.script(*options)
     if method == "kubernetes":
         # That line is for a server in a pod, which knows its CA and has a token of its own.
-        lines = script.split("\n")
-        script = "\n".join(line for line in lines if f"bao write auth/{mount}/config " not in line)
-        assert len(script.split("\n")) == len(lines) - 1
+        write = f"bao write auth/{mount}/config "
+        assert script.count(write) == 1
+        script = script.replace(write, ": ")
     printed.paste(script, tmp_path / "pasted")
     if method == "kubernetes":
         # A server elsewhere is told where the API server is, and how to ask it.
         account_logins.review_tokens(trusting_openbao, [], plane_of_file, account="nobody", mount=mount)
+    assert ("warning:" in printed.paste(printed.script(*options), tmp_path / "again")) == (method != "jwt")
     plane_of_file.create_service_account(ACCOUNT)
     plane_of_file.create_service_account("stranger")
     before = tokens(trusting_openbao)

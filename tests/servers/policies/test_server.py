@@ -12,8 +12,10 @@ import pytest
 from tests.harness.certificates import Authority, Certificate
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import enable_approle
+from tests.harness.page import blocks_of, with_values
 from tests.harness.process import wait_until
 from tests.harness.storage.identities import OpenIdIssuer
+from tests.project.tree import ROOT
 from tests.servers.places import FolderPlace
 from tests.servers.policies.site import CLUSTER, Printed, by_secret, tokens
 from tests.servers.program import Site
@@ -61,7 +63,11 @@ def test_the_commands_make_a_login_that_backs_up(
 ) -> None:
     """Pasted unchanged; the run has no warning, and its token only has the printed policy."""
     printed.describe(by_secret(method, printed.mount if method != "token" else ""))
-    printed.paste(printed.script(), tmp_path / "pasted")
+    script = printed.script()
+    printed.paste(script, tmp_path / "pasted")
+    # Neither a second run, nor one in which every command fails, harms the first login.
+    printed.paste(script, tmp_path / "again")
+    printed.paste(f"set +e\n{script}", tmp_path / "pasted", token="expired", fails=True)
     printed.give(tmp_path / "pasted", *files)
     before = tokens(printed.openbao)
     ended = printed.back_up()
@@ -115,6 +121,34 @@ def test_the_commands_for_tokens_of_pods(
         printed.site.secret("pod", token=wrong)
         ended = printed.back_up()
         assert (ended.code, ended.result["reason"]) == (2, "LoginFailed")
+
+
+def test_a_method_is_configured_once(printed, tmp_path, issuer, authority):
+    """Also after a failure. From then on, only the disaster page's step replaces the configuration."""
+    printed.describe({"method": "jwt", "mountPath": printed.mount, "role": "least", "file": "/token"})
+    openbao, path, folder = printed.openbao, f"auth/{printed.mount}/config", tmp_path / "pasted"
+    without_ca = printed.script("--issuer", issuer.url)
+    for _ in range(2):
+        assert "discovery URL" in printed.paste(without_ca, folder, fails=True)
+    script = printed.script("--issuer", issuer.url, "--issuer-ca", str(authority.ca_file))
+    printed.paste(script, folder)
+    configured = openbao.ask("GET", path)["data"]
+    assert configured["bound_issuer"] == issuer.url
+
+    kept = {name: configured[name] for name in ("oidc_discovery_url", "oidc_discovery_ca_pem")}
+    openbao.ask("POST", path, kept | {"bound_issuer": "lost"})
+    assert "does not have bound_issuer" in printed.paste(script, folder)
+    rules = 'path "*" { capabilities = ["create", "read", "update", "sudo"] }\n'
+    openbao.policy("blind", rules + f'path "{path}" {{ capabilities = ["create", "update"] }}')
+    token = openbao.ask("POST", "auth/token/create", {"policies": ["blind"]})["auth"]["client_token"]
+    assert "may not read" in printed.paste(script, folder, token=token)
+    assert openbao.ask("GET", path)["data"]["bound_issuer"] == "lost"
+
+    page = (ROOT / "docs/how-to/disaster-on-kubernetes.md").read_text(encoding="utf-8")
+    (step,) = (block.text for block in blocks_of(page) if "bound_issuer" in block.text)
+    values = {"ISSUER": issuer.url, "ISSUER_CA": str(authority.ca_file), "MOUNT": printed.mount}
+    printed.paste(with_values(step, values), folder)
+    assert "warning:" not in printed.paste(f"export VAULT_FORMAT=json\n{script}", folder)
 
 
 def test_the_commands_for_client_certificates(printed: Printed, tmp_path: Path, authority: Authority) -> None:

@@ -533,12 +533,21 @@ def test_a_role_is_for_this_account_alone(
         minio_roles.root.remove_bucket(place.bucket)
 
 
-def test_minio_asks_for_no_right_to_set_tags(least: Least) -> None:
-    """So the policy has none, and the tags are set."""
-    least.describe(tags={"team": "blue"})
-    key = least.as_owner(least.printed()).result["key"]
+def test_a_pin_changes_the_expiry_tag(least: Least) -> None:
+    """With the printed policy. Without one of its actions for tags, `pin` names that action."""
+    least.describe(tags={"team": "blue", "bao-backup-expires": "true"})
+    policy = least.printed()
+    key = least.as_owner(policy).result["key"]
+    for action in ("s3:GetObjectTagging", "s3:PutObjectTagging"):
+        least.allow(without(policy, action))
+        ended = least.site.run("pin", CLUSTER, key)
+        assert (ended.code, action in ended.err, "forever" in ended.out) == (0, True, False), ended.err
+    least.allow(policy)
+    ended = least.site.run("pin", CLUSTER, key)
+    assert ("warning" in ended.err, "pinned forever" in ended.out) == (False, True), ended.err
     tagging = least.place.minio.root.ask("GET", f"/{least.place.bucket}/{key}", {"tagging": ""})
     assert b"<Value>blue</Value>" in tagging.body
+    assert b"<Value>pinned</Value>" in tagging.body
 
 
 @pytest.fixture(scope="module")

@@ -36,8 +36,8 @@ Examples:
     type=click.Choice([purpose.value for purpose in Purpose]),
     default=Purpose.BACKUP.value,
     show_default=True,
-    help="What the permissions are for. backup also verifies and prunes, copy writes to a secondary target,"
-    " and verify is read-only.",
+    help="What the permissions are for. backup also verifies, and prunes unless there is a prune Secret;"
+    " copy writes to a secondary target; verify reads backups and records the results.",
 )
 @click.option(
     "--target-name", metavar="NAME", help="Print the permissions for this target. Default: primary."
@@ -77,8 +77,8 @@ def policy_command(
     "store" prints the permissions for the target, "server" the policy and role for OpenBao, and "lifecycle"
     bucket rules that match the retention policy. By default, all three are printed.
 
-    The command changes nothing. Review the script, fill in its placeholders, and run it. Restores have their
-    own role (--for restore), so the login for backups cannot restore.
+    The command changes nothing. Review the script, fill in its placeholders, and run it with sh -e. You can
+    run it again. Restores have their own role (--for restore), so the login for backups cannot restore.
     """
     request = _policy_request(config, cluster, secrets, Purpose(purpose), target_name)
     request = replace(request, **{name: value for name, value in overrides.items() if value})

@@ -10,7 +10,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
+from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command, shell_if
+from bao_backup.core.policies.repeatable import if_else, query_literal, subshell, warn_if_differs
 from bao_backup.core.policies.request import (
     Operation,
     Permissions,
@@ -34,13 +35,14 @@ _ACTIONS: Permissions = {
     f"{_BLOB_ACTION_PREFIX}/read": {Operation.READ},
     f"{_BLOB_ACTION_PREFIX}/write": {Operation.UPLOAD, Operation.WRITE},
     f"{_BLOB_ACTION_PREFIX}/delete": {Operation.DELETE},
+    f"{_BLOB_ACTION_PREFIX}/tags/read": {Operation.TAG},
     f"{_BLOB_ACTION_PREFIX}/tags/write": {Operation.TAG},
     f"{_BLOB_ACTION_PREFIX}/immutableStorage/runAsSuperUser/action": {Operation.LOCK},
 }
 
 
 def azure_bundle(request: PolicyRequest) -> PolicyBundle:
-    """Build the steps that create a custom role and assign it on the container."""
+    """Build the steps that create or update a custom role and assign it on the container."""
     about = f"the container {request.target.bucket} of {request.title}"
     steps = (_role_step(request), _assignment_step(request), *_workload_identity_steps(request))
     return PolicyBundle(subject="store", about=about, steps=steps, notes=_notes(request))
@@ -49,7 +51,7 @@ def azure_bundle(request: PolicyRequest) -> PolicyBundle:
 def role_definition(request: PolicyRequest) -> dict[str, Any]:
     """Build the custom role's definition. It allows changes only to blobs."""
     return {
-        "Name": request.label,
+        "Name": _role_name(request),
         "Description": f"bao-backup: {request.purpose} of {request.namespace}/{request.name}",
         "IsCustom": True,
         "Actions": [_READ_CONTAINER_ACTION],
@@ -66,8 +68,7 @@ def assignment_condition(request: PolicyRequest) -> str:
     For example, `verify` may write only receipts and check results. The blob name patterns come from
     `request.operations`. Returns "" if there are no such limits.
     """
-    # These characters are special in patterns or string literals. ? matches any one character.
-    prefix = re.sub(r"[*?\\']", "?", request.prefix)
+    prefix = _condition_prefix(request)
 
     def restrict(patterns: tuple[str, ...], *actions: str) -> str:
         """Return a clause that allows `actions` only on blobs matching `patterns`, or "" without any."""
@@ -87,33 +88,59 @@ def assignment_condition(request: PolicyRequest) -> str:
     return " AND ".join(filter(None, limits))
 
 
+def _condition_prefix(request: PolicyRequest) -> str:
+    # These characters are special in patterns or string literals. ? matches any one character.
+    return re.sub(r"[*?\\']", "?", request.prefix)
+
+
+def _storage_account(request: PolicyRequest) -> str:
+    return request.target.account or "<STORAGE-ACCOUNT>"
+
+
+def _role_name(request: PolicyRequest) -> str:
+    """Return the role's name, which must be unique in the tenant. Until 0.5, it was the request's label."""
+    return f"bao-{request.purpose}-{request.name}-{_storage_account(request)}-{request.location_digest}"
+
+
+def _find(query: str, *arguments: str) -> str:
+    """Format an az command that leaves the result of the query in $found."""
+    return f"found=$({shell_command('az', *arguments, '--query', query, '--output', 'tsv')})"
+
+
 def _role_step(request: PolicyRequest) -> PolicyStep:
+    name = _role_name(request)
+    find = _find("[].name", "role", "definition", "list", "--name", name, "--scope", _SUBSCRIPTION)
+    update = shell_command("az", "role", "definition", "update", "--role-definition", f"@{ROLE_FILE}")
     create = shell_command("az", "role", "definition", "create", "--role-definition", f"@{ROLE_FILE}")
     return PolicyStep(
-        why="Create a role with only the required permissions.",
+        why="Create or update a role with only the required permissions.",
         files=(File(name=ROLE_FILE, content=role_definition(request)),),
-        commands=(create,),
+        commands=(subshell(find, if_else('[ -n "$found" ]', (update,), (create,))),),
     )
 
 
 def _assignment_step(request: PolicyRequest) -> PolicyStep:
-    account = request.target.account or "<STORAGE-ACCOUNT>"
+    account = _storage_account(request)
     scope = (
         f"{_SUBSCRIPTION}/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/"
         f"{account}/blobServices/default/containers/{request.target.bucket}"
     )
     condition = assignment_condition(request)
-    files = (File(name=CONDITION_FILE, content=condition),) if condition else ()
-    condition_options = (
-        ("--condition", f"@{CONDITION_FILE}", "--condition-version", "2.0") if condition else ()
-    )
+    files: tuple[File, ...] = ()
+    condition_options: tuple[str, ...] = ()
+    expected_condition = ""
+    if condition:
+        files = (File(name=CONDITION_FILE, content=condition),)
+        expected_condition = f"@{CONDITION_FILE}"
+        condition_options = ("--condition", expected_condition, "--condition-version", "2.0")
+    # If the assignment exists, az prints it and changes nothing.
     assign = shell_command(
         "az",
         "role",
         "assignment",
         "create",
         "--role",
-        request.label,
+        _role_name(request),
         "--scope",
         scope,
         "--assignee-object-id",
@@ -121,11 +148,35 @@ def _assignment_step(request: PolicyRequest) -> PolicyStep:
         "--assignee-principal-type",
         "ServicePrincipal",
         *condition_options,
+        "--query",
+        "condition",
+        "--output",
+        "tsv",
     )
-    return PolicyStep(
-        why="Assign the role to the runs' identity, scoped to this container.",
-        files=files,
-        commands=(assign,),
+    differs = (
+        "the role is already assigned with another condition. Delete that assignment, and run this again"
+    )
+    commands = (
+        warn_if_differs(assign, expected_condition, differs),
+        *_remove_legacy_assignment(request, scope),
+    )
+    why = (
+        "Assign the role to the runs' identity, scoped to this container. Then remove its assignment from "
+        "bao-backup 0.5 and earlier. If Azure does not know the new role yet, wait and run this again."
+    )
+    return PolicyStep(why=why, files=files, commands=(subshell(*commands),))
+
+
+def _remove_legacy_assignment(request: PolicyRequest, scope: str) -> tuple[str, ...]:
+    """Build the commands that take the legacy role from this identity, unless it is for another prefix."""
+    prefix = query_literal(f"'{_condition_prefix(request)}/")
+    query = (
+        f"[?principalId=={query_literal('<PRINCIPAL>')} && roleDefinitionName=={query_literal(request.label)}"
+        f" && (!condition || contains(condition, {prefix}))].id"
+    )
+    return (
+        _find(query, "role", "assignment", "list", "--scope", scope),
+        shell_if('[ -n "$found" ]', 'az role assignment delete --ids "$found"'),
     )
 
 
@@ -133,26 +184,31 @@ def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
     """Build the step that lets the runs' ServiceAccount use a managed identity, unless keys are used."""
     if request.has_static_keys:
         return ()
+    identity = ("--identity-name", "<IDENTITY>", "--resource-group", "<RESOURCE-GROUP>")
+    issuer = request.issuer or "<ISSUER>"
+    # Azure refuses a second credential for one issuer and subject, which all targets of a cluster share.
+    query = (
+        f"[?issuer=={query_literal(issuer)} && subject=={query_literal(request.token_subject)}"
+        f" && contains(audiences, {query_literal(AUDIENCE)})].name"
+    )
+    find = _find(query, "identity", "federated-credential", "list", *identity)
     create = shell_command(
         "az",
         "identity",
         "federated-credential",
         "create",
         "--name",
-        request.label,
-        "--identity-name",
-        "<IDENTITY>",
-        "--resource-group",
-        "<RESOURCE-GROUP>",
+        f"{request.label}-{request.location_digest}",
+        *identity,
         "--issuer",
-        request.issuer or "<ISSUER>",
+        issuer,
         "--subject",
         request.token_subject,
         "--audiences",
         AUDIENCE,
     )
     why = "With Azure Workload Identity: allow this ServiceAccount to use the managed identity."
-    return (PolicyStep(why=why, commands=(create,)),)
+    return (PolicyStep(why=why, commands=(subshell(find, shell_if('[ -z "$found" ]', create)),)),)
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
@@ -164,7 +220,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         ),
         (
             "Roles do not restrict an account key, which has full access. A SAS token has its own "
-            "permissions: it needs racwl, and d only if the role above may delete backups."
+            "permissions: it needs racwl, t for tags, and d only if the role above may delete backups."
         ),
     ]
     if request.purpose is Purpose.RESTORE:
@@ -213,7 +269,7 @@ def azure_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...
     """Build the step that sets the account's lifecycle rules, if there are any."""
     if not expiries:
         return ()
-    account = request.target.account or "<STORAGE-ACCOUNT>"
+    account = _storage_account(request)
     create = shell_command(
         "az",
         "storage",

@@ -34,7 +34,8 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
         notes.append("verify writes receipts and results only if it runs as that user.")
     why = (
         "Create the folder, writable only by the user who takes backups. When run as root, this makes the "
-        f"service user, {SERVICE_USER}, the owner, if that user exists."
+        f"service user, {SERVICE_USER}, the owner, if that user exists. Otherwise an existing folder keeps "
+        "its owner and mode."
     )
     return PolicyBundle(
         subject="store",

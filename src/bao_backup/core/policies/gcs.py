@@ -13,7 +13,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from bao_backup.core import shell
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
+from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command, shell_if
+from bao_backup.core.policies.repeatable import if_else, subshell, tolerate
 from bao_backup.core.policies.request import (
     Operation,
     Permissions,
@@ -45,7 +46,7 @@ class Grant(NamedTuple):
 
 
 def gcs_bundle(request: PolicyRequest) -> PolicyBundle:
-    """Build the steps that create custom IAM roles and bind them on the bucket.
+    """Build the steps that create or update custom IAM roles and bind them on the bucket.
 
     One role covers all objects below the cluster's prefix, and one allows listing the bucket and reading its
     settings. A purpose that may write or delete only some objects, such as receipts, gets extra roles limited
@@ -99,38 +100,40 @@ def _name_condition(request: PolicyRequest, pattern: str) -> str:
     return " && ".join(parts)
 
 
+def _role_command(request: PolicyRequest, verb: str, role: str, *options: str) -> str:
+    return shell_command("gcloud", "iam", "roles", verb, role, "--project", _project_id(request), *options)
+
+
+def _role_exists(request: PolicyRequest, role: str) -> str:
+    return _role_command(request, "describe", role) + " > /dev/null 2>&1"
+
+
 def _roles_step(request: PolicyRequest) -> PolicyStep:
-    def create(role: str, title: str, allowed: list[str]) -> str:
-        return shell_command(
-            "gcloud",
-            "iam",
-            "roles",
-            "create",
-            role,
-            "--project",
-            _project_id(request),
-            "--title",
-            title,
-            "--permissions",
-            ",".join(allowed),
-        )
+    def define(role: str, title: str, allowed: list[str], update_option: str) -> str:
+        permissions = ",".join(allowed)
+        update = _role_command(request, "update", role, update_option, permissions)
+        create = _role_command(request, "create", role, "--title", title, "--permissions", permissions)
+        return if_else(_role_exists(request, role), (update,), (create,))
 
     base_title = f"bao-backup, {request.purpose}"
     commands = []
     for suffix, allowed, _ in build_grants(request):
         title = f"{base_title}, {suffix}" if suffix else base_title
-        commands.append(create(_role_id(request, suffix), title, allowed))
-    commands.append(create(LIST_ROLE, "bao-backup, list", ["storage.objects.list", "storage.buckets.get"]))
-    return PolicyStep(why="Create roles with only the required permissions.", commands=tuple(commands))
+        commands.append(define(_role_id(request, suffix), title, allowed, "--permissions"))
+    # All clusters of the project share this role, so it never loses a permission.
+    listing = ["storage.objects.list", "storage.buckets.get"]
+    commands.append(define(LIST_ROLE, "bao-backup, list", listing, "--add-permissions"))
+    why = "Create or update roles with only the required permissions."
+    return PolicyStep(why=why, commands=tuple(commands))
 
 
 def _bindings_step(request: PolicyRequest) -> PolicyStep:
-    def bind(role: str, condition_option: str) -> str:
+    def binding(verb: str, role: str, condition_option: str) -> str:
         return shell_command(
             "gcloud",
             "storage",
             "buckets",
-            "add-iam-policy-binding",
+            f"{verb}-iam-policy-binding",
             f"gs://{request.target.bucket}",
             "--member",
             f"serviceAccount:{_service_account_email(request)}",
@@ -140,20 +143,27 @@ def _bindings_step(request: PolicyRequest) -> PolicyStep:
         )
 
     files = []
+    removals = []
     commands = []
     for suffix, _, expression in build_grants(request):
         file_name = f"store-{suffix}-condition.json" if suffix else CONDITION_FILE
         title = f"{request.label}-{suffix}" if suffix else request.label
         files.append(File(name=file_name, content={"title": title, "expression": expression}))
-        commands.append(bind(_role_id(request, suffix), f"--condition-from-file={file_name}"))
-    commands.append(bind(LIST_ROLE, "--condition=None"))
+        condition = f"--condition-from-file={file_name}"
+        commands.append(binding("add", _role_id(request, suffix), condition))
+        # Other targets may still use the legacy role, so only this binding goes.
+        legacy_role = _legacy_role_id(request, suffix)
+        unbind = binding("remove", legacy_role, condition)
+        removals.append(tolerate(unbind, "not found", shell_if(_role_exists(request, legacy_role), "exit 1")))
+    commands.append(binding("add", LIST_ROLE, "--condition=None"))
     why = "Bind the roles: the first for objects under the prefix, the second for listing the bucket."
     if len(files) > 1:
         why = (
             "Bind the roles: the first for objects under the prefix, the last for listing the bucket, and "
             "the others for specific object names."
         )
-    return PolicyStep(why=why, files=tuple(files), commands=tuple(commands))
+    why += " Then unbind the roles of bao-backup 0.5 and earlier, for this account and prefix."
+    return PolicyStep(why=why, files=tuple(files), commands=(subshell(*commands, *removals),))
 
 
 def _resource_prefix(request: PolicyRequest) -> str:
@@ -227,6 +237,11 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
 
 def _role_id(request: PolicyRequest, suffix: str) -> str:
     """Return the ID of a grant's custom role: 3 to 64 letters, digits, dots and underscores."""
+    return f"{_legacy_role_id(request, suffix)[:53]}_{request.location_digest}"
+
+
+def _legacy_role_id(request: PolicyRequest, suffix: str) -> str:
+    """Return the role's ID until 0.5, which was the same for all targets and clusters of one name."""
     purpose = f"{request.purpose}_{suffix}" if suffix else request.purpose
     name = f"bao_{purpose}_{request.namespace}_{request.name}"
     return re.sub(r"[^A-Za-z0-9_.]", "_", name)[:64]

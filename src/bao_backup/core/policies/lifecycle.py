@@ -41,7 +41,9 @@ def plan_expiries(request: PolicyRequest) -> tuple[tuple[LifecycleExpiry, ...], 
     `keepDaily`, whose backups an age-based rule would delete.
     """
     if request.retention is None:
-        return (), ("There is no retention policy: all backups are kept, and no lifecycle rule expires any.",)
+        return (), (
+            "There is no retention policy: all backups are kept, so no rule to expire them is printed.",
+        )
     expiries: list[LifecycleExpiry] = []
     limitations: list[str] = []
     classes: list[tuple[str, str, ClassPolicy]] = [("", CENTURY_PREFIX, request.retention)]
@@ -104,10 +106,12 @@ def _notes(
             "expire objects later."
         )
         yield _pin_note(request, tagged=expiries[0].tagged)
-        yield (
-            "If the bucket is versioned, expired objects remain as noncurrent versions. Add another "
-            "rule to delete those."
-        )
+    else:
+        yield "If an earlier script set a rule that expires these backups, make sure that the rule is gone."
+    yield (
+        "If the bucket is versioned, deleted backups remain as noncurrent versions. Add a rule that deletes "
+        "those and, on S3, expired delete markers (NoncurrentVersionExpiration, ExpiredObjectDeleteMarker)."
+    )
     if not facts.traits.sweeps:
         yield "Unfinished uploads from killed runs are not visible, and the store removes them after a week."
     elif not steps:
@@ -128,7 +132,7 @@ def _pin_note(request: PolicyRequest, *, tagged: bool) -> str:
         return (
             "WARNING: the rule also deletes backups that are pinned with --until. For a pin without an end "
             "date, bao-backup pin sets a temporary hold, which the rule respects. That requires the "
-            "storage.objects.update permission."
+            "storage.objects.update permission, which the printed roles do not have."
         )
     return (
         "WARNING: the rule also deletes pinned backups. "

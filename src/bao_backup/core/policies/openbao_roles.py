@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import math
+import textwrap
 
 from msgspec.structs import replace
 
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.policies.bundle import PolicyStep, shell_command, shell_if
+from bao_backup.core.policies.repeatable import attempt, if_else, save_output, subshell, warn, warn_if_differs
 from bao_backup.core.policies.request import DEFAULT_AUDIENCE, PolicyRequest, Purpose
 from bao_backup.core.policies.s3_policy import find_partition, role_arn
 from bao_backup.core.server.auth_methods import AuthMethod
 
 #: The lifetime of a token, or its period if runs renew it: 32 days, the servers' default maximum.
 _TOKEN_TTL = "768h"  # noqa: S105 - a duration
+#: What `bao read` says of a path that holds nothing.
+_NO_VALUE = "No value found"
+#: What the method ldap reports as its URL while it has no configuration.
+_DEFAULT_LDAP_URL = "ldap://127.0.0.1"
 
 
 def login_steps(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
@@ -53,7 +59,7 @@ def _jwt_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
         *_token_parameters(request, policy),
     )
     return (
-        _enable_method_step(auth, shell_command("bao", "write", f"auth/{mount}/config", *issuer_settings)),
+        _enable_method_step(auth, *issuer_settings),
         PolicyStep(
             why="Create the role, restricted to tokens with this subject and audience.",
             commands=(role,),
@@ -63,9 +69,7 @@ def _jwt_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
 
 def _kubernetes_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     mount = auth.mount
-    config = shell_command(
-        "bao", "write", f"auth/{mount}/config", "kubernetes_host=https://kubernetes.default.svc"
-    )
+    config = "kubernetes_host=https://kubernetes.default.svc"
     role = shell_command(
         "bao",
         "write",
@@ -88,15 +92,17 @@ def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Pol
     write = shell_command("bao", "write", role, *_token_parameters(request, policy))
     credentials = (
         "umask 077",
-        shell_command("bao", "read", "-field=role_id", f"{role}/role-id") + " > role_id",
-        shell_command("bao", "write", "-f", "-field=secret_id", f"{role}/secret-id") + " > secret_id",
+        save_output(shell_command("bao", "read", "-field=role_id", f"{role}/role-id"), "role_id"),
+        save_output(
+            shell_command("bao", "write", "-f", "-field=secret_id", f"{role}/secret-id"), "secret_id"
+        ),
     )
     steps = (
         _enable_method_step(auth),
         PolicyStep(why="Create the role.", commands=(write,)),
         PolicyStep(
             why=(
-                "Write the credentials to files. "
+                "Write the credentials to files. Earlier secret IDs stay valid. "
                 f"Store them in {_describe_secret(request)}, then delete the files."
             ),
             commands=credentials,
@@ -108,18 +114,25 @@ def _approle_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Pol
         "bao", "write", "-field=token", f"auth/{auth.mount}/login", "role_id=@role_id", "secret_id=@secret_id"
     )
     why = "For restore --token-file, log in and write the token to a file."
-    return (*steps, PolicyStep(why=why, commands=(f"{login} > token",)))
+    return (*steps, PolicyStep(why=why, commands=(save_output(login, "token"),)))
 
 
 def _userpass_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     user = auth.role
     path = f"auth/{auth.mount}/users/{user}"
-    commands = (
+    create = (
         "umask 077",
         shell_command("printf", "%s", user) + " > username",
         "head -c 32 /dev/urandom | base64 | tr -d '\\n' > password",
         shell_command("bao", "write", path, "password=@password", *_token_parameters(request, policy)),
     )
+    # A new password would lock out the runs that have the old one.
+    delete = shell_command("bao", "delete", path)
+    update = (
+        shell_command("bao", "write", path, *_token_parameters(request, policy)),
+        warn(f"the user {user} exists, and keeps its password. If that is lost, first run: {delete}"),
+    )
+    commands = (subshell(attempt(shell_command("bao", "read", path), {_NO_VALUE: create}, then=update)),)
     why = (
         "Create the user with a random password. "
         f"Store both files in {_describe_secret(request)}, then delete "
@@ -130,13 +143,14 @@ def _userpass_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Po
 
 def _ldap_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     user = auth.role
-    config = shell_command("bao", "write", f"auth/{auth.mount}/config", "url=<LDAP_URL>", "userdn=<USER_DN>")
     grant = shell_command("bao", "write", f"auth/{auth.mount}/users/{user}", f"policies={policy}")
     why = (
         "Assign the policy to this LDAP user. "
         f"Store the username and password in {_describe_secret(request)}."
     )
-    return _enable_method_step(auth, config), PolicyStep(why=why, commands=(grant,))
+    return _enable_method_step(auth, "url=<LDAP_URL>", "userdn=<USER_DN>"), PolicyStep(
+        why=why, commands=(grant,)
+    )
 
 
 def _cert_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
@@ -161,9 +175,6 @@ def _aws_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
     if auth.region:
         _, domain = find_partition(auth.region)
         settings += [f"sts_region={auth.region}", f"sts_endpoint=https://sts.{auth.region}.{domain}"]
-    config = (
-        [shell_command("bao", "write", f"auth/{auth.mount}/config/client", *settings)] if settings else []
-    )
     # The document's IAM role is that of the backups, which must not be able to restore.
     principal = "" if request.purpose is Purpose.RESTORE else role_arn(request)
     role = shell_command(
@@ -178,13 +189,13 @@ def _aws_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
         "Create the role, restricted to this IAM role. To look it up, the server needs the iam:GetRole "
         "permission; otherwise add resolve_aws_unique_ids=false here."
     )
-    return _enable_method_step(auth, *config), PolicyStep(why=why, commands=(role,))
+    return _enable_method_step(auth, *settings, endpoint="config/client"), PolicyStep(
+        why=why, commands=(role,)
+    )
 
 
 def _azure_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    config = shell_command(
-        "bao", "write", f"auth/{auth.mount}/config", "tenant_id=<TENANT>", f"resource={auth.audience}"
-    )
+    settings = ("tenant_id=<TENANT>", f"resource={auth.audience}")
     role = shell_command(
         "bao",
         "write",
@@ -196,7 +207,7 @@ def _azure_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Polic
         "Create the role, restricted to this managed identity or application by its object ID in Microsoft "
         "Entra ID."
     )
-    return _enable_method_step(auth, config), PolicyStep(why=why, commands=(role,))
+    return _enable_method_step(auth, *settings), PolicyStep(why=why, commands=(role,))
 
 
 def _gcp_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
@@ -235,13 +246,13 @@ def _token_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Polic
             "separate Secret and set spec.tokenSecretRef in the OpenBaoRestore. Backups keep their own "
             "token."
         )
-        return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
+        return (PolicyStep(why=why, commands=("umask 077", save_output(create, "token"))),)
     why = (
         "Create a token. Move the file into the run's Secret, which on a machine is the folder "
         f"secrets/{auth.secret or 'NAME'}/. Each backup renews the token, so it expires only after 32 days "
-        "without a backup, or after the server's max_lease_ttl if that is shorter."
+        "without a backup, or after the server's max_lease_ttl if that is shorter. Earlier tokens stay valid."
     )
-    return (PolicyStep(why=why, commands=("umask 077", f"{create} > token")),)
+    return (PolicyStep(why=why, commands=("umask 077", save_output(create, "token"))),)
 
 
 def _describe_secret(request: PolicyRequest) -> str:
@@ -254,13 +265,39 @@ def _describe_secret(request: PolicyRequest) -> str:
     return "the run's Secret"
 
 
-def _enable_method_step(auth: Auth, *configure: str) -> PolicyStep:
-    """Build the step that enables and configures the auth method, unless it is already enabled."""
+def _enable_method_step(auth: Auth, *settings: str, endpoint: str = "config") -> PolicyStep:
+    """Build the step that enables the auth method, and writes `settings` if it has no configuration."""
     enable = shell_command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
-    # A method that exists may serve other logins, so its configuration must not be replaced.
     is_missing = f"! {shell_command('bao', 'read', f'sys/auth/{auth.mount}')} > /dev/null 2>&1"
     why = "Enable the auth method, unless it is already enabled."
-    return PolicyStep(why=why, commands=(shell_if(is_missing, enable, *configure),))
+    if not settings:
+        return PolicyStep(why=why, commands=(shell_if(is_missing, enable),))
+    path = f"auth/{auth.mount}/{endpoint}"
+    write = shell_command("bao", "write", path, *settings)
+    configure = "\n".join(("configure() {", textwrap.indent(write, "  "), "}"))
+    comparisons = [_compare_setting(path, setting) for setting in settings]
+    if auth.method is AuthMethod.LDAP:
+        reads = [f"{field}=$({_read_field(path, field)})" for field in ("url", "userdn", "upndomain")]
+        has_defaults = f'[ "$url$userdn$upndomain" = {_DEFAULT_LDAP_URL} ]'
+        comparisons = [*reads, if_else(has_defaults, ("configure",), comparisons)]
+    denied = warn(f"this token may not read {path}, so it was not checked. Logins fail if it is empty")
+    errors = {_NO_VALUE: ("configure",), "Code: 403": (denied,)}
+    inspect = attempt(shell_command("bao", "read", path), errors, then=comparisons)
+    why += " Configure it, unless it has a configuration, which other logins may use."
+    return PolicyStep(
+        why=why, commands=(subshell(configure, if_else(is_missing, (enable, "configure"), (inspect,))),)
+    )
+
+
+def _compare_setting(path: str, setting: str) -> str:
+    field, _, value = setting.partition("=")
+    message = f"{path} does not have {setting}, and was left as it is. If the runs cannot log in, correct it"
+    return warn_if_differs(_read_field(path, field), value, message)
+
+
+def _read_field(path: str, field: str) -> str:
+    # With BAO_FORMAT=json, the value would come in quotes.
+    return shell_command("bao", "read", "-format=table", f"-field={field}", path)
 
 
 def _token_parameters(request: PolicyRequest, policy: str) -> tuple[str, ...]:

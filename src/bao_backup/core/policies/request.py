@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from enum import Enum, StrEnum, auto
@@ -47,6 +48,7 @@ class Operation(Enum):
     WRITE = auto()
     READ = auto()
     DELETE = auto()
+    #: Writing tags, and reading them: `pin` changes one tag and keeps the others.
     TAG = auto()
     LOCK = auto()
     #: Reading the lock of an object: for its receipt, and before its deletion.
@@ -139,6 +141,11 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         """The name of roles and rules that belong only to this cluster."""
         purpose = "-".join(filter(None, (self.purpose, self.target_name)))
         return f"bao-{purpose}-{self.namespace}-{self.name}"[:_MAX_LABEL_LENGTH].rstrip("-.")
+
+    @property
+    def location_digest(self) -> str:
+        """A short digest of bucket and prefix. It keeps apart the roles of clusters with the same name."""
+        return hashlib.sha256(f"{self.target.bucket}/{self.prefix}".encode()).hexdigest()[:10]
 
     @property
     def token_subject(self) -> str:

@@ -10,8 +10,18 @@ import math
 from typing import Any
 from xml.sax.saxutils import escape
 
+from msgspec.structs import replace
+
 from bao_backup.core.documents.provider_options import Encryption
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
+from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command, shell_if
+from bao_backup.core.policies.repeatable import (
+    attempt,
+    if_else,
+    query_literal,
+    subshell,
+    tolerate,
+    warn_if_differs,
+)
 from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.policies.s3_policy import (
     POLICY_VERSION,
@@ -28,6 +38,7 @@ from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 AUDIENCE = "sts.amazonaws.com"
 POLICY_FILE = "store-policy.json"
 TRUST_POLICY_FILE = "store-trust.json"
+_TRUST_STATEMENTS = "Role.AssumeRolePolicyDocument.Statement[]"
 
 LIFECYCLE_XML_FILE = "lifecycle.xml"
 _SECONDS_PER_DAY = 24 * 3600
@@ -227,37 +238,65 @@ def _role_step(request: PolicyRequest, role: str) -> PolicyStep:
         f"file://{TRUST_POLICY_FILE}",
     )
     file = File(name=TRUST_POLICY_FILE, content=trust)
-    if uses_web_identity and request.backup_subject:
+    existing = [_check_trust(role, trust)]
+    associations = []
+    if not uses_web_identity:
+        why = "Allow pods of this ServiceAccount to assume the role through EKS Pod Identity."
+        associations.append(_associate_pods(request, role))
+    elif request.backup_subject:
         why = "Allow the ServiceAccounts for restores and for backups to assume the role."
-        update = shell_command(
-            "aws",
-            "iam",
-            "update-assume-role-policy",
-            "--role-name",
-            role,
-            "--policy-document",
-            f"file://{TRUST_POLICY_FILE}",
-        )
-        return PolicyStep(why=why, files=(file,), commands=(update,))
-    if uses_web_identity:
+        existing.insert(0, _admit_restores(request, role))
+    else:
         why = "Allow this ServiceAccount to assume the role, using the AWS token of its pods."
-        return PolicyStep(why=why, files=(file,), commands=(create,))
-    why = "Allow pods of this ServiceAccount to assume the role through EKS Pod Identity."
-    arn = f"arn:{arn_partition(request)}:iam::{_account_id(request)}:role/{role}"
-    associate = shell_command(
-        "aws",
-        "eks",
-        "create-pod-identity-association",
-        "--cluster-name",
-        "<EKS-CLUSTER>",
-        "--namespace",
-        request.namespace,
-        "--service-account",
-        request.account,
-        "--role-arn",
-        arn,
+    define = subshell(attempt(_read_role(role, "Role.Arn"), {"NoSuchEntity": (create,)}, then=existing))
+    return PolicyStep(why=why, files=(file,), commands=(define, *associations))
+
+
+def _read_role(role: str, query: str) -> str:
+    return shell_command("aws", "iam", "get-role", "--role-name", role, "--query", query, "--output", "json")
+
+
+def _check_trust(role: str, trust: dict[str, Any]) -> str:
+    """Warn if the role's trust policy lacks our conditions. It is not replaced, since it may admit others."""
+    conditions = trust["Statement"][0]["Condition"]["StringEquals"]
+    query = " && ".join(
+        f'contains({_TRUST_STATEMENTS}.Condition.StringEquals."{key}"[], {query_literal(value)})'
+        for key, values in conditions.items()
+        for value in (values if isinstance(values, list) else [values])
     )
-    return PolicyStep(why=why, files=(file,), commands=(create, associate))
+    message = (
+        f"the role {role} keeps its own trust policy, which may not admit the runs. Add the statement of "
+        f"{TRUST_POLICY_FILE} to it"
+    )
+    return warn_if_differs(_read_role(role, query), "true", message)
+
+
+def _admit_restores(request: PolicyRequest, role: str) -> str:
+    """Replace the role's trust policy if it admits only this cluster's backups."""
+    backups = web_identity_trust(replace(request, subject=request.backup_subject, backup_subject=""))
+    condition = backups["Statement"][0]["Condition"]
+    query = f"({_TRUST_STATEMENTS}.[Condition]) == {query_literal([[condition]])}"
+    document = ("--policy-document", f"file://{TRUST_POLICY_FILE}")
+    update = shell_command("aws", "iam", "update-assume-role-policy", "--role-name", role, *document)
+    return f"found=$({_read_role(role, query)})\n" + shell_if('[ "$found" = true ]', update)
+
+
+def _associate_pods(request: PolicyRequest, role: str) -> str:
+    """Associate the ServiceAccount with the role. It can have only one, so another role gets a warning."""
+
+    def eks(action: str, *options: str) -> str:
+        return shell_command(
+            "aws", "eks", action, "--cluster-name", "<EKS-CLUSTER>", *options, "--output", "text"
+        )
+
+    arn = f"arn:{arn_partition(request)}:iam::{_account_id(request)}:role/{role}"
+    account = ("--namespace", request.namespace, "--service-account", request.account)
+    find = eks("list-pod-identity-associations", *account, "--query", "associations[].associationId")
+    create = eks("create-pod-identity-association", *account, "--role-arn", arn)
+    describe = eks("describe-pod-identity-association", "--query", "association.roleArn")
+    message = f"{request.account} keeps its association with another role than {role}. Run this for that role"
+    compare = warn_if_differs(describe + ' --association-id "$found"', arn, message)
+    return subshell(f"found=$({find})", if_else('[ -n "$found" ]', (compare,), (create,)))
 
 
 def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
@@ -272,12 +311,19 @@ def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
         return (PolicyStep(why=why, files=(policy,), commands=(create,)),)
     attach = shell_command("mc", "admin", "policy", "attach", "<ALIAS>", request.label, "--user", "<USER>")
     why = "Attach the policy to the user who owns the access keys."
+    # Until October 2024, mc failed if the user had the policy.
+    attach = subshell(tolerate(attach, "already in effect"))
     return (PolicyStep(why=why, files=(policy,), commands=(create, attach)),)
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     """Return the explanatory notes that are printed with the S3 access policy."""
-    notes = []
+    notes = [
+        (
+            f"This replaces the policy {request.label}. If another cluster with the same namespace and name "
+            "uses that policy, choose another policy name in the commands."
+        )
+    ]
     if request.purpose is Purpose.BACKUP and not request.deletes_backups:
         why = (
             "The prune Secret applies the retention"

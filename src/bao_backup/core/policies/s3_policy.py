@@ -36,6 +36,7 @@ _ACTIONS: Permissions = {
     "s3:DeleteObject": {Operation.DELETE},
     "s3:AbortMultipartUpload": {Operation.UPLOAD},
     "s3:ListMultipartUploadParts": {Operation.UPLOAD},
+    "s3:GetObjectTagging": {Operation.TAG},
     "s3:PutObjectTagging": {Operation.TAG},
     "s3:PutObjectRetention": {Operation.LOCK},
     "s3:GetObjectRetention": {Operation.LOCK, Operation.READ_LOCK},
@@ -80,17 +81,16 @@ def find_partition(region: str) -> tuple[str, str]:
 
 def aws_policy(request: PolicyRequest) -> dict[str, Any]:
     """Build the least-privilege IAM policy for the runs' role or user on AWS."""
-    statements = _bucket_statements(request, f"arn:{arn_partition(request)}:s3:::", _escape_for_aws, _ACTIONS)
+    statements = _bucket_statements(request, f"arn:{arn_partition(request)}:s3:::", _escape_for_aws)
     return _policy_document([*statements, *_kms_statements(request)])
 
 
 def minio_policy(request: PolicyRequest) -> dict[str, Any]:
     """Build the least-privilege policy for MinIO. With a role, it only admits this ServiceAccount's tokens.
 
-    MinIO requires no permission to set tags, and manages access to its KMS separately.
+    MinIO manages access to its KMS separately.
     """
-    actions = {action: needed_by for action, needed_by in _ACTIONS.items() if Operation.TAG not in needed_by}
-    statements = _bucket_statements(request, "arn:aws:s3:::", lambda text: text, actions)
+    statements = _bucket_statements(request, "arn:aws:s3:::", lambda text: text)
     if request.target.role_arn:
         for statement in statements:
             condition = statement.setdefault("Condition", {})
@@ -99,30 +99,31 @@ def minio_policy(request: PolicyRequest) -> dict[str, Any]:
 
 
 def _bucket_statements(
-    request: PolicyRequest, arn_prefix: str, escape: Callable[[str], str], actions: Permissions
+    request: PolicyRequest, arn_prefix: str, escape: Callable[[str], str]
 ) -> list[Statement]:
     """Build the IAM statements for the objects below the cluster's prefix, and for their bucket.
 
     `arn_prefix` precedes the bucket's name in ARNs. `escape` escapes the cluster's prefix for a policy.
-    `actions` maps each S3 action to the operations that need it.
     """
     bucket_arn = f"{arn_prefix}{request.target.bucket}"
     prefix = escape(request.prefix)
     operations = request.operations
     statements = [
         _allow_statement(
-            "Backups", required_permissions(actions, operations.unrestricted), f"{bucket_arn}/{prefix}/*"
+            "Backups", required_permissions(_ACTIONS, operations.unrestricted), f"{bucket_arn}/{prefix}/*"
         )
     ]
     if operations.restricted:
         writable_arns = [f"{bucket_arn}/{prefix}/{pattern}" for pattern in operations.restricted_patterns]
         statements.append(
-            _allow_statement("Receipts", required_permissions(actions, operations.restricted), *writable_arns)
+            _allow_statement(
+                "Receipts", required_permissions(_ACTIONS, operations.restricted), *writable_arns
+            )
         )
     if operations.deletable_patterns:
         deletable_arns = [f"{bucket_arn}/{prefix}/{pattern}" for pattern in operations.deletable_patterns]
         statements.append(
-            _allow_statement("Holds", required_permissions(actions, {Operation.DELETE}), *deletable_arns)
+            _allow_statement("Holds", required_permissions(_ACTIONS, {Operation.DELETE}), *deletable_arns)
         )
     listing = _allow_statement("List", ["s3:ListBucket"], bucket_arn)
     # Amazon also requires this permission, with the key as the prefix, to report a missing key.

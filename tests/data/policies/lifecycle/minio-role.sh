@@ -4,8 +4,9 @@
 #   later.
 # - WARNING: the rule also deletes pinned backups. To protect them, add bao-backup-expires: "true"
 #   to spec.backup.target.tags, and print the policies again.
-# - If the bucket is versioned, expired objects remain as noncurrent versions. Add another rule to
-#   delete those.
+# - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a rule that
+#   deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
+#   ExpiredObjectDeleteMarker).
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
 
 # 1. Set the bucket's lifecycle rules with the MinIO client; the XML file has the same rules for

@@ -24,13 +24,38 @@ END
 command -v bao > /dev/null || bao() { vault "$@"; }
 bao policy write bao-backup bao-backup.hcl
 
-# 2. Enable the auth method, unless it is already enabled.
-if ! bao read sys/auth/jwt-operator > /dev/null 2>&1; then
-  bao auth enable -path=jwt-operator jwt
-  bao write auth/jwt-operator/config \
-    oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC \
-    bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
-fi
+# 2. Enable the auth method, unless it is already enabled. Configure it, unless it has a
+#    configuration, which other logins may use.
+(
+  set -e
+  configure() {
+    bao write auth/jwt-operator/config \
+      oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC \
+      bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
+  }
+  if ! bao read sys/auth/jwt-operator > /dev/null 2>&1; then
+    bao auth enable -path=jwt-operator jwt
+    configure
+  else
+    if output=$(bao read auth/jwt-operator/config 2>&1); then
+      found=$(bao read -format=table -field=oidc_discovery_url auth/jwt-operator/config)
+      [ "$found" = https://oidc.eks.eu-central-1.amazonaws.com/id/ABC ] || printf 'warning: %s\n' \
+        'auth/jwt-operator/config does not have oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC, and was left as it is. If the runs cannot log in, correct it' >&2
+      found=$(bao read -format=table -field=bound_issuer auth/jwt-operator/config)
+      [ "$found" = https://oidc.eks.eu-central-1.amazonaws.com/id/ABC ] || printf 'warning: %s\n' \
+        'auth/jwt-operator/config does not have bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC, and was left as it is. If the runs cannot log in, correct it' >&2
+    else
+      case $output in
+        *'No value found'*)
+          configure ;;
+        *'Code: 403'*)
+          printf 'warning: %s\n' \
+            'this token may not read auth/jwt-operator/config, so it was not checked. Logins fail if it is empty' >&2 ;;
+        *) printf '%s\n' "$output" >&2; exit 1 ;;
+      esac
+    fi
+  fi
+)
 
 # 3. Create the role, restricted to tokens with this subject and audience.
 bao write auth/jwt-operator/role/bao-backup role_type=jwt user_claim=sub \

@@ -32,6 +32,10 @@ bao policy write bao-backup bao-backup.hcl
 
 # 2. Create a token. Move the file into the run's Secret, which on a machine is the folder
 #    secrets/token/. Each backup renews the token, so it expires only after 32 days without a
-#    backup, or after the server's max_lease_ttl if that is shorter.
+#    backup, or after the server's max_lease_ttl if that is shorter. Earlier tokens stay valid.
 umask 077
-bao token create -orphan -no-default-policy -policy=bao-backup -period=768h -field=token > token
+(
+  set -e
+  output=$(bao token create -orphan -no-default-policy -policy=bao-backup -period=768h -field=token)
+  printf %s "$output" > token
+)

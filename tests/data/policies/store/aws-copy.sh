@@ -1,4 +1,6 @@
 # store: s3://elsewhere/raft/openbao/prod/ of openbao/prod, for copy
+# - This replaces the policy bao-copy-openbao-prod. If another cluster with the same namespace and
+#   name uses that policy, choose another policy name in the commands.
 # - If the bucket's default encryption uses a customer managed KMS key, you also need
 #   kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them in
 #   this policy.

@@ -1,4 +1,6 @@
 # store: s3://backups/it's all/openbao/prod/ of openbao/prod, for backup
+# - This replaces the policy bao-backup-openbao-prod. If another cluster with the same namespace and
+#   name uses that policy, choose another policy name in the commands.
 # - The KMS key policy must allow access through IAM policies, or name the role.
 # fill in <USER>: the user whose access keys the runs use
 
@@ -16,6 +18,7 @@ cat > store-policy.json <<'END'
         "s3:DeleteObject",
         "s3:AbortMultipartUpload",
         "s3:ListMultipartUploadParts",
+        "s3:GetObjectTagging",
         "s3:PutObjectTagging",
         "s3:GetObjectRetention",
         "s3:GetObjectLegalHold"

@@ -1,4 +1,6 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for backup
+# - This replaces the policy bao-backup-openbao-prod. If another cluster with the same namespace and
+#   name uses that policy, choose another policy name in the commands.
 # - There is no retention policy, so runs get no delete permission. If an uploaded backup turns out
 #   to be damaged, it is reported and left without a receipt.
 # - An instance role or ECS task role needs the same policy, but a different trust policy.
@@ -33,9 +35,38 @@ cat > store-trust.json <<'END'
   ]
 }
 END
-aws iam create-role --role-name '<ROLE>' --assume-role-policy-document file://store-trust.json
-aws eks create-pod-identity-association --cluster-name '<EKS-CLUSTER>' --namespace openbao \
-  --service-account prod-backup-serviceaccount --role-arn 'arn:aws-cn:iam::<ACCOUNT>:role/<ROLE>'
+(
+  set -e
+  if output=$(aws iam get-role --role-name '<ROLE>' --query Role.Arn --output json 2>&1); then
+    found=$(aws iam get-role --role-name '<ROLE>' --query \
+      'contains(Role.AssumeRolePolicyDocument.Statement[].Condition.StringEquals."aws:RequestTag/kubernetes-namespace"[], `"openbao"`) && contains(Role.AssumeRolePolicyDocument.Statement[].Condition.StringEquals."aws:RequestTag/kubernetes-service-account"[], `"prod-backup-serviceaccount"`)' \
+      --output json)
+    [ "$found" = true ] || printf 'warning: %s\n' \
+      'the role <ROLE> keeps its own trust policy, which may not admit the runs. Add the statement of store-trust.json to it' >&2
+  else
+    case $output in
+      *NoSuchEntity*)
+        aws iam create-role --role-name '<ROLE>' --assume-role-policy-document file://store-trust.json ;;
+      *) printf '%s\n' "$output" >&2; exit 1 ;;
+    esac
+  fi
+)
+(
+  set -e
+  found=$(aws eks list-pod-identity-associations --cluster-name '<EKS-CLUSTER>' --namespace openbao \
+    --service-account prod-backup-serviceaccount --query 'associations[].associationId' --output \
+    text)
+  if [ -n "$found" ]; then
+    found=$(aws eks describe-pod-identity-association --cluster-name '<EKS-CLUSTER>' --query \
+      association.roleArn --output text --association-id "$found")
+    [ "$found" = 'arn:aws-cn:iam::<ACCOUNT>:role/<ROLE>' ] || printf 'warning: %s\n' \
+      'prod-backup-serviceaccount keeps its association with another role than <ROLE>. Run this for that role' >&2
+  else
+    aws eks create-pod-identity-association --cluster-name '<EKS-CLUSTER>' --namespace openbao \
+      --service-account prod-backup-serviceaccount --role-arn 'arn:aws-cn:iam::<ACCOUNT>:role/<ROLE>' \
+      --output text
+  fi
+)
 
 # 2. Attach the policy to the role.
 cat > store-policy.json <<'END'

@@ -1,4 +1,6 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for prune
+# - This replaces the policy bao-prune-openbao-prod. If another cluster with the same namespace and
+#   name uses that policy, choose another policy name in the commands.
 # - The write permission is for small objects: one that is used to read the store's clock, and the
 #   receipts of backups that the store did not delete.
 # - If the bucket's default encryption uses a customer managed KMS key, you also need

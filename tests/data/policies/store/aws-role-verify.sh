@@ -1,4 +1,6 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for verify
+# - This replaces the policy bao-verify-openbao-prod. If another cluster with the same namespace and
+#   name uses that policy, choose another policy name in the commands.
 # - The Receipts statement allows writing missing receipts and check results. The Holds statement
 #   allows deleting a damage record that a check has disproved. Remove both statements if you only
 #   need list, show and download.

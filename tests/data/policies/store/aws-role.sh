@@ -1,4 +1,6 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for backup
+# - This replaces the policy bao-backup-openbao-prod. If another cluster with the same namespace and
+#   name uses that policy, choose another policy name in the commands.
 # - If the bucket's default encryption uses a customer managed KMS key, you also need
 #   kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them in
 #   this policy.
@@ -26,8 +28,23 @@ cat > store-trust.json <<'END'
   ]
 }
 END
-aws iam create-role --role-name bao --path /backups/ --assume-role-policy-document \
-  file://store-trust.json
+(
+  set -e
+  if output=$(aws iam get-role --role-name bao --query Role.Arn --output json 2>&1); then
+    found=$(aws iam get-role --role-name bao --query \
+      'contains(Role.AssumeRolePolicyDocument.Statement[].Condition.StringEquals."oidc.eks.eu-central-1.amazonaws.com/id/ABC:aud"[], `"sts.amazonaws.com"`) && contains(Role.AssumeRolePolicyDocument.Statement[].Condition.StringEquals."oidc.eks.eu-central-1.amazonaws.com/id/ABC:sub"[], `"system:serviceaccount:openbao:prod-backup-serviceaccount"`)' \
+      --output json)
+    [ "$found" = true ] || printf 'warning: %s\n' \
+      'the role bao keeps its own trust policy, which may not admit the runs. Add the statement of store-trust.json to it' >&2
+  else
+    case $output in
+      *NoSuchEntity*)
+        aws iam create-role --role-name bao --path /backups/ --assume-role-policy-document \
+          file://store-trust.json ;;
+      *) printf '%s\n' "$output" >&2; exit 1 ;;
+    esac
+  fi
+)
 
 # 2. Attach the policy to the role.
 cat > store-policy.json <<'END'

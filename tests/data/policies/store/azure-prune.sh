@@ -2,17 +2,17 @@
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
-#   permissions: it needs racwl, and d only if the role above may delete backups.
+#   permissions: it needs racwl, t for tags, and d only if the role above may delete backups.
 # - The condition limits writes to the receipts of backups that the store did not delete, and to a
 #   small object that is used to read the store's clock.
 # fill in <SUBSCRIPTION>: the Azure subscription ID
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
 # fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
 
-# 1. Create a role with only the required permissions.
+# 1. Create or update a role with only the required permissions.
 cat > store-role.json <<'END'
 {
-  "Name": "bao-prune-openbao-prod",
+  "Name": "bao-prune-prod-acme-3aa03cf776",
   "Description": "bao-backup: prune of openbao/prod",
   "IsCustom": true,
   "Actions": [
@@ -30,13 +30,37 @@ cat > store-role.json <<'END'
   ]
 }
 END
-az role definition create --role-definition @store-role.json
+(
+  set -e
+  found=$(az role definition list --name bao-prune-prod-acme-3aa03cf776 --scope \
+    '/subscriptions/<SUBSCRIPTION>' --query '[].name' --output tsv)
+  if [ -n "$found" ]; then
+    az role definition update --role-definition @store-role.json
+  else
+    az role definition create --role-definition @store-role.json
+  fi
+)
 
-# 2. Assign the role to the runs' identity, scoped to this container.
+# 2. Assign the role to the runs' identity, scoped to this container. Then remove its assignment
+#    from bao-backup 0.5 and earlier. If Azure does not know the new role yet, wait and run this
+#    again.
 cat > store-condition.txt <<'END'
 ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/.bao-backup-check-*'))
 END
-az role assignment create --role bao-prune-openbao-prod --scope \
-  '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
-  --assignee-object-id '<PRINCIPAL>' --assignee-principal-type ServicePrincipal --condition \
-  @store-condition.txt --condition-version 2.0
+(
+  set -e
+  found=$(az role assignment create --role bao-prune-prod-acme-3aa03cf776 --scope \
+    '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
+    --assignee-object-id '<PRINCIPAL>' --assignee-principal-type ServicePrincipal --condition \
+    @store-condition.txt --condition-version 2.0 --query condition --output tsv)
+  [ "$found" = "$(cat < store-condition.txt)" ] || printf 'warning: %s\n' \
+    'the role is already assigned with another condition. Delete that assignment, and run this again' >&2
+  found=$(az role assignment list --scope \
+    '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
+    --query \
+    '[?principalId==`"<PRINCIPAL>"` && roleDefinitionName==`"bao-prune-openbao-prod"` && (!condition || contains(condition, `"'"'"'openbao/prod/"`))].id' \
+    --output tsv)
+  if [ -n "$found" ]; then
+    az role assignment delete --ids "$found"
+  fi
+)

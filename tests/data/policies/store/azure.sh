@@ -2,16 +2,16 @@
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
-#   permissions: it needs racwl, and d only if the role above may delete backups.
+#   permissions: it needs racwl, t for tags, and d only if the role above may delete backups.
 # fill in <SUBSCRIPTION>: the Azure subscription ID
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
 # fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
 # fill in <IDENTITY>: the name of the runs' managed identity
 
-# 1. Create a role with only the required permissions.
+# 1. Create or update a role with only the required permissions.
 cat > store-role.json <<'END'
 {
-  "Name": "bao-backup-openbao-prod",
+  "Name": "bao-backup-prod-acme-3aa03cf776",
   "Description": "bao-backup: backup of openbao/prod",
   "IsCustom": true,
   "Actions": [
@@ -29,15 +29,49 @@ cat > store-role.json <<'END'
   ]
 }
 END
-az role definition create --role-definition @store-role.json
+(
+  set -e
+  found=$(az role definition list --name bao-backup-prod-acme-3aa03cf776 --scope \
+    '/subscriptions/<SUBSCRIPTION>' --query '[].name' --output tsv)
+  if [ -n "$found" ]; then
+    az role definition update --role-definition @store-role.json
+  else
+    az role definition create --role-definition @store-role.json
+  fi
+)
 
-# 2. Assign the role to the runs' identity, scoped to this container.
-az role assignment create --role bao-backup-openbao-prod --scope \
-  '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
-  --assignee-object-id '<PRINCIPAL>' --assignee-principal-type ServicePrincipal
+# 2. Assign the role to the runs' identity, scoped to this container. Then remove its assignment
+#    from bao-backup 0.5 and earlier. If Azure does not know the new role yet, wait and run this
+#    again.
+(
+  set -e
+  found=$(az role assignment create --role bao-backup-prod-acme-3aa03cf776 --scope \
+    '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
+    --assignee-object-id '<PRINCIPAL>' --assignee-principal-type ServicePrincipal --query condition \
+    --output tsv)
+  [ "$found" = '' ] || printf 'warning: %s\n' \
+    'the role is already assigned with another condition. Delete that assignment, and run this again' >&2
+  found=$(az role assignment list --scope \
+    '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
+    --query \
+    '[?principalId==`"<PRINCIPAL>"` && roleDefinitionName==`"bao-backup-openbao-prod"` && (!condition || contains(condition, `"'"'"'openbao/prod/"`))].id' \
+    --output tsv)
+  if [ -n "$found" ]; then
+    az role assignment delete --ids "$found"
+  fi
+)
 
 # 3. With Azure Workload Identity: allow this ServiceAccount to use the managed identity.
-az identity federated-credential create --name bao-backup-openbao-prod --identity-name \
-  '<IDENTITY>' --resource-group '<RESOURCE-GROUP>' --issuer \
-  https://oidc.eks.eu-central-1.amazonaws.com/id/ABC --subject \
-  system:serviceaccount:openbao:prod-backup-serviceaccount --audiences api://AzureADTokenExchange
+(
+  set -e
+  found=$(az identity federated-credential list --identity-name '<IDENTITY>' --resource-group \
+    '<RESOURCE-GROUP>' --query \
+    '[?issuer==`"https://oidc.eks.eu-central-1.amazonaws.com/id/ABC"` && subject==`"system:serviceaccount:openbao:prod-backup-serviceaccount"` && contains(audiences, `"api://AzureADTokenExchange"`)].name' \
+    --output tsv)
+  if [ -z "$found" ]; then
+    az identity federated-credential create --name bao-backup-openbao-prod-3aa03cf776 --identity-name \
+      '<IDENTITY>' --resource-group '<RESOURCE-GROUP>' --issuer \
+      https://oidc.eks.eu-central-1.amazonaws.com/id/ABC --subject \
+      system:serviceaccount:openbao:prod-backup-serviceaccount --audiences api://AzureADTokenExchange
+  fi
+)

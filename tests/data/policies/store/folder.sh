@@ -6,7 +6,8 @@
 #   volume (fsGroup), if the volume type supports it.
 
 # 1. Create the folder, writable only by the user who takes backups. When run as root, this makes
-#    the service user, bao-backup, the owner, if that user exists.
+#    the service user, bao-backup, the owner, if that user exists. Otherwise an existing folder
+#    keeps its owner and mode.
 mkdir -p -m 0750 /srv/backups
 if [ "$(id -u)" = 0 ] && id bao-backup > /dev/null 2>&1; then
   install -d -o bao-backup -g bao-backup -m 0750 /srv/backups

@@ -8,25 +8,51 @@
 # fill in <PROJECT>: the Google Cloud project ID
 # fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
 
-# 1. Create roles with only the required permissions.
-gcloud iam roles create bao_copy_openbao_prod --project '<PROJECT>' --title 'bao-backup, copy' \
-  --permissions storage.objects.create,storage.objects.get,storage.objects.delete
-gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
-  --permissions storage.objects.list,storage.buckets.get
+# 1. Create or update roles with only the required permissions.
+if gcloud iam roles describe bao_copy_openbao_prod_5b2d2aaf3d --project '<PROJECT>' > /dev/null 2>&1; then
+  gcloud iam roles update bao_copy_openbao_prod_5b2d2aaf3d --project '<PROJECT>' --permissions \
+    storage.objects.create,storage.objects.get,storage.objects.delete
+else
+  gcloud iam roles create bao_copy_openbao_prod_5b2d2aaf3d --project '<PROJECT>' --title \
+    'bao-backup, copy' --permissions \
+    storage.objects.create,storage.objects.get,storage.objects.delete
+fi
+if gcloud iam roles describe baoBackupList --project '<PROJECT>' > /dev/null 2>&1; then
+  gcloud iam roles update baoBackupList --project '<PROJECT>' --add-permissions \
+    storage.objects.list,storage.buckets.get
+else
+  gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
+    --permissions storage.objects.list,storage.buckets.get
+fi
 
-# 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket.
+# 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket. Then
+#    unbind the roles of bao-backup 0.5 and earlier, for this account and prefix.
 cat > store-condition.json <<'END'
 {
   "title": "bao-copy-openbao-prod",
   "expression": "resource.name.startsWith(\"projects/_/buckets/elsewhere/objects/openbao/prod/\")"
 }
 END
-gcloud storage buckets add-iam-policy-binding gs://elsewhere --member \
-  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/bao_copy_openbao_prod' \
-  --condition-from-file=store-condition.json
-gcloud storage buckets add-iam-policy-binding gs://elsewhere --member \
-  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
-  --condition=None
+(
+  set -e
+  gcloud storage buckets add-iam-policy-binding gs://elsewhere --member \
+    'serviceAccount:<SERVICE-ACCOUNT>' --role \
+    'projects/<PROJECT>/roles/bao_copy_openbao_prod_5b2d2aaf3d' \
+    --condition-from-file=store-condition.json
+  gcloud storage buckets add-iam-policy-binding gs://elsewhere --member \
+    'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
+    --condition=None
+  output=$(gcloud storage buckets remove-iam-policy-binding gs://elsewhere --member \
+    'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/bao_copy_openbao_prod' \
+    --condition-from-file=store-condition.json 2>&1) || case $output in
+    *'not found'*) ;;
+    *)
+      printf '%s\n' "$output" >&2
+      if gcloud iam roles describe bao_copy_openbao_prod --project '<PROJECT>' > /dev/null 2>&1; then
+        exit 1
+      fi ;;
+  esac
+)
 
 # 3. On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as
 #    iam.gke.io/gcp-service-account in target.workloadIdentity.serviceAccountAnnotations.

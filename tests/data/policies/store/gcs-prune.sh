@@ -7,16 +7,32 @@
 # fill in <PROJECT>: the Google Cloud project ID
 # fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
 
-# 1. Create roles with only the required permissions.
-gcloud iam roles create bao_prune_openbao_prod --project '<PROJECT>' --title 'bao-backup, prune' \
-  --permissions storage.objects.get,storage.objects.delete
-gcloud iam roles create bao_prune_write_openbao_prod --project '<PROJECT>' --title \
-  'bao-backup, prune, write' --permissions storage.objects.create
-gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
-  --permissions storage.objects.list,storage.buckets.get
+# 1. Create or update roles with only the required permissions.
+if gcloud iam roles describe bao_prune_openbao_prod_3aa03cf776 --project '<PROJECT>' > /dev/null 2>&1; then
+  gcloud iam roles update bao_prune_openbao_prod_3aa03cf776 --project '<PROJECT>' --permissions \
+    storage.objects.get,storage.objects.delete
+else
+  gcloud iam roles create bao_prune_openbao_prod_3aa03cf776 --project '<PROJECT>' --title \
+    'bao-backup, prune' --permissions storage.objects.get,storage.objects.delete
+fi
+if gcloud iam roles describe bao_prune_write_openbao_prod_3aa03cf776 --project '<PROJECT>' > /dev/null 2>&1; then
+  gcloud iam roles update bao_prune_write_openbao_prod_3aa03cf776 --project '<PROJECT>' \
+    --permissions storage.objects.create
+else
+  gcloud iam roles create bao_prune_write_openbao_prod_3aa03cf776 --project '<PROJECT>' --title \
+    'bao-backup, prune, write' --permissions storage.objects.create
+fi
+if gcloud iam roles describe baoBackupList --project '<PROJECT>' > /dev/null 2>&1; then
+  gcloud iam roles update baoBackupList --project '<PROJECT>' --add-permissions \
+    storage.objects.list,storage.buckets.get
+else
+  gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
+    --permissions storage.objects.list,storage.buckets.get
+fi
 
 # 2. Bind the roles: the first for objects under the prefix, the last for listing the bucket, and
-#    the others for specific object names.
+#    the others for specific object names. Then unbind the roles of bao-backup 0.5 and earlier, for
+#    this account and prefix.
 cat > store-condition.json <<'END'
 {
   "title": "bao-prune-openbao-prod",
@@ -29,13 +45,38 @@ cat > store-write-condition.json <<'END'
   "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.age.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/.bao-backup-check-\"))"
 }
 END
-gcloud storage buckets add-iam-policy-binding gs://backups --member \
-  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/bao_prune_openbao_prod' \
-  --condition-from-file=store-condition.json
-gcloud storage buckets add-iam-policy-binding gs://backups --member \
-  'serviceAccount:<SERVICE-ACCOUNT>' --role \
-  'projects/<PROJECT>/roles/bao_prune_write_openbao_prod' \
-  --condition-from-file=store-write-condition.json
-gcloud storage buckets add-iam-policy-binding gs://backups --member \
-  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
-  --condition=None
+(
+  set -e
+  gcloud storage buckets add-iam-policy-binding gs://backups --member \
+    'serviceAccount:<SERVICE-ACCOUNT>' --role \
+    'projects/<PROJECT>/roles/bao_prune_openbao_prod_3aa03cf776' \
+    --condition-from-file=store-condition.json
+  gcloud storage buckets add-iam-policy-binding gs://backups --member \
+    'serviceAccount:<SERVICE-ACCOUNT>' --role \
+    'projects/<PROJECT>/roles/bao_prune_write_openbao_prod_3aa03cf776' \
+    --condition-from-file=store-write-condition.json
+  gcloud storage buckets add-iam-policy-binding gs://backups --member \
+    'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
+    --condition=None
+  output=$(gcloud storage buckets remove-iam-policy-binding gs://backups --member \
+    'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/bao_prune_openbao_prod' \
+    --condition-from-file=store-condition.json 2>&1) || case $output in
+    *'not found'*) ;;
+    *)
+      printf '%s\n' "$output" >&2
+      if gcloud iam roles describe bao_prune_openbao_prod --project '<PROJECT>' > /dev/null 2>&1; then
+        exit 1
+      fi ;;
+  esac
+  output=$(gcloud storage buckets remove-iam-policy-binding gs://backups --member \
+    'serviceAccount:<SERVICE-ACCOUNT>' --role \
+    'projects/<PROJECT>/roles/bao_prune_write_openbao_prod' \
+    --condition-from-file=store-write-condition.json 2>&1) || case $output in
+    *'not found'*) ;;
+    *)
+      printf '%s\n' "$output" >&2
+      if gcloud iam roles describe bao_prune_write_openbao_prod --project '<PROJECT>' > /dev/null 2>&1; then
+        exit 1
+      fi ;;
+  esac
+)

@@ -5,25 +5,51 @@
 # - storage.objects.delete is needed for retention, and to replace a damaged copy or the object from
 #   an earlier attempt of the same run. With a prune Secret, it is left out.
 
-# 1. Create roles with only the required permissions.
-gcloud iam roles create bao_backup_openbao_prod --project acme --title 'bao-backup, backup' \
-  --permissions storage.objects.create,storage.objects.get,storage.objects.delete
-gcloud iam roles create baoBackupList --project acme --title 'bao-backup, list' --permissions \
-  storage.objects.list,storage.buckets.get
+# 1. Create or update roles with only the required permissions.
+if gcloud iam roles describe bao_backup_openbao_prod_3aa03cf776 --project acme > /dev/null 2>&1; then
+  gcloud iam roles update bao_backup_openbao_prod_3aa03cf776 --project acme --permissions \
+    storage.objects.create,storage.objects.get,storage.objects.delete
+else
+  gcloud iam roles create bao_backup_openbao_prod_3aa03cf776 --project acme --title \
+    'bao-backup, backup' --permissions \
+    storage.objects.create,storage.objects.get,storage.objects.delete
+fi
+if gcloud iam roles describe baoBackupList --project acme > /dev/null 2>&1; then
+  gcloud iam roles update baoBackupList --project acme --add-permissions \
+    storage.objects.list,storage.buckets.get
+else
+  gcloud iam roles create baoBackupList --project acme --title 'bao-backup, list' --permissions \
+    storage.objects.list,storage.buckets.get
+fi
 
-# 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket.
+# 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket. Then
+#    unbind the roles of bao-backup 0.5 and earlier, for this account and prefix.
 cat > store-condition.json <<'END'
 {
   "title": "bao-backup-openbao-prod",
   "expression": "resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\")"
 }
 END
-gcloud storage buckets add-iam-policy-binding gs://backups --member \
-  serviceAccount:bao@acme.iam.gserviceaccount.com --role \
-  projects/acme/roles/bao_backup_openbao_prod --condition-from-file=store-condition.json
-gcloud storage buckets add-iam-policy-binding gs://backups --member \
-  serviceAccount:bao@acme.iam.gserviceaccount.com --role projects/acme/roles/baoBackupList \
-  --condition=None
+(
+  set -e
+  gcloud storage buckets add-iam-policy-binding gs://backups --member \
+    serviceAccount:bao@acme.iam.gserviceaccount.com --role \
+    projects/acme/roles/bao_backup_openbao_prod_3aa03cf776 \
+    --condition-from-file=store-condition.json
+  gcloud storage buckets add-iam-policy-binding gs://backups --member \
+    serviceAccount:bao@acme.iam.gserviceaccount.com --role projects/acme/roles/baoBackupList \
+    --condition=None
+  output=$(gcloud storage buckets remove-iam-policy-binding gs://backups --member \
+    serviceAccount:bao@acme.iam.gserviceaccount.com --role \
+    projects/acme/roles/bao_backup_openbao_prod --condition-from-file=store-condition.json 2>&1) || case $output in
+    *'not found'*) ;;
+    *)
+      printf '%s\n' "$output" >&2
+      if gcloud iam roles describe bao_backup_openbao_prod --project acme > /dev/null 2>&1; then
+        exit 1
+      fi ;;
+  esac
+)
 
 # 3. On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as
 #    iam.gke.io/gcp-service-account in target.workloadIdentity.serviceAccountAnnotations.

@@ -1,4 +1,6 @@
 # store: s3://backups/bao/openbao/prod/ of openbao/prod, for backup
+# - This replaces the policy bao-backup-openbao-prod. If another cluster with the same namespace and
+#   name uses that policy, choose another policy name in the commands.
 # - The commands are for MinIO. Other stores with IAM policies accept the same policy document; see
 #   their documentation. If such a store denies access to missing objects, as Ceph did until 2026,
 #   remove the condition from the List statement.
@@ -62,4 +64,12 @@ cat > store-policy.json <<'END'
 }
 END
 mc admin policy create '<ALIAS>' bao-backup-openbao-prod store-policy.json
-mc admin policy attach '<ALIAS>' bao-backup-openbao-prod --user '<USER>'
+(
+  set -e
+  output=$(mc admin policy attach '<ALIAS>' bao-backup-openbao-prod --user '<USER>' 2>&1) || case $output in
+    *'already in effect'*) ;;
+    *)
+      printf '%s\n' "$output" >&2
+      exit 1 ;;
+  esac
+)

@@ -1,0 +1,69 @@
+"""Shell constructs that let a printed script run again: it looks at what exists before it changes anything.
+
+People also paste scripts into their own shell, so only a subshell may set options and variables, or exit.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+from bao_backup.core.policies.bundle import shell_command
+
+_PRINT_ERROR = """printf '%s\\n' "$output" >&2"""
+
+
+def subshell(*commands: str) -> str:
+    """Group commands so that the first failure skips the rest, also without `sh -e`."""
+    return f"(\n{_indent('set -e', *commands)}\n)"
+
+
+def if_else(condition: str, then: Sequence[str], otherwise: Sequence[str]) -> str:
+    """Format a shell `if` with both branches."""
+    return f"if {condition}; then\n{_indent(*then)}\nelse\n{_indent(*otherwise)}\nfi"
+
+
+def attempt(command: str, errors: Mapping[str, Sequence[str]], then: Sequence[str]) -> str:
+    """Run `command`, and `then` if it succeeds. For use in a `subshell`.
+
+    `errors` maps a text in its error message to the commands that handle it. Any other error ends the
+    subshell. The vendors' programs have one exit code for "missing" and "denied", so only the text tells.
+    """
+    handlers = [f"*{shell_command(text)}*)\n{_indent(*commands)} ;;" for text, commands in errors.items()]
+    cases = _indent(*handlers, f"*) {_PRINT_ERROR}; exit 1 ;;")
+    return if_else(f"output=$({command} 2>&1)", then, (f"case $output in\n{cases}\nesac",))
+
+
+def tolerate(command: str, error: str, otherwise: str = "exit 1") -> str:
+    """Run `command`, and accept a failure with `error` in its message. For use in a `subshell`."""
+    cases = _indent(f"*{shell_command(error)}*) ;;", f"*)\n{_indent(_PRINT_ERROR, otherwise)} ;;")
+    return f"output=$({command} 2>&1) || case $output in\n{cases}\nesac"
+
+
+def warn(message: str) -> str:
+    """Print a warning."""
+    return shell_command("printf", "warning: %s\\n", message) + " >&2"
+
+
+def warn_if_differs(command: str, expected: str, message: str) -> str:
+    """Warn unless `command` prints `expected`, which may be @FILE. For use in a `subshell`."""
+    value = shell_command(expected)
+    if expected.startswith("@"):
+        value = f'"$(cat < {shell_command(expected[1:])})"'
+    return f'found=$({command})\n[ "$found" = {value} ] || {warn(message)}'
+
+
+def save_output(command: str, file: str) -> str:
+    """Write the command's output to a file. Unlike a redirection, a failure leaves an existing file whole."""
+    return subshell(f"output=$({command})", f'printf %s "$output" > {shell_command(file)}')
+
+
+def query_literal(value: object) -> str:
+    """Format a value as a JMESPath literal, for `--query` of aws and az."""
+    return "`" + msgspec.json.encode(value).decode().replace("`", "\\`") + "`"
+
+
+def _indent(*commands: str) -> str:
+    return textwrap.indent("\n".join(commands), "  ")

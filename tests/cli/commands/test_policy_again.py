@@ -1,0 +1,135 @@
+"""The stores' scripts, run twice, after a failure, and after the scripts that 0.5.0 printed."""
+
+import pytest
+from msgspec.structs import replace
+from tests.core.policies.cases import CASES, FOLDER
+from tests.fakes.cloud_tools import Cloud
+
+from bao_backup.core.policies.bundle import to_script
+from bao_backup.core.policies.registry import SUBJECTS
+from bao_backup.core.policies.request import Purpose
+
+OLD = {file.stem: file.read_text() for file in sorted(FOLDER.with_name("policies-0.5.0").iterdir())}
+QUIET = (0, "")
+
+
+@pytest.fixture
+def cloud(tmp_path):
+    """Nothing is set up yet."""
+    return Cloud(tmp_path / "cloud")
+
+
+def script(case, **changes):
+    """The permissions and lifecycle rules of a case."""
+    request = replace(CASES[case], **changes)
+    return to_script((SUBJECTS["store"](request), SUBJECTS["lifecycle"](request)))
+
+
+def state(cloud):
+    """What takes effect, whatever the roles are called."""
+    return cloud.grants(), list(cloud.identities.values()), dict(cloud.documents)
+
+
+def deleting(cloud):
+    """The grants that allow deleting."""
+    return {grant for grant in cloud.grants() if grant[1].endswith("delete")}
+
+
+@pytest.mark.parametrize(
+    "case", ["aws-role", "aws-pod-identity", "aws-keys", "minio-keys", "minio-role", "gcs", "azure"]
+)
+def test_all_purposes_twice(cloud, case):
+    """They share roles and identities, and the second round changes nothing."""
+    states = []
+    for _ in range(2):
+        for purpose in Purpose:
+            assert cloud.run(script(case, purpose=purpose)) == QUIET
+        states.append(state(cloud))
+    assert states[0] == states[1]
+
+
+@pytest.mark.parametrize(
+    ("case", "upgraded"),
+    [
+        *((case, False) for case in ("gcs", "azure", "aws-pod-identity", "minio-keys")),
+        *((case, True) for case in OLD),
+    ],
+)
+def test_a_failure_at_each_call(cloud, tmp_path, case, upgraded):
+    """Nobody loses a permission meanwhile, also without -e. The next run ends as a first one does."""
+    printed = script(case)
+    assert cloud.run(printed) == QUIET
+    for call in range(1, cloud.calls + 2):
+        other = Cloud(tmp_path / str(call))
+        assert other.run(OLD[case] if upgraded else "") == QUIET
+        before = other.grants()
+        other.run(printed, failing_call=call, options="-u" if upgraded else "-eu")
+        assert before <= other.grants()
+        assert other.run(printed) == QUIET
+        assert state(other) == state(cloud)
+        assert {key for key, bound in other.bindings.items() if bound} == cloud.bindings.keys()
+
+
+@pytest.mark.parametrize("case", ["gcs", "azure"])
+@pytest.mark.parametrize("upgraded", [False, True])
+def test_a_prune_secret_ends_the_permission_to_delete(tmp_path, case, upgraded):
+    """Whichever call fails, the script does not succeed while the backups can still delete."""
+    for call in range(10):
+        cloud = Cloud(tmp_path / str(call))
+        cloud.run(OLD[case] if upgraded else script(case))
+        assert deleting(cloud)
+        needed = cloud.grants() - deleting(cloud)
+        code, _ = cloud.run(script(case, has_prune_secret=True), failing_call=call)
+        assert (call and code) or (code, cloud.grants()) == (0, needed)
+
+
+@pytest.mark.parametrize("case", ["gcs", "azure"])
+@pytest.mark.parametrize("name", ["prod", "x" * 63])
+def test_namesakes_keep_their_roles(cloud, case, name):
+    """Another bucket or prefix gets another role."""
+    cloud.run(script(case, name=name))
+    before = cloud.grants()
+    elsewhere = {"target": replace(CASES[case].target, bucket="other"), "target_name": "far"}
+    for changes in (elsewhere, {"prefix": "other/openbao/prod"}):
+        assert cloud.run(script(case, name=name, has_prune_secret=True, **changes)) == QUIET
+        assert before <= cloud.grants()
+
+
+@pytest.mark.parametrize(
+    ("case", "account"), [("gcs-prune", "<SERVICE-ACCOUNT>"), ("azure-prune", "<PRINCIPAL>")]
+)
+def test_other_accounts_and_prefixes_keep_the_old_role(cloud, case, account):
+    """Until their own script runs."""
+    cloud.run(OLD[case])
+    before = cloud.grants()
+    assert cloud.run(script(case).replace(account, "another")) == QUIET
+    assert cloud.run(script(case, prefix='it\'s `a` "$b"/openbao/prod')) == QUIET
+    assert before < cloud.grants()
+
+
+def test_an_assignment_with_another_condition_is_reported(cloud):
+    """Azure's CLI takes it for the wanted one."""
+    cloud.run(script("azure-prune"))
+    (key,) = cloud.bindings
+    cloud.bindings[key] = {None}
+    code, err = cloud.run(script("azure-prune"))
+    assert (code, "another condition" in err) == (0, True)
+
+
+def test_a_trust_policy_loses_nobody(cloud):
+    """The backups' script keeps the restores, and another cluster's scripts only warn."""
+    for case in ("aws-role", "aws-role-restore") * 2:
+        assert cloud.run(script(case)) == QUIET
+    trust = cloud.roles["bao"]
+    assert "prod-restore-serviceaccount" in str(trust)
+    for printed in (script("aws-role", account="other"), script("aws-role-restore", backup_subject="other")):
+        code, err = cloud.run(printed)
+        assert (code, "store-trust.json" in err, cloud.roles["bao"]) == (0, True, trust)
+
+
+def test_an_association_with_another_role_is_reported(cloud):
+    """The pods would lose that role."""
+    cloud.run(script("aws-pod-identity"))
+    before = dict(cloud.identities)
+    code, err = cloud.run(script("aws-pod-identity").replace("<ROLE>", "other"))
+    assert (code, "another role" in err, cloud.identities) == (0, True, before)

@@ -1,0 +1,42 @@
+# store: the container backups of openbao/prod, for prune
+# - A container is the smallest scope for a role. If clusters must not see one another's backups,
+#   give each its own container.
+# - Roles do not restrict an account key, which has full access. A SAS token has its own
+#   permissions: it needs racwl, and d only if the role above may delete backups.
+# - The condition limits writes to the receipts of backups that the store did not delete, and to a
+#   small object that is used to read the store's clock.
+# fill in <SUBSCRIPTION>: the Azure subscription ID
+# fill in <RESOURCE-GROUP>: the resource group of the storage account
+# fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
+
+# 1. Create a role with only the required permissions.
+cat > store-role.json <<'END'
+{
+  "Name": "bao-prune-openbao-prod",
+  "Description": "bao-backup: prune of openbao/prod",
+  "IsCustom": true,
+  "Actions": [
+    "Microsoft.Storage/storageAccounts/blobServices/containers/read"
+  ],
+  "NotActions": [],
+  "DataActions": [
+    "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/read",
+    "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write",
+    "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/delete"
+  ],
+  "NotDataActions": [],
+  "AssignableScopes": [
+    "/subscriptions/<SUBSCRIPTION>"
+  ]
+}
+END
+az role definition create --role-definition @store-role.json
+
+# 2. Assign the role to the runs' identity, scoped to this container.
+cat > store-condition.txt <<'END'
+((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/.bao-backup-check-*'))
+END
+az role assignment create --role bao-prune-openbao-prod --scope \
+  '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
+  --assignee-object-id '<PRINCIPAL>' --assignee-principal-type ServicePrincipal --condition \
+  @store-condition.txt --condition-version 2.0

@@ -1,0 +1,50 @@
+# store: the container backups of openbao/prod, for verify
+# - A container is the smallest scope for a role. If clusters must not see one another's backups,
+#   give each its own container.
+# - Roles do not restrict an account key, which has full access. A SAS token has its own
+#   permissions: it needs racwl, and d only if the role above may delete backups.
+# - The condition limits writes to receipts and check results, and deletes to damage records. Remove
+#   both permissions if you only need list, show and download.
+# fill in <ISSUER>: the issuer URL of the runs' tokens: kubectl get --raw
+#         /.well-known/openid-configuration | jq -r .issuer (or pass --issuer)
+# fill in <SUBSCRIPTION>: the Azure subscription ID
+# fill in <RESOURCE-GROUP>: the resource group of the storage account
+# fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
+# fill in <IDENTITY>: the name of the runs' managed identity
+
+# 1. Create a role with only the required permissions.
+cat > store-role.json <<'END'
+{
+  "Name": "bao-verify-openbao-prod",
+  "Description": "bao-backup: verify of openbao/prod",
+  "IsCustom": true,
+  "Actions": [
+    "Microsoft.Storage/storageAccounts/blobServices/containers/read"
+  ],
+  "NotActions": [],
+  "DataActions": [
+    "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/read",
+    "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write",
+    "Microsoft.Storage/storageAccounts/blobServices/containers/blobs/delete"
+  ],
+  "NotDataActions": [],
+  "AssignableScopes": [
+    "/subscriptions/<SUBSCRIPTION>"
+  ]
+}
+END
+az role definition create --role-definition @store-role.json
+
+# 2. Assign the role to the runs' identity, scoped to this container.
+cat > store-condition.txt <<'END'
+((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.verified-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.damaged-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.opened-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.drilled-*.json')) AND ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/delete'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.damaged-*.json'))
+END
+az role assignment create --role bao-verify-openbao-prod --scope \
+  '/subscriptions/<SUBSCRIPTION>/resourceGroups/<RESOURCE-GROUP>/providers/Microsoft.Storage/storageAccounts/acme/blobServices/default/containers/backups' \
+  --assignee-object-id '<PRINCIPAL>' --assignee-principal-type ServicePrincipal --condition \
+  @store-condition.txt --condition-version 2.0
+
+# 3. With Azure Workload Identity: allow this ServiceAccount to use the managed identity.
+az identity federated-credential create --name bao-verify-openbao-prod --identity-name \
+  '<IDENTITY>' --resource-group '<RESOURCE-GROUP>' --issuer '<ISSUER>' --subject \
+  system:serviceaccount:openbao:prod-backup-serviceaccount --audiences api://AzureADTokenExchange

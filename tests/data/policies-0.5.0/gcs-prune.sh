@@ -1,0 +1,41 @@
+# store: gs://backups/openbao/prod/ of openbao/prod, for prune
+# - Conditions require uniform bucket-level access. The list permission exposes all object names in
+#   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
+#   own bucket.
+# - storage.objects.create is for the receipts of backups that the store did not delete, and to
+#   compare the clocks.
+# fill in <PROJECT>: the Google Cloud project ID
+# fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
+
+# 1. Create roles with only the required permissions.
+gcloud iam roles create bao_prune_openbao_prod --project '<PROJECT>' --title 'bao-backup, prune' \
+  --permissions storage.objects.get,storage.objects.delete
+gcloud iam roles create bao_prune_write_openbao_prod --project '<PROJECT>' --title \
+  'bao-backup, prune, write' --permissions storage.objects.create
+gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
+  --permissions storage.objects.list,storage.buckets.get
+
+# 2. Bind the roles: the first for objects under the prefix, the last for listing the bucket, and
+#    the others for specific object names.
+cat > store-condition.json <<'END'
+{
+  "title": "bao-prune-openbao-prod",
+  "expression": "resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\")"
+}
+END
+cat > store-write-condition.json <<'END'
+{
+  "title": "bao-prune-openbao-prod-write",
+  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.age.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/.bao-backup-check-\"))"
+}
+END
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/bao_prune_openbao_prod' \
+  --condition-from-file=store-condition.json
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role \
+  'projects/<PROJECT>/roles/bao_prune_write_openbao_prod' \
+  --condition-from-file=store-write-condition.json
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
+  --condition=None

@@ -1,0 +1,59 @@
+# store: gs://backups/openbao/prod/ of openbao/prod, for verify
+# - Conditions require uniform bucket-level access. The list permission exposes all object names in
+#   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
+#   own bucket.
+# - The create permission is for receipts and check results, and delete is for damage records. Omit
+#   these roles if you only need list, show and download.
+# fill in <PROJECT>: the Google Cloud project ID
+# fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
+
+# 1. Create roles with only the required permissions.
+gcloud iam roles create bao_verify_openbao_prod --project '<PROJECT>' --title 'bao-backup, verify' \
+  --permissions storage.objects.get
+gcloud iam roles create bao_verify_write_openbao_prod --project '<PROJECT>' --title \
+  'bao-backup, verify, write' --permissions storage.objects.create
+gcloud iam roles create bao_verify_delete_openbao_prod --project '<PROJECT>' --title \
+  'bao-backup, verify, delete' --permissions storage.objects.delete
+gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
+  --permissions storage.objects.list,storage.buckets.get
+
+# 2. Bind the roles: the first for objects under the prefix, the last for listing the bucket, and
+#    the others for specific object names.
+cat > store-condition.json <<'END'
+{
+  "title": "bao-verify-openbao-prod",
+  "expression": "resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\")"
+}
+END
+cat > store-write-condition.json <<'END'
+{
+  "title": "bao-verify-openbao-prod-write",
+  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.endsWith(\".snap.age.json\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".verified-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".damaged-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".opened-{time}.json\").startsWith(\"2\")) || (resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".drilled-{time}.json\").startsWith(\"2\"))"
+}
+END
+cat > store-delete-condition.json <<'END'
+{
+  "title": "bao-verify-openbao-prod-delete",
+  "expression": "(resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\") && resource.name.extract(\".damaged-{time}.json\").startsWith(\"2\"))"
+}
+END
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/bao_verify_openbao_prod' \
+  --condition-from-file=store-condition.json
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role \
+  'projects/<PROJECT>/roles/bao_verify_write_openbao_prod' \
+  --condition-from-file=store-write-condition.json
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role \
+  'projects/<PROJECT>/roles/bao_verify_delete_openbao_prod' \
+  --condition-from-file=store-delete-condition.json
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  'serviceAccount:<SERVICE-ACCOUNT>' --role 'projects/<PROJECT>/roles/baoBackupList' \
+  --condition=None
+
+# 3. On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as
+#    iam.gke.io/gcp-service-account in target.workloadIdentity.serviceAccountAnnotations.
+gcloud iam service-accounts add-iam-policy-binding '<SERVICE-ACCOUNT>' --role \
+  roles/iam.workloadIdentityUser --member \
+  'serviceAccount:<PROJECT>.svc.id.goog[openbao/prod-backup-serviceaccount]'

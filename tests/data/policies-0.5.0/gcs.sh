@@ -1,0 +1,32 @@
+# store: gs://backups/openbao/prod/ of openbao/prod, for backup
+# - Conditions require uniform bucket-level access. The list permission exposes all object names in
+#   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
+#   own bucket.
+# - storage.objects.delete is needed for retention, and to replace a damaged copy or the object from
+#   an earlier attempt of the same run. With a prune Secret, it is left out.
+
+# 1. Create roles with only the required permissions.
+gcloud iam roles create bao_backup_openbao_prod --project acme --title 'bao-backup, backup' \
+  --permissions storage.objects.create,storage.objects.get,storage.objects.delete
+gcloud iam roles create baoBackupList --project acme --title 'bao-backup, list' --permissions \
+  storage.objects.list,storage.buckets.get
+
+# 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket.
+cat > store-condition.json <<'END'
+{
+  "title": "bao-backup-openbao-prod",
+  "expression": "resource.name.startsWith(\"projects/_/buckets/backups/objects/openbao/prod/\")"
+}
+END
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  serviceAccount:bao@acme.iam.gserviceaccount.com --role \
+  projects/acme/roles/bao_backup_openbao_prod --condition-from-file=store-condition.json
+gcloud storage buckets add-iam-policy-binding gs://backups --member \
+  serviceAccount:bao@acme.iam.gserviceaccount.com --role projects/acme/roles/baoBackupList \
+  --condition=None
+
+# 3. On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as
+#    iam.gke.io/gcp-service-account in target.workloadIdentity.serviceAccountAnnotations.
+gcloud iam service-accounts add-iam-policy-binding bao@acme.iam.gserviceaccount.com --role \
+  roles/iam.workloadIdentityUser --member \
+  'serviceAccount:acme.svc.id.goog[openbao/prod-backup-serviceaccount]'

@@ -1,0 +1,60 @@
+# server: openbao/prod, for backup
+# - Run this in the root namespace, with permission to write policies and roles. If bao is not
+#   installed, the commands use vault.
+# - The default policy is not needed: this policy includes the required parts of it, and tokens are
+#   created without it. Anyone who can read a snapshot and has the unseal keys can read all secrets.
+
+# 1. Write the policy.
+cat > bao-backup.hcl <<'END'
+# Snapshots of the whole cluster: read is for backups, update is for restores.
+path "sys/storage/raft/snapshot" {
+  capabilities = ["read"]
+}
+
+# Revokes the token when the run ends.
+path "auth/token/revoke-self" {
+  capabilities = ["update"]
+}
+
+# Checks the token's permissions before starting.
+path "sys/capabilities-self" {
+  capabilities = ["update"]
+}
+END
+command -v bao > /dev/null || bao() { vault "$@"; }
+bao policy write bao-backup bao-backup.hcl
+
+# 2. Enable the auth method, unless it is already enabled. Configure it, unless it has a
+#    configuration, which other logins may use.
+(
+  set -e
+  configure() {
+    bao write auth/kubernetes/config kubernetes_host=https://kubernetes.default.svc
+  }
+  if ! bao read sys/auth/kubernetes > /dev/null 2>&1; then
+    bao auth enable -path=kubernetes kubernetes
+    configure
+  else
+    if output=$(bao read auth/kubernetes/config 2>&1); then
+      found=$(bao read -format=table -field=kubernetes_host auth/kubernetes/config)
+      [ "$found" = https://kubernetes.default.svc ] || printf 'warning: %s\n' \
+        'auth/kubernetes/config does not have kubernetes_host=https://kubernetes.default.svc, and was left as it is. If the runs cannot log in, correct it' >&2
+    else
+      case $output in
+        *'No value found'*)
+          configure ;;
+        *'Code: 403'*)
+          printf 'warning: %s\n' \
+            'this token may not read auth/kubernetes/config, so it was not checked. Logins fail if it is empty' >&2 ;;
+        *) printf '%s\n' "$output" >&2; exit 1 ;;
+      esac
+    fi
+  fi
+)
+
+# 3. Create the role, restricted to this ServiceAccount. The server validates each token with the
+#    API server, so its own ServiceAccount needs the system:auth-delegator ClusterRole. A server
+#    outside Kubernetes needs kubernetes_ca_cert and token_reviewer_jwt in its config.
+bao write auth/kubernetes/role/r audience=openbao-internal \
+  bound_service_account_names=prod-backup-serviceaccount bound_service_account_namespaces=openbao \
+  token_policies=bao-backup token_no_default_policy=true token_ttl=240m token_max_ttl=240m

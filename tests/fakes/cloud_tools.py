@@ -1,0 +1,211 @@
+"""Stand-ins for gcloud, az, aws and mc, which keep the roles and bindings that printed scripts make.
+
+Sources: Google Cloud CLI 528, `surface/iam/roles` and `command_lib/iam/iam_util.py`; Azure CLI 2.91,
+`command_modules/role/custom.py` and `identity`; the AWS CLI's models of IAM and EKS. mc is as before
+October 2024, when it refused to attach a policy twice.
+"""
+
+import json
+import shutil
+import subprocess
+from collections import defaultdict
+
+import jmespath
+
+#: The tools are shell functions that ask the test's process. The real ones are not on the PATH.
+_TOOLS = """exec 3>&1 4<&0 > /dev/null
+ask() { printf '%s\\0' "$@" >&3; echo >&3; read -r code fd text <&4; echo "$text" >&"$fd"; return "$code"; }
+gcloud() { ask gcloud "$@"; }; az() { ask az "$@"; }; aws() { ask aws "$@"; }; mc() { ask mc "$@"; }
+"""
+
+
+class RefusedError(Exception):
+    """The tool prints this, and exits with 1."""
+
+
+def _require(condition, message):
+    if not condition:
+        raise RefusedError(message)
+
+
+class Cloud:
+    """An account at each vendor."""
+
+    def __init__(self, folder):
+        self._folder = folder
+        (folder / "bin").mkdir(parents=True)
+        (folder / "bin" / "cat").symlink_to(shutil.which("cat"))
+        #: Name -> its permissions. On AWS: its trust policy.
+        self.roles = {}
+        #: (account, role, bucket) -> the conditions under which the role is bound.
+        self.bindings = defaultdict(set)
+        #: Azure's federated credentials, and the associations of EKS.
+        self.identities = {}
+        #: What each call replaces as a whole: policies and lifecycle rules.
+        self.documents = {}
+        #: The number of calls that the last script made.
+        self.calls = 0
+
+    def run(self, script, *, failing_call=0, options="-eu"):
+        """Run a script. Returns its exit code and its standard error."""
+        self.calls = 0
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        command = ["/bin/sh", options, "-c", _TOOLS + script]
+        with subprocess.Popen(command, cwd=self._folder, env={"PATH": "bin"}, text=True, **pipes) as shell:
+            for line in shell.stdout:
+                self.calls += 1
+                try:
+                    _require(self.calls != failing_call, "503 Service Unavailable")
+                    reply = f"0 1 {self._call(line.split(chr(0))[:-1])}"
+                except RefusedError as error:
+                    reply = f"1 2 {error}"
+                print(reply, file=shell.stdin, flush=True)
+            return shell.wait(), shell.stderr.read()
+
+    def grants(self):
+        """Each account, permission, bucket and condition that the bindings amount to."""
+        return {
+            (account, permission, bucket, condition)
+            for (account, role, bucket), conditions in self.bindings.items()
+            for permission in self.roles[role]
+            for condition in conditions
+        }
+
+    def _call(self, arguments):
+        words, options, rest = [], {}, iter(arguments[1:])
+        for argument in rest:
+            if argument.startswith("--"):
+                name, equals, value = argument[2:].partition("=")
+                options[name] = value if equals else next(rest)
+            else:
+                words.append(argument)
+        result = getattr(self, f"_{arguments[0]}")(words, options)
+        result = jmespath.search(options.get("query", "@"), result)
+        if options.get("output", "json") == "json":
+            return json.dumps(result)
+        return "\t".join(result) if isinstance(result, list) else result or ""
+
+    def _read(self, file):
+        return file and (self._folder / file.removeprefix("@").removeprefix("file://")).read_text().strip()
+
+    def _gcloud(self, words, options):
+        match words:
+            case ["iam", "roles", "create", role]:
+                _require(role not in self.roles, f"A role named {role} already exists.")
+                self.roles[role] = set(options["permissions"].split(","))
+            case ["iam", "roles", "describe" | "update", role]:
+                _require(role in self.roles, f"NOT_FOUND: The role named {role} was not found.")
+                if "permissions" in options:
+                    self.roles[role] = set(options["permissions"].split(","))
+                if "add-permissions" in options:
+                    self.roles[role] |= set(options["add-permissions"].split(","))
+            case [
+                "storage",
+                "buckets",
+                "add-iam-policy-binding" | "remove-iam-policy-binding" as verb,
+                bucket,
+            ]:
+                role, condition = (
+                    options["role"].split("/")[-1],
+                    self._read(options.get("condition-from-file")),
+                )
+                key = (options["member"].removeprefix("serviceAccount:"), role, bucket)
+                if verb.startswith("add"):
+                    _require(role in self.roles, f"Role {role} does not exist in the resource's hierarchy.")
+                    self.bindings[key].add(condition)
+                else:
+                    missing = "Policy binding with the specified principal, role, and condition not found!"
+                    _require(condition in self.bindings.get(key, ()), missing)
+                    self.bindings[key].remove(condition)
+            case ["iam", "service-accounts", "add-iam-policy-binding", account]:
+                self.documents[account, options["member"]] = options["role"]
+            case ["storage", "buckets", "update", bucket]:
+                self.documents[bucket] = self._read(options["lifecycle-file"])
+            case _:
+                raise NotImplementedError(words)
+
+    def _az(self, words, options):
+        match words:
+            case ["role", "definition", "list"]:
+                return [{"name": "a-guid"} for role in self.roles if role == options["name"]]
+            case ["role", "definition", "create" | "update" as verb]:
+                role = json.loads(self._read(options["role-definition"]))
+                _require((role["Name"] in self.roles) == (verb == "update"), f"cannot {verb} the role")
+                self.roles[role["Name"]] = {*role["Actions"], *role["DataActions"]}
+            case ["role", "assignment", "create"]:
+                _require(options["role"] in self.roles, "Role doesn't exist.")
+                key = (options["assignee-object-id"], options["role"], options["scope"])
+                (condition,) = self.bindings.setdefault(key, {self._read(options.get("condition"))})
+                return {"condition": condition}
+            case ["role", "assignment", "list"]:
+                return [
+                    {
+                        "id": "|".join(key),
+                        "principalId": key[0],
+                        "roleDefinitionName": key[1],
+                        "condition": text,
+                    }
+                    for key, (text,) in self.bindings.items()
+                    if key[2] == options["scope"]
+                ]
+            case ["role", "assignment", "delete"]:
+                del self.bindings[tuple(options["ids"].split("|"))]
+            case ["identity", "federated-credential", "list"]:
+                return [{"name": name, **each} for name, each in self.identities.items()]
+            case ["identity", "federated-credential", "create"]:
+                new = {name: options[name] for name in ("issuer", "subject")} | {
+                    "audiences": [options["audiences"]]
+                }
+                others = [each for name, each in self.identities.items() if name != options["name"]]
+                _require(new not in others, "Issuer and subject combination already exists")
+                self.identities[options["name"]] = new
+            case ["storage", "account", "management-policy", "create"]:
+                self.documents[options["account-name"]] = self._read(options["policy"])
+            case _:
+                raise NotImplementedError(words)
+        return None
+
+    def _aws(self, words, options):
+        role, account = options.get("role-name"), options.get("service-account")
+        if words[1] == "create-role":
+            _require(role not in self.roles, "An error occurred (EntityAlreadyExists)")
+            self.roles[role] = json.loads(self._read(options["assume-role-policy-document"]))
+            return None
+        _require(role is None or role in self.roles, "An error occurred (NoSuchEntity)")
+        match words[1]:
+            case "get-role":
+                return {"Role": {"Arn": role, "AssumeRolePolicyDocument": self.roles[role]}}
+            case "update-assume-role-policy":
+                self.roles[role] = json.loads(self._read(options["policy-document"]))
+            case "put-role-policy" | "put-user-policy":
+                self.documents[options["policy-name"]] = self._read(options["policy-document"])
+            case "put-bucket-lifecycle-configuration":
+                self.documents[options["bucket"]] = self._read(options["lifecycle-configuration"])
+            case "list-pod-identity-associations":
+                return {
+                    "associations": [{"associationId": each} for each in self.identities if each == account]
+                }
+            case "describe-pod-identity-association":
+                return {"association": {"roleArn": self.identities[options["association-id"]]}}
+            case "create-pod-identity-association":
+                _require(account not in self.identities, "An error occurred (ResourceInUseException)")
+                self.identities[account] = options["role-arn"]
+            case _:
+                raise NotImplementedError(words)
+        return None
+
+    def _mc(self, words, options):
+        match words:
+            case ["admin", "policy", "create", _, name, file]:
+                self.roles[name] = {self._read(file)}
+            case ["admin", "policy", "attach", alias, name]:
+                key = (options["user"], name, alias)
+                _require(name in self.roles, "The canned policy does not exist.")
+                _require(key not in self.bindings, "The specified policy change is already in effect.")
+                self.bindings[key].add(None)
+            case ["admin", "config", "set", alias, _, setting]:
+                self.documents[alias] = setting
+            case ["ilm", "rule", "import", bucket]:
+                self.documents[bucket] = self._read("lifecycle.json")
+            case _:
+                raise NotImplementedError(words)
