@@ -121,6 +121,7 @@ def test_all_of_s3(locking: Minio) -> None:
         ExpiryRule(id="tagged", prefix="team/a", days=7, conditional=True),
     }
     assert facts.abandoned == ()
+    assert facts.version_expiry_prefixes == ("",)
 
 
 @pytest.mark.servers
@@ -236,6 +237,7 @@ def test_google() -> None:
             ExpiryRule(days=9, conditional=True, spares=SparedPins.ENDLESS),
         ),
         abandoned=(ExpiryRule(id="of Google", days=7),),
+        version_expiry_prefixes=("a/", "b/", ""),
         encryption="projects/p/key",
     )
 

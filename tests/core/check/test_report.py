@@ -321,9 +321,9 @@ def test_abandoned_uploads(rules: tuple[ExpiryRule, ...], words: str, remedy: bo
 def test_encryption() -> None:
     """The encryption that the upload requests takes precedence over the store's default."""
     facts = StoreFacts(encryption="AES256")
-    assert line_of("encryption", facts).words == "the store's default: AES256"
+    assert line_of("encryption", facts).words == "the bucket's own encryption: AES256"
     assert line_of("encryption", facts, encryption="aws:kms").words.endswith("each upload: aws:kms")
-    assert line_of("encryption", StoreFacts(encryption="")).words == "none"
+    assert line_of("encryption", StoreFacts(encryption="")).words == "the bucket's own encryption: none"
 
 
 def test_space() -> None:
@@ -377,3 +377,12 @@ def test_the_result_fits_a_termination_message() -> None:
     assert decoded is not None
     assert decoded.reason == "StorageDenied"
     assert join_check_lines(long).startswith(decoded.message.removesuffix("…"))
+
+
+@pytest.mark.parametrize(
+    ("prefixes", "advises"), [(("",), False), (("logs/",), True), (("logs/", ""), False)]
+)
+def test_an_existing_rule_for_old_versions_is_not_advised(prefixes, advises) -> None:
+    """A rule for another folder does not count."""
+    facts = StoreFacts(versioning=True, version_expiry_prefixes=prefixes)
+    assert bool(line_of("versioning", facts, retention=DROPS).remedy) == advises

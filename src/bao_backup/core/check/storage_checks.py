@@ -41,6 +41,8 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     backup_interval: timedelta = timedelta()
     #: Whether other credentials apply the retention.
     has_prune_secret: bool = False
+    #: Whether credentials decide who may delete. In a folder, file permissions do.
+    uses_credentials: bool = True
     #: The days for which each object is locked. 0: no lock.
     lock_days: int = 0
     #: Whether the target says that the bucket's default locks objects.
@@ -97,6 +99,8 @@ def _evaluate_versioning(facts: StoreFacts, expected: StoreExpectations) -> Chec
         return passed_line(name, "off: deleted objects cannot be recovered")
     if not deletes_backups(expected.retention):
         return passed_line(name, "on")
+    if f"{expected.prefix}/{CENTURY_PREFIX}".startswith(facts.version_expiry_prefixes):
+        return passed_line(name, "on, and a lifecycle rule removes old versions")
     remedy = "make sure that a lifecycle rule removes old versions after a few days"
     return passed_line(name, "on: deleted backups remain as old versions", remedy)
 
@@ -253,7 +257,7 @@ def _evaluate_encryption(facts: StoreFacts, expected: StoreExpectations) -> Chec
         return passed_line(name, f"requested with each upload: {expected.encryption}")
     if isinstance(facts.encryption, UnknownFact):
         return _unknown_fact_line(name, "the encryption settings", facts.encryption)
-    return passed_line(name, f"the store's default: {facts.encryption}" if facts.encryption else "none")
+    return passed_line(name, f"the bucket's own encryption: {facts.encryption or 'none'}")
 
 
 def _evaluate_space(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:

@@ -79,6 +79,8 @@ class StoreFacts(Value, frozen=True, kw_only=True):
     lifecycle: tuple[ExpiryRule, ...] | UnknownFact = UnknownFact.NOT_OFFERED
     #: The rules that delete unfinished uploads.
     abandoned: tuple[ExpiryRule, ...] | UnknownFact = UnknownFact.NOT_OFFERED
+    #: The key prefixes below which a rule deletes old versions. Empty if there is none, or that is unknown.
+    version_expiry_prefixes: tuple[str, ...] = ()
     #: The default encryption of new objects, as text. Empty: none.
     encryption: str | UnknownFact = UnknownFact.NOT_OFFERED
     #: Free bytes. None: unknown.

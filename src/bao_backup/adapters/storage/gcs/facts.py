@@ -91,6 +91,12 @@ def _to_store_facts(bucket: _Bucket) -> StoreFacts:
         lock_default=f"for {days:g} days, by the bucket's retention policy" if days else "",
         lifecycle=tuple(expiry for rule in bucket.lifecycle.rule for expiry in _to_expiry_rules(rule)),
         abandoned=_ABANDONED_UPLOAD_RULES,
+        version_expiry_prefixes=tuple(
+            prefix
+            for rule in bucket.lifecycle.rule
+            if _deletes_old_versions(rule)
+            for prefix in _rule_prefixes(rule)
+        ),
         encryption=bucket.encryption.default_kms_key_name or "Google-managed keys",
     )
 
@@ -105,14 +111,19 @@ def _to_expiry_rules(rule: _Rule) -> list[ExpiryRule]:
     age = rule.condition.get("age", 0 if rule.condition.keys() <= _IMMEDIATE_CONDITIONS else None)
     if rule.action.type != "Delete" or not isinstance(age, int) or rule.condition.get("isLive") is False:
         return []
-    matches_prefix = rule.condition.get("matchesPrefix")
-    prefixes = (
-        [str(prefix) for prefix in matches_prefix]
-        if isinstance(matches_prefix, list) and matches_prefix
-        else [""]
-    )
     conditional = bool(rule.condition.keys() - _BASIC_CONDITIONS)
     return [
         ExpiryRule(prefix=prefix, days=age, conditional=conditional, date=date, spares=SparedPins.ENDLESS)
-        for prefix in prefixes
+        for prefix in _rule_prefixes(rule)
     ]
+
+
+def _deletes_old_versions(rule: _Rule) -> bool:
+    """Whether the rule deletes all noncurrent versions in time. It covers them unless `isLive` is true."""
+    is_by_time = rule.condition.keys() <= _BASIC_CONDITIONS | {"daysSinceNoncurrentTime"}
+    return rule.action.type == "Delete" and is_by_time and not rule.condition.get("isLive")
+
+
+def _rule_prefixes(rule: _Rule) -> list[str]:
+    prefixes = rule.condition.get("matchesPrefix")
+    return [str(prefix) for prefix in prefixes] if isinstance(prefixes, list) and prefixes else [""]

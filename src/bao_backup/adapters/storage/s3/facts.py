@@ -69,6 +69,9 @@ class BucketFacts:
             abandoned=lifecycle
             if isinstance(lifecycle, UnknownFact)
             else _parse_rules(lifecycle, _ABORT_UPLOAD_ACTION),
+            version_expiry_prefixes=()
+            if isinstance(lifecycle, UnknownFact)
+            else _version_expiry_prefixes(lifecycle),
             encryption=encryption if isinstance(encryption, UnknownFact) else _format_encryption(encryption),
         )
 
@@ -141,7 +144,12 @@ def _parse_rules(lifecycle: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]
         conditions = {part.tag for part in rule.iterfind("Filter//*")} - {"And", "Prefix"}
         tags = {(tag.findtext("Key"), tag.findtext("Value")) for tag in rule.iter("Tag")}
         for action in (child for child in rule if child.tag in actions):
-            days = action.findtext("Days") or action.findtext("DaysAfterInitiation") or ""
+            days = (
+                action.findtext("Days")
+                or action.findtext("DaysAfterInitiation")
+                or action.findtext("NoncurrentDays")
+                or ""
+            )
             date = action.findtext("Date", "")[:10]
             storage_class = action.findtext("StorageClass", "")
             if (days.isdecimal() or date) and (not storage_class or storage_class in S3.archive_classes):
@@ -159,6 +167,12 @@ def _parse_rules(lifecycle: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]
                     )
                 )
     return tuple(rules)
+
+
+def _version_expiry_prefixes(lifecycle: ET.Element) -> tuple[str, ...]:
+    """Return the prefixes of the rules that delete old versions, unless a filter may leave out backups."""
+    rules = _parse_rules(lifecycle, "NoncurrentVersionExpiration")
+    return tuple(rule.prefix for rule in rules if not rule.conditional or rule.spares is SparedPins.ALL)
 
 
 def _format_encryption(config: ET.Element) -> str:
