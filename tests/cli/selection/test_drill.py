@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from bao_backup.cli.selection.drill import key_source_from_secret
 from bao_backup.cli.selection.keys import KeySource
+from bao_backup.executor.keys.source import key_source_from_secret
 
 TRANSIT = "https://bao.example:8200/transit/unseal"
 KMS = "projects/p/locations/l/keyRings/r/cryptoKeys/k"

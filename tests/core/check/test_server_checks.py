@@ -15,7 +15,7 @@ from bao_backup.core.check.server_checks import (
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader, Node, NodeState
-from bao_backup.core.server.routes import Route
+from bao_backup.core.server.routes import Balancing, Route
 from bao_backup.core.snapshot.contents import Seal
 
 LEADER = Leader(address="https://bao-0:8200")
@@ -88,9 +88,42 @@ def test_nodes(other: Node, remedy: str) -> None:
     assert (remedy in line.remedy) if remedy else not line.remedy
 
 
-@pytest.mark.parametrize(("members", "told"), [(None, False), (("a",), False), (("a", "b", "c"), True)])
-def test_nodes_without_an_address(members: tuple[str, ...] | None, told: bool) -> None:
-    """Members that no address leads to: backups stop when the leader changes."""
-    line = evaluate_nodes((ACTIVE,), members, LEADER, Route())
-    assert ("the cluster has 3" in line.words) == told
-    assert ("list the address of every node" in line.remedy) == told
+BY_IP = ("10.0.0.1:8201", "10.0.0.2:8201", "10.0.0.3:8201")
+BY_NAME = ("bao-0:8201", "bao-1:8201", "bao-2:8201")
+SAME, OTHER = Route(advertised=True), Route(leader_address="https://10.0.0.1:8200")
+ADDRESSES = {
+    "a node's name": ("https://bao-0:8200", "10.0.0.1", SAME, BY_NAME, True),
+    "an alias": ("https://first:8200", "10.0.0.1", OTHER, BY_IP, True),
+    "a pod": ("https://bao-0.internal.svc:8200", "10.0.0.1", OTHER, BY_NAME, True),
+    "this machine": ("https://localhost:8200", "127.0.0.1", OTHER, BY_IP, True),
+    "a socket": ("unix:///run/bao.sock", "", OTHER, BY_IP, True),
+    "the only voter": ("https://bao-0:8200", "10.0.0.1", SAME, BY_NAME[:1], False),
+    "no snapshot": ("https://bao-0:8200", "10.0.0.1", SAME, (), False),
+    "a Service": ("https://bao-active.svc:8200", "10.96.0.9", OTHER, BY_NAME, False),
+    "an advertised virtual IP": ("https://10.0.0.9:8200", "10.0.0.9", SAME, BY_IP, False),
+    "Consul": ("https://active.vault.service.consul:8200", "10.0.0.1", OTHER, BY_IP, False),
+    "a forwarder on a node": ("https://10.0.0.1:443", "10.0.0.1", OTHER, BY_IP, False),
+    "nothing advertised": ("https://bao:8200", "10.0.0.9", Route(), BY_IP, False),
+    "a balancer": (
+        "https://bao-0:8200",
+        "10.0.0.1",
+        replace(SAME, balancing=Balancing.PER_CONNECTION),
+        BY_IP,
+        False,
+    ),
+}
+
+
+@pytest.mark.parametrize(("address", "ip", "route", "voters", "warns"), ADDRESSES.values(), ids=ADDRESSES)
+def test_one_address(address, ip, route, voters, warns) -> None:
+    """Backups stop at the next election only if the address stays with its node."""
+    leader = Leader(address=address, ip=ip)
+    line = evaluate_nodes((replace(ACTIVE, address=address, ip=ip),), None, leader, route, voters)
+    assert (line.state is LineState.WARNING, bool(line.remedy)) == (warns, warns)
+
+
+@pytest.mark.parametrize(("count", "state"), [(2, LineState.WARNING), (3, LineState.PASSED)])
+def test_a_node_with_two_ip_addresses_counts_once(count, state) -> None:
+    """Two of three names give four responses."""
+    nodes = [replace(STANDBY, ip=f"{net}{n}") for n in range(count) for net in ("10.0.0.", "fd00::")]
+    assert evaluate_nodes(nodes, None, LEADER, SAME, BY_NAME).state is state

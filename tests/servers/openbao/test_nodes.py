@@ -10,6 +10,14 @@ from tests.servers.program import Site
 pytestmark = pytest.mark.servers
 
 
+def test_one_address_of_three(openbao_cluster: RaftCluster, site: Site, in_folder: FolderPlace) -> None:
+    """The login may not list the members, but its snapshot does."""
+    site.describe("nodes", openbao_cluster, in_folder.target(site), addresses=[openbao_cluster.leader().url])
+    ended = site.run("check", "nodes", "--output", "json")
+    [line] = [line for line in ended.json["lines"] if line["name"] == "nodes"]
+    assert (ended.code, line["state"]) == (0, "Warning")
+
+
 def test_a_sealed_and_a_stopped_node(
     openbao_cluster: RaftCluster, site: Site, in_folder: FolderPlace
 ) -> None:

@@ -34,7 +34,6 @@ from bao_backup.cli.selection.encryption import (
 from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.manager import ManagerSelection, import_with_operator_extra, manager_options
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
-from bao_backup.cli.selection.prune_credentials import prune_location
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
 from bao_backup.cli.selection.target import open_target
 from bao_backup.cli.selection.target_root import resolve_target_root
@@ -42,7 +41,7 @@ from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.cli.selection.without_document import cluster_name_for_target, find_server
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.check.report import CheckReport, LineState
-from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -52,12 +51,12 @@ from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.environment import SETTINGS_VARIABLE
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target
-from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.values import Value
 from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.executor.tasks.check import PreparedCheck, prepare_check
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import CHECK
+from bao_backup.flows.check.recovery_checks import DRILL_KEYS, RESTORE_LOGIN
 from bao_backup.flows.check.server_checks import LINE_NAMES as SERVER_LINE_NAMES
 from bao_backup.host.ownership import find_unreadable
 from bao_backup.terminal.output import (
@@ -206,7 +205,8 @@ def _should_check_kubernetes(source: ClusterSelection) -> bool:
 
 def _without_server_lines(report: CheckReport) -> CheckReport:
     """Drop the lines that a secondary target always skips. JSON keeps them, since programs look them up."""
-    return replace(report, lines=tuple(line for line in report.lines if line.name not in SERVER_LINE_NAMES))
+    names = {*SERVER_LINE_NAMES, DRILL_KEYS, RESTORE_LOGIN}
+    return replace(report, lines=tuple(line for line in report.lines if line.name not in names))
 
 
 def _print_summary(report: CheckReport) -> None:
@@ -293,7 +293,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         return _plan_target_check(with_environment_recipients(source), server, leader_wait)
     reject_server_options(server)
     reject_encrypt_to(source)
-    settings, schedule, spec = _load_settings_and_schedule(source)
+    settings, document = _load_settings_and_document(source)
     print_warnings(settings.warnings)
     if source.config is not None:
         with suppress(BaoBackupError):  # the check itself reports a store that cannot be opened
@@ -310,21 +310,20 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         run=with_trusted_keys(settings, source),
         leader_wait=leader_wait,
     )
-    other_recipients = _other_recipients(source)
+    if document is None or document.spec.backup is None:
+        return prepared
     request = replace(
         prepared.request,
-        schedule=schedule,
-        suspended=spec is not None and spec.suspend,
-        other_recipients=other_recipients,
+        schedule=document.schedule,
+        suspended=document.spec.backup.suspend,
+        other_recipients=_other_recipients(source),
         is_primary=source.target_name in {None, PRIMARY},
+        # The settings of backup runs leave out the retention that a prune applies.
+        expected=replace(prepared.request.expected, retention=document.spec.backup.policy),
     )
-    prune = prune_location(source, spec, settings.prefix)
-    if spec is None or prune is None:
-        return prepared._replace(request=request)
-    # The settings of backup runs leave out the retention that a prune applies.
-    expected = replace(request.expected, retention=spec.policy, has_prune_secret=True)
-    is_here = os.path.isdir(prune.credentials.folder)
-    return prepared._replace(request=replace(request, expected=expected), prune=prune if is_here else None)
+    prepared = prepared._replace(request=request)
+    role = document.spec.restore.jwt_auth_role
+    return prepared.with_restore_role(settings.bao, role) if role else prepared
 
 
 def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
@@ -359,13 +358,11 @@ def _plan_target_check(source: ClusterSelection, options: ServerOptions, leader_
     return prepare_check(namespace, name, location, bao, leader_wait=leader_wait)._replace(trusted=trusted)
 
 
-def _load_settings_and_schedule(
-    source: ClusterSelection,
-) -> tuple[RunSettings, Schedule | None, BackupSpec | None]:
-    """Return a run's settings, its schedule, and `spec.backup`. A Job has only the settings."""
+def _load_settings_and_document(source: ClusterSelection) -> tuple[RunSettings, OpenBaoCluster | None]:
+    """Return a run's settings, and the document for the checked target. A Job has only the settings."""
     if source.config is None:
-        return load_settings(None, source.cluster, source.secrets), None, None
+        return load_settings(None, source.cluster, source.secrets), None
     with open_document(source.config, source.cluster) as full_document:
         document = document_for_target(full_document, source.target_name)
         settings = settings_from_document(document, resolve_secrets_folder(source.config, source.secrets))
-    return settings, document.schedule, document.spec.backup
+    return settings, document

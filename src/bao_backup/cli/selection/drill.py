@@ -14,20 +14,12 @@ from bao_backup.cli.selection.keys import keys_options
 from bao_backup.cli.selection.snapshot import SelectedSnapshot
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.documents.maintenance import (
-    KMS_ENDPOINT,
-    KMS_KEY,
-    STATIC_KEY,
-    TRANSIT_CA,
-    TRANSIT_TOKEN,
-    TRANSIT_URL,
-    UNSEAL_KEYS,
     Canary,
 )
 from bao_backup.core.drill.canary import parse_canary
-from bao_backup.executor.keys.source import KeySource
+from bao_backup.executor.keys.source import KeySource, key_source_from_secret
 from bao_backup.executor.tasks.drill import DrillRequest
 from bao_backup.terminal.reporter import ScopedReporter
-from bao_backup.user_input import read_text
 from bao_backup.wiring import load_identities
 
 server_binary_option = click.option(
@@ -70,31 +62,6 @@ def resolve_server_binary(snapshot: SelectedSnapshot, option_value: Path | None)
     settings = snapshot.selected.settings if snapshot.selected else None
     server = settings.drills.server if settings and settings.drills else None
     return option_value or (Path(server.binary) if server and server.binary else None)
-
-
-def key_source_from_secret(folder: str) -> KeySource | None:
-    """Build a key source from a Secret's folder, depending on which files it has. None without a folder."""
-    if not folder:
-        return None
-
-    def find_file(name: str) -> Path | None:
-        path = Path(folder) / name
-        return path if path.exists() else None
-
-    def read_value(name: str) -> str | None:
-        path = find_file(name)
-        return read_text(path, f"read the {name} in {path}").strip() if path else None
-
-    if static_key := find_file(STATIC_KEY):
-        return KeySource(static_key=(static_key,))
-    if url := read_value(TRANSIT_URL):
-        return KeySource(
-            transit=(url,), transit_token=find_file(TRANSIT_TOKEN), transit_ca=find_file(TRANSIT_CA)
-        )
-    if key := read_value(KMS_KEY):
-        return KeySource(kms=(key,), kms_endpoint=read_value(KMS_ENDPOINT))
-    has_file_per_key = find_file(UNSEAL_KEYS) is None and any(Path(folder).glob("[!.]*"))
-    return KeySource(unseal_keys=(folder if has_file_per_key else str(Path(folder) / UNSEAL_KEYS),))
 
 
 def drill_options(command: Callable[..., Any]) -> Callable[..., Any]:

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from datetime import timedelta
 
 from bao_backup.core.check.report import CheckLine, not_permitted_line, passed_line, warning_line
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_count, humanize_duration
+from bao_backup.core.restore.node_commands import parse_host
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities, always_reaches_leader
 from bao_backup.core.schedule.credential_expiry import Lifetimes
 from bao_backup.core.server.auth_methods import AuthMethod, TokenInfo
+from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 from bao_backup.core.server.routes import Balancing, Route
@@ -20,6 +24,8 @@ from bao_backup.core.snapshot.contents import Seal
 _LOGIN_EXPIRY_HINT = "use a periodic token, or an auth method that logs in on each run (AppRole, JWT)"
 #: A follower is reported if it lags by more Raft entries than this. Autopilot has the same limit.
 MAX_RAFT_LAG = 1000
+#: Consul's name for the leader, such as active.vault.service.consul, resolves to that node's own IP address.
+_CONSUL_LEADER_PREFIX = "active."
 
 
 def evaluate_token(facts: TokenInfo, lifetimes: Lifetimes) -> CheckLine:
@@ -94,7 +100,11 @@ def evaluate_seal(seal: Seal, keys: tuple[str, ...], *, is_complete: bool) -> Ch
 
 
 def evaluate_nodes(
-    nodes: Sequence[Node], members: Sequence[str] | None, leader: Leader, route: Route
+    nodes: Sequence[Node],
+    members: Sequence[str] | None,
+    leader: Leader,
+    route: Route,
+    voters: Sequence[str] = (),
 ) -> CheckLine:
     """Report the health of the nodes. Backups only need the leader, so a broken follower is not a failure.
 
@@ -103,13 +113,11 @@ def evaluate_nodes(
         members: the members of the Raft cluster. None if the login may not list them.
         leader: the active node.
         route: how the leader's address reaches it, such as through a load balancer.
+        voters: the Raft addresses of the members that can become the leader, from a snapshot.
     """
     newest_index = max((node.applied_index for node in nodes), default=0)
     remedies = [remedy for node in nodes if (remedy := _node_remedy(node, newest_index))]
     message = f"{format_count(len(nodes), 'node')} queried, the leader is {leader.address}"
-    has_unlisted_members = members is not None and len(members) > len(nodes)
-    if members is not None and has_unlisted_members:
-        message = f"{message}; the cluster has {len(members)}"
     message = f"{message}; that address is {route.describe()}"
     if not always_reaches_leader(route, nodes, members):
         remedy = "backups work through this address, but a restore needs the leader's own address"
@@ -118,9 +126,34 @@ def evaluate_nodes(
         if members is None and route.balancing is Balancing.NONE:
             remedy += " (unless the cluster has only one node)"
         remedies.append(remedy)
-    elif has_unlisted_members and route.balancing is Balancing.NONE:
+    # A node may have been queried over both IPv4 and IPv6.
+    node_count = max(Counter(":" in node.ip for node in nodes).values(), default=0)
+    if node_count >= len(voters) or route.balancing is not Balancing.NONE:
+        return passed_line("nodes", message, "; ".join(remedies))
+    message += f"; the cluster has {len(voters)} voters"
+    if _is_own_address(leader, route, voters):
         remedies.append("list the address of every node, or backups will stop when the leader changes")
+        return warning_line("nodes", message, "; ".join(remedies))
+    message += ", so backups rely on that address following the leader, which was not tested"
     return passed_line("nodes", message, "; ".join(remedies))
+
+
+def _is_own_address(leader: Leader, route: Route, voters: Sequence[str]) -> bool:
+    """Whether the leader's address is known to stay with that node, unlike a Service or a virtual IP."""
+    endpoint = parse_address(leader.address)
+    if endpoint.socket:
+        return True
+    try:
+        advertised = parse_address(leader.address if route.advertised else route.leader_address)
+    except ConfigurationError:
+        return False  # a proxy hides what the leader advertises
+    if endpoint.port != advertised.port or endpoint.host.startswith(_CONSUL_LEADER_PREFIX):
+        return False
+    own_hosts = {"127.0.0.1", "::1", *map(parse_host, voters)}
+    # That the leader advertises this very address proves nothing: all nodes may advertise one virtual IP.
+    if not route.advertised:
+        own_hosts.add(advertised.host)
+    return not own_hosts.isdisjoint((endpoint.host, leader.ip))
 
 
 def _node_remedy(node: Node, newest_index: int) -> str:

@@ -33,6 +33,8 @@ from bao_backup.core.storage.settings import CredentialFiles
 AWS_TOKEN_FILE = "/var/run/secrets/aws/token"  # noqa: S105 - a path
 #: The path of the server binary in a drill's pod.
 SERVER_BINARY_PATH = "/etc/bao/server/program"
+#: Stands for the Secrets that a check's pod is told of, but does not get.
+UNMOUNTED_SECRETS = "/etc/bao/not-mounted"
 
 
 def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> RunSettings:

@@ -143,6 +143,14 @@ def with_drills(
     )
 
 
+def with_prune_folder(settings: RunSettings, document: OpenBaoCluster, secrets: str) -> RunSettings:
+    """Add the folder of the `prune` Secret below `secrets`, if the document names one."""
+    backup = document.spec.backup
+    if backup is None or backup.prune is None:
+        return settings
+    return replace(settings, prune_folder=f"{secrets}/{backup.prune.credentials_secret_ref.name}")
+
+
 def with_verify_objective(settings: RunSettings, document: OpenBaoCluster) -> RunSettings:
     """Add `objectives.maxVerifyAge` to the settings, if the document sets it."""
     backup = document.spec.backup

@@ -19,12 +19,17 @@ SETTINGS_VARIABLE = "BACKUP_CONFIG"
 _FALLBACK_VARIABLE = "BACKUP_FALLBACK"
 #: The manager retries a run that fails before this time. Separate for the same reason.
 RETRIED_UNTIL_VARIABLE = "BACKUP_RETRIED_UNTIL"
+#: Separate, so that an older executor still runs the check.
+_PRUNE_VARIABLE = "BACKUP_PRUNE_FOLDER"
 
 
 def to_environment(settings: RunSettings) -> dict[str, str]:
     """Return the environment variables that pass these settings to an executor."""
     fallback_variable = {_FALLBACK_VARIABLE: settings.fallback} if settings.fallback and settings.key else {}
+    prune_variable = {_PRUNE_VARIABLE: settings.prune_folder} if settings.prune_folder else {}
+    settings = replace(settings, prune_folder="")
     return {
+        **prune_variable,
         **fallback_variable,
         "CLUSTER_NAMESPACE": settings.namespace,
         "CLUSTER_NAME": settings.name,
@@ -42,7 +47,11 @@ def from_environment(environment: Mapping[str, str]) -> RunSettings:
     text = environment.get(SETTINGS_VARIABLE, "").strip()
     if text:
         settings = decode_settings(SETTINGS_VARIABLE, text, RunSettings)
-        return replace(settings, fallback=settings.fallback or environment.get(_FALLBACK_VARIABLE, ""))
+        return replace(
+            settings,
+            fallback=settings.fallback or environment.get(_FALLBACK_VARIABLE, ""),
+            prune_folder=environment.get(_PRUNE_VARIABLE, ""),
+        )
     # Most runs do not need this module, so load it only here.
     from bao_backup.core.run.operator_job import settings_from_operator_environment  # noqa: PLC0415
 

@@ -76,6 +76,8 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     unseal_folder: str = ""
     #: For drills: the folder of the Secret with the identities that decrypt backups.
     identity_folder: str = ""
+    #: For checks: the folder of the `prune` Secret, which need not exist here. Empty: the target has none.
+    prune_folder: str = ""
     #: For scrubs: the maximum age of a backup's last verification.
     reading_goal: VerifyObjective | None = None
     #: For copies: the destination.

@@ -19,8 +19,17 @@ from bao_backup.core.barrier.seal_key import (
     parse_transit_url,
     require_secure_address,
 )
-from bao_backup.core.barrier.sealed import SealedBarrier
+from bao_backup.core.barrier.sealed import SealedBarrier, check_supported, open_barrier
 from bao_backup.core.barrier.shamir import summarize_auto_seal_keys
+from bao_backup.core.documents.maintenance import (
+    KMS_ENDPOINT,
+    KMS_KEY,
+    STATIC_KEY,
+    TRANSIT_CA,
+    TRANSIT_TOKEN,
+    TRANSIT_URL,
+    UNSEAL_KEYS,
+)
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import (
     KeysRefusedError,
@@ -153,6 +162,23 @@ class KeySource:
 
         return unseal_backup
 
+    def try_on(self, barrier: SealedBarrier, stop: Cancellation, reporter: ScopedReporter) -> None:
+        """Open a root namespace's keyring, and discard it. Raises KeysRefusedError, or like `unseal_all`."""
+        doing = "open the server's snapshot"
+        check_supported(barrier, doing)
+        keep_memory_private()
+        aes = load_aes_gcm()
+        if self.unseal_keys:
+            shares = ShareProvider(self.unseal_keys, "", aes, stop, reporter)
+            key = _find_shamir_key(shares, [], barrier, reprompt=False)
+        else:
+            keys = self._load_auto_seal_keys(aes, _require_supported_seal(barrier).type)
+            key = _combine_auto_seal_keys(keys, [], barrier)
+        root_key = None if key is None else key.decrypt(barrier.blobs)
+        if root_key is None:
+            raise KeysRefusedError(doing, "these keys do not open its root key")
+        open_barrier(barrier, root_key, aes)
+
     def _load_auto_seal_keys(self, aes: AesGcm, seal_type: str) -> list[SealKey]:
         """Load the KMS, static or transit keys. Raises KeysUnusableError if the seal is of another type."""
         if self.kms:
@@ -184,6 +210,31 @@ class KeySource:
             raise KeysUnusableError("open the backup's seal", why, hint=f"use {key_options(seal_type)}")
         endpoint = require_secure_address(self.kms_endpoint) if self.kms_endpoint else ""
         return EnvelopeSealKey(KEY_SERVICES[seal_type](key, endpoint), aes)
+
+
+def key_source_from_secret(folder: str) -> KeySource | None:
+    """Build a key source from a Secret's folder, depending on which files it has. None without a folder."""
+    if not folder:
+        return None
+
+    def find_file(name: str) -> Path | None:
+        path = Path(folder) / name
+        return path if path.exists() else None
+
+    def read_value(name: str) -> str | None:
+        path = find_file(name)
+        return read_text(path, f"read the {name} in {path}").strip() if path else None
+
+    if static_key := find_file(STATIC_KEY):
+        return KeySource(static_key=(static_key,))
+    if url := read_value(TRANSIT_URL):
+        return KeySource(
+            transit=(url,), transit_token=find_file(TRANSIT_TOKEN), transit_ca=find_file(TRANSIT_CA)
+        )
+    if key := read_value(KMS_KEY):
+        return KeySource(kms=(key,), kms_endpoint=read_value(KMS_ENDPOINT))
+    has_file_per_key = find_file(UNSEAL_KEYS) is None and any(Path(folder).glob("[!.]*"))
+    return KeySource(unseal_keys=(folder if has_file_per_key else str(Path(folder) / UNSEAL_KEYS),))
 
 
 def _combine_auto_seal_keys(

@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import os
 import secrets
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
+from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.attestations.statement import PublicKey
+from bao_backup.core.barrier.sealed import SealedBarrier
 from bao_backup.core.check.report import CheckReport
 from bao_backup.core.check.report import report_to_result as result_of_report
 from bao_backup.core.check.storage_checks import StoreExpectations
@@ -21,9 +24,13 @@ from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.settings import DEFAULT_JWT_FILE, RunSettings
+from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.storage.settings import CredentialFiles
+from bao_backup.flows.check.recovery_checks import DRILL_KEYS, RESTORE_LOGIN
 from bao_backup.flows.check.run import CheckFlow, CheckRequest
 from bao_backup.flows.run_context import RunContext
+from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import (
     connect,
     credentials_for_commands,
@@ -59,6 +66,17 @@ class PreparedCheck(NamedTuple):
     drill_identities: str = ""
     #: The store with its `prune` Secret. None: there is none, or it is not here.
     prune: BackupLocation | None = None
+    #: The folder with the seal's keys for drills. Empty: they have none, or it cannot be read here.
+    drill_keys: str = ""
+    #: The login for restores. None: the document names none, or its JWT is not here.
+    restore: ServerAccess | None = None
+
+    def with_restore_role(self, bao: ServerAccess, role: str) -> PreparedCheck:
+        """Add the JWT role for restores. They share the backups' JWT only if the document names its file."""
+        if bao.auth.method is AuthMethod.JWT and bao.auth.file != DEFAULT_JWT_FILE:
+            return self._replace(restore=replace(bao, auth=replace(bao.auth, role=role)))
+        unreadable = (*self.request.unreadable, RESTORE_LOGIN)
+        return self._replace(request=replace(self.request, unreadable=unreadable))
 
     def build_flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
         """Build the check's flow. No request is sent yet.
@@ -84,6 +102,8 @@ class PreparedCheck(NamedTuple):
             open_prune_store=None if prune is None else lambda: open_store_at(prune, environment),
             probe_isolation=_try_isolation if self.runs_drills else None,
             drill_identities=load_drill_identities,
+            try_drill_keys=partial(_try_keys, self.drill_keys, context) if self.drill_keys else None,
+            connect_for_restore=None if self.restore is None else partial(connect, self.restore),
         )
 
 
@@ -130,8 +150,26 @@ def prepare_check(
     )
     if run is None:
         return PreparedCheck(request, location, bao)
+    folders = {"prune": run.prune_folder, DRILL_KEYS: run.unseal_folder}
+    unreadable = tuple(line for line, folder in folders.items() if folder and not _is_readable(folder))
+    expected = replace(
+        request.expected,
+        has_prune_secret=bool(run.prune_folder),
+        uses_credentials=target.provider.facts.remote,
+    )
+    prune = replace(
+        location, target=replace(target, role_arn=""), credentials=CredentialFiles(folder=run.prune_folder)
+    )
     return PreparedCheck(
-        request, location, bao, run.copies, bool(run.drills), trusted, drill_identities=run.identity_folder
+        replace(request, expected=expected, unreadable=unreadable),
+        location,
+        bao,
+        run.copies,
+        bool(run.drills),
+        trusted,
+        drill_identities=run.identity_folder,
+        prune=prune if _is_readable(run.prune_folder) else None,
+        drill_keys=run.unseal_folder if _is_readable(run.unseal_folder) else "",
     )
 
 
@@ -163,6 +201,19 @@ def build_result(outcome: CheckOutcome, started: datetime, finished: datetime) -
     if outcome.error is not None:
         return build_failure_result(outcome.error, started=started, finished=finished)
     return result_of_report(outcome.report, started=started, finished=finished)
+
+
+def _is_readable(secret: str) -> bool:
+    """Whether this user can read a Secret. It may be on another machine, or another user's, on purpose."""
+    return os.access(secret, os.R_OK) and all(os.access(file, os.R_OK) for file in Path(secret).glob("*"))
+
+
+def _try_keys(folder: str, context: RunContext, barrier: SealedBarrier) -> None:
+    from bao_backup.executor.keys.source import key_source_from_secret
+
+    keys = key_source_from_secret(folder)
+    assert keys is not None  # noqa: S101 - there is a folder
+    keys.try_on(barrier, context.cancellation, LogReporter())
 
 
 def _try_isolation() -> None:

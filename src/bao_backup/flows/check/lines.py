@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from bao_backup.core.check.report import CheckLine, failed_line, skipped_line
+from bao_backup.core.check.report import CheckLine, failed_line, skipped_line, warning_line
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.flows.cancellation import Cancellation
 
@@ -40,6 +40,11 @@ class CheckLines:
             self.add(failed_line(name, error))
             return error
         return None
+
+    def attempt_or_warn(self, name: str, check: Callable[[], CheckLine], remedy: str) -> None:
+        """Like `attempt`, for something that backups do not need: an error only warns, with `remedy`."""
+        if error := self.attempt(name, check):
+            self.replace(warning_line(name, error.summary, remedy))
 
     def skip(self, names: Iterable[str], why: str) -> None:
         """Add a skipped line for each name."""

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import PublicKey
+from bao_backup.core.barrier.sealed import SealedBarrier
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.check.identities import missing_drill_identity_line
 from bao_backup.core.check.report import (
@@ -36,6 +37,7 @@ from bao_backup.flows.check.encryption_checks import (
     evaluate_recipients,
 )
 from bao_backup.flows.check.lines import CheckLines
+from bao_backup.flows.check.recovery_checks import check_drill_keys, check_restore_login
 from bao_backup.flows.check.server_checks import LINE_NAMES as SERVER_LINE_NAMES
 from bao_backup.flows.check.server_checks import ServerCheck
 from bao_backup.flows.check.storage_checks import StoreCheck
@@ -69,6 +71,8 @@ class CheckRequest(Value, frozen=True, kw_only=True):
     #: The target and the path of its credentials, for printed commands.
     target: Target = Target()
     credentials: str = ""
+    #: The names of the lines whose credentials cannot be read here.
+    unreadable: tuple[str, ...] = ()
 
 
 class CheckFlow:
@@ -83,6 +87,8 @@ class CheckFlow:
         context: the context of the run.
         probe_isolation: tests the isolation of drills. Raises BaoBackupError. None: no drill runs here.
         drill_identities: reads the identities of the drills. Raises BaoBackupError. None: they have none.
+        try_drill_keys: opens a barrier with the drills' keys. Raises BaoBackupError. None: none are here.
+        connect_for_restore: like `connect`, with the login for restores. None: there is none here.
         trusted: the keys that the document trusts.
     """
 
@@ -97,6 +103,8 @@ class CheckFlow:
         open_prune_store: Callable[[], Store] | None = None,
         probe_isolation: Callable[[], None] | None = None,
         drill_identities: Callable[[], Sequence[object]] | None = None,
+        try_drill_keys: Callable[[SealedBarrier], None] | None = None,
+        connect_for_restore: Callable[[], Bao] | None = None,
         trusted: Sequence[PublicKey] = (),
     ) -> None:
         self._request = request
@@ -104,6 +112,8 @@ class CheckFlow:
         self._open_copies = open_copies
         self._probe_isolation = probe_isolation
         self._drill_identities = drill_identities
+        self._try_drill_keys = try_drill_keys
+        self._connect_for_restore = connect_for_restore
         self._trusted = trusted
         self._lines = CheckLines(context.cancellation)
         self._server = ServerCheck(
@@ -146,6 +156,9 @@ class CheckFlow:
         if self._probe_isolation is not None:
             self._lines.add(_check_isolation(self._probe_isolation))
             self._check_drill_identities()
+        if self._request.is_primary:
+            self._check_recovery()
+        self._lines.skip(self._request.unreadable, "not tried, because its credentials cannot be read here")
         self._lines.add(self._check_schedule())
         return self.report
 
@@ -205,6 +218,12 @@ class CheckFlow:
                 "drill identity",
                 lambda: check_drill_identities(read_identities(), request.recipients, listing),
             )
+
+    def _check_recovery(self) -> None:
+        if self._try_drill_keys is not None:
+            check_drill_keys(self._lines, self._try_drill_keys, self._server.barrier)
+        if self._connect_for_restore is not None:
+            check_restore_login(self._lines, self._connect_for_restore)
 
     def _check_copy_target(self, open_store: Callable[[], Store]) -> CheckLine:
         """Check the secondary target like the primary one, except for retention: it has its own rules."""

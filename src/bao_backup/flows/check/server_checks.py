@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import NamedTuple
 
+from bao_backup.core.barrier.sealed import BarrierCollector, SealedBarrier
 from bao_backup.core.check.report import CheckLine, evaluate_server_clock, passed_line
 from bao_backup.core.check.server_checks import (
     accepted_login_line,
@@ -17,13 +18,14 @@ from bao_backup.core.check.server_checks import (
 )
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, UnknownTokenError
-from bao_backup.core.errors.verification import ArchiveTruncatedError
+from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH
 from bao_backup.core.schedule.clock_skew import clock_offset
 from bao_backup.core.schedule.credential_expiry import Expiry
 from bao_backup.core.server.auth_methods import AuthMethod, TokenInfo
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
+from bao_backup.core.snapshot.entries import EntryReader
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.flows.check.lines import CheckLines
 from bao_backup.flows.leader import LeaderRetryPolicy, diagnose_truncation, wait_for_leader
@@ -69,6 +71,14 @@ class ServerCheck:
         self.expiries: tuple[Expiry, ...] = ()
         #: The id of its cluster, after `run`. Empty: unknown.
         self.cluster_id = ""
+        self._entries: EntryReader | None = EntryReader()
+        self._barriers = BarrierCollector()
+        self._reader = ArchiveReader(on_state=self._collect_barrier)
+
+    @property
+    def barrier(self) -> SealedBarrier:
+        """The barrier that new backups will have, as far as the beginning of the snapshot shows it."""
+        return self._barriers.root
 
     def run(self) -> None:
         """Run the server checks, and add their lines. Raises InterruptedRunError."""
@@ -126,14 +136,26 @@ class ServerCheck:
             return
         try:
             self._check_snapshot_and_seal(bao, leader)
-            self._lines.attempt(
-                "nodes",
-                lambda: evaluate_nodes(bao.nodes(), _list_members(bao, leader), leader, bao.route(leader)),
-            )
+            self._lines.attempt("nodes", lambda: self._check_nodes(bao, leader))
         finally:
             self._lines.add(self._revoke(bao, leader))
         if tokens:  # its lifetime is known only now, because `revoke` renews a configured token
             self._lines.replace(evaluate_token(tokens[0], bao.lifetimes()))
+
+    def _check_nodes(self, bao: Bao, leader: Leader) -> CheckLine:
+        """Take the voters from the snapshot, since a least-privilege login may not list the members."""
+        servers = self._reader.meta.servers if self._reader.meta else ()
+        voters = [server.address for server in servers if server.suffrage == "Voter"]
+        return evaluate_nodes(bao.nodes(), _list_members(bao, leader), leader, bao.route(leader), voters)
+
+    def _collect_barrier(self, piece: bytes) -> None:
+        if self._entries is None:
+            return
+        try:
+            for path, value in self._entries.feed(piece):
+                self._barriers.add(path, value)
+        except ArchiveError:
+            self._entries = None  # records of an unknown format do not stop a backup
 
     def _check_snapshot_and_seal(self, bao: Bao, leader: Leader) -> None:
         """Read the beginning of a snapshot, and add the check lines "snapshot" and "seal".
@@ -158,7 +180,7 @@ class ServerCheck:
     def _sample_snapshot(self, bao: Bao, leader: Leader) -> SnapshotSample:
         """Read a snapshot until it ends or reaches `MAX_SNAPSHOT_BYTES`, and store nothing."""
         cancellation = self._context.cancellation
-        reader = ArchiveReader()
+        reader = self._reader
         try:
             with cancellation.close_on_cancel(bao.interrupt):
                 stream = bao.snapshot(leader)

@@ -12,6 +12,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.check.report import (
     CheckLine,
+    LineState,
     evaluate_store_clock,
     failed_line,
     not_permitted_line,
@@ -40,7 +41,7 @@ from bao_backup.core.storage.objects import PROBE_CONTENT, Stored, probe_keys, s
 from bao_backup.flows.backup.write_probe import backups_missing_error, enforces_conditional_create
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.check.lines import CheckLines
-from bao_backup.flows.retention.plan import check_deleted
+from bao_backup.flows.retention.plan import check_deleted, measure_store_clock_offset
 from bao_backup.ports import Clock, Store
 
 #: How many of the newest receipts are read to identify the backups' cluster.
@@ -88,6 +89,7 @@ class StoreCheck:
         self._open_prune_store = open_prune_store
         self._expected = expected
         self._clock = clock
+        self._probe_id = probe_id
         self._probe_key, self._stream_key = probe_keys(expected.prefix, probe_id)
         #: The probes that may exist, and those that the store has confirmed.
         self._cleanup_keys: list[str] = []
@@ -286,6 +288,17 @@ class StoreCheck:
             return None  # the "describe" line reports this error
 
     def _check_delete(self, store: Store) -> CheckLine:
+        """Try deleting with the backups' credentials, and then with the `prune` Secret."""
+        line = self._check_own_delete(store)
+        if self._open_prune_store is None:
+            return line
+        prune = self._check_prune_secret(self._open_prune_store)
+        if line.state is not LineState.WARNING:
+            return prune
+        remedy = "; ".join(filter(None, (line.remedy, prune.remedy)))
+        return warning_line("delete", f"{line.words}; {prune.words}", remedy)
+
+    def _check_own_delete(self, store: Store) -> CheckLine:
         try:
             self._delete_probes(store)
         except ObjectLockedError as error:
@@ -293,27 +306,35 @@ class StoreCheck:
         except StorageDeniedError as error:
             if self._expected.must_delete:
                 return failed_line("delete", error)
-            if self._open_prune_store is not None:
-                return self._check_prune_secret(self._open_prune_store)
             message = (
                 "backups need no permission to delete; the test objects remain until a prune removes them"
             )
             return not_permitted_line("delete", message)
         self._expected = replace(self._expected, may_delete=True)
+        if self._expected.has_prune_secret and self._expected.uses_credentials:
+            message = "the backups' credentials can delete, although only the prune Secret needs to"
+            remedy = (
+                "give them a user of their own, with only the permissions that bao-backup policy store prints"
+            )
+            return warning_line("delete", message, remedy)
         return passed_line("delete", "removed the test objects")
 
     def _check_prune_secret(self, open_store: Callable[[], Store]) -> CheckLine:
-        """Delete the probes with the `prune` Secret. A failure only warns, since backups do not need it."""
+        """List, write and delete probes with the `prune` Secret. A failure only warns."""
         try:
             store = open_store()
             self._delete_stale_probes(store, list(store.list(self._expected.prefix)))
+            self._delete_probes(store)
+            # A prune reads the store's clock from a probe of its own.
+            self._cleanup_keys.append(self._probe_key)
+            measure_store_clock_offset(store, self._expected.prefix, self._clock, self._probe_id)
             self._delete_probes(store)
         except ObjectLockedError as error:
             return _locked_probe_line(error)
         except (StorageError, ConfigurationError) as error:
             remedy = "check its keys and CA; bao-backup policy store --for prune prints its permissions"
             return warning_line("delete", f"the prune Secret does not work: {error.summary}", remedy)
-        return passed_line("delete", "backups may not delete; the prune Secret removed the test objects")
+        return passed_line("delete", "the prune Secret can list, write and delete test objects")
 
     def _delete_probes(self, store: Store) -> None:
         for key in tuple(self._cleanup_keys):

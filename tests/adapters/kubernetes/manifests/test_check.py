@@ -5,10 +5,13 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 from tests.adapters.kubernetes.manifests.expected import CASES, TASKS, document_of, objects_of
 
 from bao_backup.adapters.kubernetes.cache.jobs import is_backup_job, is_restore_job, is_task_job, is_watched
 from bao_backup.adapters.kubernetes.manifests import task_objects
+from bao_backup.core.documents.maintenance import PruneSpec
+from bao_backup.core.documents.target import SecretName
 from bao_backup.core.run.environment import from_environment
 
 NAME = "check-prod-0123abcd"
@@ -71,3 +74,16 @@ def test_who_sees_it_as_what() -> None:
     assert (is_task_job(backup), is_backup_job(backup)) == (False, True)
     job["metadata"]["labels"]["app.kubernetes.io/managed-by"] = "another"
     assert (is_task_job(job), is_backup_job(job)) == (False, True)
+
+
+def test_it_is_told_of_the_prune_secret_but_does_not_get_it() -> None:
+    """Outside of the settings, which an older executor would refuse."""
+    document = document_of("managed")
+    prune = PruneSpec(schedule="@daily", credentials_secret_ref=SecretName(name="pruner"))
+    document = replace(
+        document, spec=replace(document.spec, backup=replace(document.spec.backup, prune=prune))
+    )
+    job = task_objects(document, NAME, CASES["managed"]).job
+    variables = {each["name"]: each.get("value", "") for each in container(job)["env"]}
+    assert from_environment(variables).prune_folder.endswith("/pruner")
+    assert "pruner" not in variables["BACKUP_CONFIG"] + str(job["spec"]["template"]["spec"]["volumes"])

@@ -26,13 +26,14 @@ from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.resolve.job import (
+    UNMOUNTED_SECRETS,
     job_settings,
     settings_for_check_job,
     settings_for_copy_job,
     settings_for_drill_job,
 )
 from bao_backup.core.resolve.restore_job import restore_settings_from_documents
-from bao_backup.core.resolve.run import with_verify_objective
+from bao_backup.core.resolve.run import with_prune_folder, with_verify_objective
 from bao_backup.core.run.tasks import document_for_run
 
 __all__ = ["Manifest", "RunObjects", "restore_objects", "run_objects", "task_objects"]
@@ -87,6 +88,8 @@ def task_objects(
     )
     task_document = document_for_run(task, document, target, source)
     settings = settings_for_check_job(task_document, audience=options.audience, earlier=earlier)
+    if task is Task.CHECK:
+        settings = with_prune_folder(settings, task_document, UNMOUNTED_SECRETS)
     if task is Task.DRILL:
         settings = settings_for_drill_job(task_document, settings)
     if task is Task.SCRUB:

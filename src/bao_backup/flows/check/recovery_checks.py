@@ -1,0 +1,54 @@
+"""Tries the credentials that only drills and restores use: the seal's keys, and the login for restores."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from bao_backup.core.barrier.sealed import SealedBarrier
+from bao_backup.core.check.report import CheckLine, passed_line, skipped_line
+from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, check_may_restore
+from bao_backup.flows.check.lines import CheckLines
+from bao_backup.ports import Bao
+
+DRILL_KEYS = "drill keys"
+RESTORE_LOGIN = "restore login"
+
+
+def check_drill_keys(
+    lines: CheckLines, try_keys: Callable[[SealedBarrier], None], barrier: SealedBarrier
+) -> None:
+    """Add a line on whether the drills' keys open `barrier`, which is that of the server's snapshot."""
+
+    def check() -> CheckLine:
+        if not barrier.is_complete or barrier.seal is None:
+            why = "not tried, because the check read no keyring from the server; bao-backup drill tries them"
+            return skipped_line(DRILL_KEYS, why)
+        try_keys(barrier)
+        return passed_line(DRILL_KEYS, "the keys of restoreTest.unseal will open new backups")
+
+    remedy = (
+        "drills will fail: put the current keys of the cluster's seal in the Secret of restoreTest.unseal"
+    )
+    lines.attempt_or_warn(DRILL_KEYS, check, remedy)
+
+
+def check_restore_login(lines: CheckLines, connect: Callable[[], Bao]) -> None:
+    """Log in as a restore does, add a line on whether the token may restore, and revoke it."""
+
+    def check() -> CheckLine:
+        bao = connect()
+        leader = bao.find_leader()
+        bao.login(leader)
+        try:
+            unknown = check_may_restore(bao.capabilities(leader, [SNAPSHOT_PATH]), leader, force=False)
+        finally:
+            bao.revoke(leader)
+        if unknown:
+            return skipped_line(RESTORE_LOGIN, f"the login works, but {unknown[0]}")
+        return passed_line(RESTORE_LOGIN, "the role in spec.restore.jwtAuthRole may restore")
+
+    remedy = (
+        "restore with --token-file and remove spec.restore.jwtAuthRole, or compare that role with what "
+        "bao-backup policy server --for restore prints"
+    )
+    lines.attempt_or_warn(RESTORE_LOGIN, check, remedy)
