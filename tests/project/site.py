@@ -30,6 +30,7 @@ FOR_CONTRIBUTORS = (
     "docs/decisions/README.md",
 )
 LINK = re.compile(r"\]\((?!https?://|mailto:|#)([^)\s#]+)")
+FIELD_PATH = re.compile(r"(?<=^\| )`([\w.\[\]]+)`", re.MULTILINE)
 #: Loads the builder from its own folder, apart from the project's packages.
 PROGRAM = "import sys; sys.path.insert(0, sys.argv.pop(1)); from zensical.main import cli; cli()"
 
@@ -57,6 +58,14 @@ def gather(place: Path) -> None:
         copy = place / file.relative_to(ROOT)
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(file, copy)
+    allow_breaks_in_paths(place / "docs/reference/fields.md")
+
+
+def allow_breaks_in_paths(page: Path) -> None:
+    """Let the path of a field wrap after its dots, and the name of a KMS key, so that the table fits."""
+    text = page.read_text(encoding="utf-8")
+    marked = FIELD_PATH.sub(lambda path: f"<code>{path[1].replace('.', '.<wbr>')}</code>", text)
+    page.write_text(marked.replace("/keyRings/", "/<wbr>keyRings/"), encoding="utf-8")
 
 
 def build_site(folder: Path) -> Path:
