@@ -1,0 +1,79 @@
+"""The unit and the crontab. A real systemd runs the unit in tests/deploy/test_deb.py."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.setup.scheduler import crontab, is_hidden_from_service, systemd_unit
+
+DOCS = Path(__file__).parents[3] / "docs"
+DAILY = {"backup": "0 2 * * *"}
+
+
+def test_the_example_is_the_generated_unit():
+    """The Debian package ships the example."""
+    example = (DOCS / "examples/bao-backup.service").read_text()
+    unit = systemd_unit(["/opt/bao-backup/bin/bao-backup"], "/etc/bao-backup/clusters.yaml")
+    assert example[example.index("[Unit]") :] == unit
+
+
+def test_the_unit_quotes_each_setting_by_its_own_rules():
+    """A dollar sign is special only in the command's arguments."""
+    odd = "/a $b%"
+    assert {
+        r'ExecStart="/a $b%%/python" -m bao_backup serve --config "/a $$b%%/\"\\" --grace 300',
+        'ReadWritePaths=-/var/backups/bao "-/a $b%%"',
+        'Environment="PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/a $b%%"',
+    } <= set(
+        systemd_unit([f"{odd}/python", "-m", "bao_backup"], f'{odd}/"\\', writable=[odd], path=[odd]).split(
+            "\n"
+        )
+    )
+
+
+@pytest.mark.parametrize("folder", ["/plain", "/a b", "/100%", "/it's $HOME; `id` #", r"/a\%b\\c"])
+def test_a_cron_job_gets_its_arguments_unchanged(folder):
+    """They pass through cron, and then through sh."""
+    variable, line = crontab(
+        ["printf", "%s\\n"], folder, DAILY, notify_folder=folder, path=[folder]
+    ).splitlines()
+    assert variable.endswith(f":/bin:{folder}")
+    # crontab(5): the command ends at the first unescaped %.
+    command = re.match(r"(\\.|[^%])*", line.removeprefix("0 2 * * * "))[0].replace("\\%", "%")
+    printed = subprocess.check_output(["/bin/sh", "-c", command], env={}, text=True)
+    assert printed.splitlines() == ["backup", "--config", folder, "--notify-file", folder, "--silent"]
+
+
+def test_a_system_crontab_names_the_user():
+    """Cron also needs the last line's newline."""
+    text = crontab(["/bin/bb"], "/c", DAILY | {"drill": "0 6 * * 0"}, notify_folder=None, user="root")
+    assert text.endswith(
+        "\n0 2 * * * root /bin/bb backup --config /c --silent"
+        "\n0 6 * * 0 root /bin/bb drill --config /c --silent\n"
+    )
+
+
+@pytest.mark.parametrize(("config", "folder"), [("/a\nb", "/c"), ("/c", "/a\nb")])
+def test_a_path_cannot_add_a_line(config, folder):
+    """Neither format can quote a newline everywhere."""
+    with pytest.raises(ConfigurationError):
+        systemd_unit(["/bin/bb"], config, path=[folder])
+    with pytest.raises(ConfigurationError):
+        crontab(["/bin/bb"], config, DAILY, notify_folder=None, path=[folder])
+
+
+@pytest.mark.parametrize(
+    "path", ["/root", "/home/a/bin", "/run/user/0", "/tmp/a", "/var/tmp/a", "/opt/../root"]
+)
+def test_hidden_paths(path):
+    """ProtectHome and PrivateTmp hide these."""
+    assert is_hidden_from_service(path)
+
+
+@pytest.mark.parametrize("path", ["/", "/opt/home", "/homes", "/var/backups", "/root/../opt"])
+def test_visible_paths(path):
+    """Only whole names at the start of the path count."""
+    assert not is_hidden_from_service(path)
