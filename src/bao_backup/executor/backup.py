@@ -14,6 +14,7 @@ from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import KeysProof, StoredBackup
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import build_backup_result, build_failure_result
@@ -60,10 +61,16 @@ def execute_backup(
     environment: Mapping[str, str],
     ports: Ports,
     retry: RetryPolicy | None = None,
+    target_name: str | None = None,
 ) -> RunOutcome:
-    """Execute one backup, and return its outcome. `environment` may hold the store's credentials."""
+    """Execute one backup, and return its outcome.
+
+    `environment` may hold the store's credentials. `target_name` is the target that the user chose, if any.
+    """
     started = context.clock.now()
     settings = _ensure_key(settings, context.clock)
+    if settings.uid:  # only a document names its targets
+        target_name = target_name or settings.fallback or PRIMARY
     flow: BackupFlow | None = None
 
     def take() -> tuple[CompletedBackup, Callable[[], Result]]:
@@ -99,6 +106,7 @@ def execute_backup(
                 context,
                 trusted,
                 credentials=credentials_for_commands(settings.credentials),
+                target_name=target_name,
             )
             with_warnings = replace(completed, warnings=warnings + diagnosis.warnings)
             result = _finish_backup(settings, with_warnings, diagnosis, store, bao, context, trusted)

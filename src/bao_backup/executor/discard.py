@@ -38,7 +38,8 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.retention.holds import marked_backups
-from bao_backup.core.retention.policy import EVIDENCE_DAYS
+from bao_backup.core.retention.policy import EVIDENCE_DAYS, RetentionPolicy
+from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.reader import GZIP_MAGIC
 from bao_backup.core.storage.objects import Stored
 from bao_backup.executor.targets.selected import SelectedBackups
@@ -48,12 +49,15 @@ from bao_backup.flows.catalog.discard_filter import DiscardFilter, select_by_fil
 from bao_backup.flows.catalog.last_good import find_last_good, last_good_error
 from bao_backup.flows.retention.discard import check_not_held, discard
 from bao_backup.flows.retention.prune import BATCH_SIZE
+from bao_backup.flows.retention.verdicts import PolicyVerdicts
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import head_if_exists, read_small
 from bao_backup.flows.transfer.age import AGE_MAGIC
 from bao_backup.flows.verify.damage import CORRUPTION_ERRORS, find_content_damage
 from bao_backup.flows.verify.reader import check_backup, read_contents
 from bao_backup.flows.verify.source import SnapshotSource, find_receipt
+from bao_backup.host.blocking import call_with_timeout
+from bao_backup.wiring import connect_for_run
 
 #: The errors that concern one backup only. It stays, and the others are still deleted.
 _REFUSALS = (
@@ -73,6 +77,10 @@ _NEVER_PRUNED_CLASSES = {
     PRE_RESTORE_KIND: "a safety backup, which is needed to undo its restore",
     BREAK_GLASS_KIND: "a break-glass copy",
 }
+_KEPT = "the policy would keep it"
+_NOT_KEPT = "the policy would not keep it"
+#: Seconds to wait for the server's cluster ID. It only serves a warning, and the server may be gone.
+_SERVER_TIMEOUT = 3.0
 
 
 class DiscardCause(NamedTuple):
@@ -125,12 +133,10 @@ def discard_backups(
     `confirm` receives all deletions before the first one, and raises to prevent them. A name that matches no
     backup raises before that. A failure of a store ends the deletions.
     """
-    deletions, errors = _plan(request, context)
+    deletions, errors = plan_discard(request, context)
     outcome = DiscardOutcome([], errors)
     if not deletions:
         return outcome
-    for why, count in Counter(error.why for error in errors).items():
-        context.reporter.report(f"warning: keeping {format_count(count, 'backup')}: {why}")
     confirm(deletions)
     try:
         for target in request.targets:
@@ -143,8 +149,10 @@ def discard_backups(
     return outcome
 
 
-def _plan(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion], list[BaoBackupError]]:
+def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion], list[BaoBackupError]]:
     """Check the requested backups in each target. Return the deletions, and the errors of the others."""
+    if request.filter.cluster_ids and (settings := request.targets[0].settings):
+        _warn_of_running_cluster(settings, request.filter.cluster_ids, context)
     named_keys = {key for name in request.names for key in _resolve_name(request, name)}
     deletions: list[Deletion] = []
     errors: list[BaoBackupError] = []
@@ -160,12 +168,14 @@ def _plan(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion],
             else select_by_filter(target.store, backups, request.filter, target.trusted, context)
         )
         marked = [*primary_marks, *marked_backups(backups, context.clock.now())]
+        policy = target.retention or RetentionPolicy()
+        verdicts = PolicyVerdicts(target.store, backups, policy, target.trusted, context)
         checked: dict[str, Deletion] = {}
         for backup in requested:
             context.cancellation.raise_if_cancelled()
             try:
                 if plain_key(backup.key) not in kept_in_primary:
-                    checked[backup.key] = _check_backup(request, target, backup, marked, context)
+                    checked[backup.key] = _check_backup(request, target, backup, marked, verdicts, context)
             except _REFUSALS as error:
                 errors.append(error)
         if last_good := _find_last_good(target, backups, list(checked.values()), context):
@@ -174,7 +184,37 @@ def _plan(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion],
         deletions += checked.values()
         if target is request.targets[0]:
             kept_in_primary = {plain_key(backup.key) for backup in backups if backup.key not in checked}
+    if deletions:
+        for why, count in Counter(error.why for error in errors).items():
+            context.reporter.report(f"warning: keeping {format_count(count, 'backup')}: {why}")
     return deletions, errors
+
+
+def _warn_of_running_cluster(settings: RunSettings, cluster_ids: Sequence[str], context: RunContext) -> None:
+    """Warn if the document's server reports one of these IDs, or none at all. Needs no login."""
+    try:
+        leader = call_with_timeout(_SERVER_TIMEOUT, lambda: connect_for_run(settings).find_leader())
+    except (BaoBackupError, TimeoutError) as error:
+        why = error.why if isinstance(error, BaoBackupError) else error.strerror
+        context.reporter.report(f"warning: cannot ask the document's server for its cluster ID: {why}")
+        return
+    if leader.cluster_id in cluster_ids:
+        context.reporter.report(
+            f"warning: these are backups of the running cluster: the document's server {leader.address} "
+            f"reports the ID {leader.cluster_id} now"
+        )
+
+
+def _describe_verdict(
+    target: SelectedBackups, verdicts: PolicyVerdicts, backup: StoredBackup, receipt: Receipt | None
+) -> str:
+    """Say whether the target's retention policy would keep the backup, and why."""
+    if description := _NEVER_PRUNED_CLASSES.get(backup.kind):
+        return f"{_KEPT} ({description})"
+    if target.spec is None:
+        return "a policy may keep it (unknown without --config)"
+    decision = verdicts.decide(backup.key, receipt.cluster.id if receipt else "")
+    return f"{_KEPT if decision.keep else _NOT_KEPT} ({decision.why})"
 
 
 def _resolve_name(request: DiscardRequest, name: str) -> Iterator[str]:
@@ -196,6 +236,7 @@ def _check_backup(
     target: SelectedBackups,
     backup: StoredBackup,
     marked: Sequence[StoredBackup],
+    verdicts: PolicyVerdicts,
     context: RunContext,
 ) -> Deletion:
     """Find out why the backup may be deleted. Raises if it may not, as when one of `marked` holds it."""
@@ -205,7 +246,7 @@ def _check_backup(
     if snapshot is None:
         cause = DiscardCause(ObjectNotFoundError.reason, "the snapshot is missing")
     elif request.allow_good or backup.kind in _NEVER_PRUNED_CLASSES:
-        cause = DiscardCause(NOT_NEEDED, _NEVER_PRUNED_CLASSES.get(backup.kind, "no longer needed"))
+        cause = DiscardCause(NOT_NEEDED, _describe_verdict(target, verdicts, backup, receipt))
     else:
         source = SnapshotSource(target.store, snapshot, context, receipt, target.recorder)
         fault = _confirm_damage(source, request.drill_request_for)

@@ -42,10 +42,15 @@ def unmanaged(command):
 
 
 def paste_discard(command, text):
-    """Run the one `discard` that the text prints, as it is but for the confirmation."""
-    (printed,) = set(re.findall(r"bao-backup (discard [^;\n]*)", text))
-    answer = command(*shlex.split(printed), "--yes", config=None)
-    assert answer.code == 0, answer.err
+    """Paste each `discard` that the text prints, which deletes nothing, and then run it without --dry-run."""
+    printed = re.findall(r"bao-backup (discard [^;\n]*)", text)
+    assert printed, text
+    for words in map(shlex.split, printed):
+        preview = command(*words, "--yes", "--json", config=None)
+        assert (preview.code, preview.json["discarded"]) == (0, []), preview.err
+        words.remove("--dry-run")
+        answer = command(*words, "--yes", "--json", config=None)
+        assert (answer.code, answer.json["discarded"]) == (0, preview.json["plan"][::-1]), answer.err
 
 
 def signing(world, *names):
@@ -80,10 +85,10 @@ def change(world, server, what):
 @pytest.mark.parametrize(
     ("what", "said"),
     [
-        ("name", "2 backups as default/prod.*--retired default/prod"),
-        ("namespace", "2 backups as default/prod.*--retired default/prod"),
-        ("pathPrefix", "2 backups as default/prod.*discard"),
-        ("cluster", "2 earlier backups of another cluster.*discard --good --cluster-id"),
+        ("name", "2 backups in another folder.*--cluster default/prod$"),
+        ("namespace", "2 backups in another folder.*--cluster default/prod$"),
+        ("pathPrefix", "2 backups in another folder.*--cluster default/prod$"),
+        ("cluster", "2 earlier backups of another cluster.*--target-name primary --cluster-id"),
         ("key", "trustedKeys signed 2 earlier backups.*former public key"),
         ("added key", ""),
         ("schedule", ""),
@@ -100,10 +105,44 @@ def test_check_and_the_next_run_say_it(command, world, server, back_up, what, sa
     told.append(unmanaged(command))
     assert all(re.search(said, each) if said else not each for each in told), told
     assert before < world.files()
-    if said:
+    if what in {"cluster", "key"}:
         paste_discard(command, told[1])
         assert (unmanaged(command), back_up()) == ("", [])
         assert command("report", "-o", "json").json["rejected"] == []
+    else:
+        assert "bao-backup " not in "".join(told)
+
+
+@pytest.mark.parametrize("how", ["by default", "by name", "by URL", "as a fallback"])
+@pytest.mark.parametrize("speaker", ["backup", "check", "prune"])
+def test_a_printed_discard_means_the_target_that_was_counted(
+    command, world, server, back_up, time_machine, speaker, how
+):
+    """The other target keeps its copies, even without --dry-run."""
+    far = world.folder / "far"
+    far.mkdir()
+    secondary = {"name": "far", "target": {"provider": "file", "path": str(far)}}
+    world.configure(world.document(secondaryTargets=[secondary | {"fallback": how == "as a fallback"}]))
+    back_up()
+    time_machine.shift(2)
+    former = [next(folder.rglob("*.snap")) for folder in (world.target, far)]
+    server.cluster.id = "another"
+    place = ["--config", str(world.config)]
+    login = []
+    if how == "by URL":
+        place = ["--target", f"file://{far}", "--cluster", "prod"]
+        login = ["--address", server.address, "--token-file", str(world.folder / "secrets/token/token")]
+    elif how == "as a fallback" and speaker == "backup":
+        former[0] = world.target.rename(world.folder / "away") / former[0].relative_to(world.target)
+    elif how != "by default":
+        place += ["--target-name", "far"]
+    answer = command("backup", *place, *login, config=None)
+    if speaker != "backup":
+        answer = command(
+            speaker, *place, *(login if speaker == "check" else ["--max-count", "1"]), config=None
+        )
+    paste_discard(command, re.search("bao-backup discard.*", answer.out + answer.err)[0])
+    assert [file.exists() for file in former] == [how != "by default", how == "by default"]
 
 
 def test_after_a_rebuild_accept_prints_what_deletes_the_former_backups(command, world, server, back_up):
@@ -243,6 +282,6 @@ def test_a_receipt_runs_nothing_in_a_pasted_command(command, world, back_up, tmp
 
     for told in ("".join(back_up()), command("check").out):
         (arguments,) = re.findall(r"run bao-backup (discard .*)", told)
-        assert paste([f"show {arguments}"], tmp_path)[2:4] == ["--cluster-id", cluster_id]
+        assert paste([f"show {arguments}"], tmp_path)[5:7] == ["--cluster-id", cluster_id]
         assert told.replace("\n", "").isprintable()
     assert not (tmp_path / "executed").exists()

@@ -3,21 +3,28 @@
 from __future__ import annotations
 
 import json
+import re
+import shlex
+import socket
 from datetime import UTC, datetime
 
 import pytest
+from tests.cli.commands.test_changed_documents import signing
 from tests.cli.commands.test_verify import flip
+from tests.cli.conftest import move_to_closed_port
 from tests.cli.world import DAY, FIRST, both
 from tests.core.barrier.altered import altered, flipped, write_keys
 from tests.core.barrier.test_genuine import KEY, RECORDS
 from tests.core.snapshot.archives import GENUINE
 from tests.fakes.store import Fault, FaultyStore
+from tests.harness.age import person
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.attestations.predicates import DamagedBackup
 from bao_backup.core.attestations.statement import AttestationKind, encode_attestation
 from bao_backup.core.catalog.names import attestation_key, display_id, pin_key, receipt_key
+from bao_backup.core.catalog.unmanaged import format_discard_preview
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectLockedError, StorageFullError, StorageUnavailableError
@@ -283,6 +290,95 @@ def test_a_good_backup_goes_from_every_target(command, world, copied):
     assert holders(world, copied[2]) == [True, True]
     assert command("copy").code == 0
     assert [holders(world, key) for key in copied] == [[False, False]] * 2 + [[True, True]] * 2
+
+
+def test_the_discard_that_a_copy_prints_means_its_destination(command, world, copied):
+    """The target has begun to encrypt, so the repair leaves the damaged plain copy."""
+    flip(world.folder / "far" / copied[0], -20)
+    assert command("verify", copied[0], "--target-name", "far").code == 6
+    encryption = {"recipients": [person(world.folder / "identity.txt").recipient]}
+    target = {"provider": "file", "path": str(world.folder / "far"), "encryption": encryption}
+    world.configure(world.document(secondaryTargets=[{"name": "far", "target": target}]))
+    printed = re.search("bao-backup (discard .*)", command("copy").err)[1]
+    assert command(*shlex.split(printed), "--yes", config=None).code == 0
+    assert holders(world, copied[0]) == [True, False]
+
+
+def verdicts(answer):
+    """Whether the policy would keep each backup of the list, in its order."""
+    lines = (answer.out + answer.err).splitlines()
+    return ["would keep" in line for line in lines if ".snap: the policy would" in line]
+
+
+@pytest.mark.parametrize("options", ["--dry-run", "--dry-run --yes", "", "--yes"])
+def test_the_list_has_the_verdict_of_each_targets_policy(command, world, copied, options):
+    """Only a confirmed command that is no dry run changes a file."""
+    far = {"name": "far", "target": {"provider": "file", "path": str(world.folder / "far")}}
+    secondaries = [far | {"retention": {"keepDaily": 3}}]
+    world.configure(world.document(retention={"maxCount": 2}, secondaryTargets=secondaries))
+    before = set(world.folder.glob("*/default/**/*"))
+    answer = command("discard", "--good", *copied[:3], *options.split())
+    assert verdicts(answer) == [True, False, False, True, True, False]
+    assert answer.code == (0 if options else 1)
+    assert (set(world.folder.glob("*/default/**/*")) == before) is (options != "--yes")
+
+
+def test_no_policy_keeps_everything_and_no_document_has_no_verdict(command, world):
+    """A folder that is given by its URL may have a document elsewhere."""
+    words = ("discard", "--good", "--dry-run", world.add(0))
+    world.add(1)
+    assert verdicts(command(*words)) == [True]
+    by_url = command(*words, "--target", str(world.target), config=None)
+    assert (by_url.code, verdicts(by_url), "unknown" in by_url.out) == (0, [], True)
+
+
+def test_unsigned_backups_are_judged_as_if_they_counted(command, world, server):
+    """Soon after signing was turned on, they are all the earlier months."""
+    server.cluster.index = 1000  # no fork
+    for day in (-100, -65, -30):
+        world.add(day)
+    world.configure(world.document(retention={"keepMonthly": 3}, **signing(world, "key")))
+    assert command("backup").code == 0
+    assert verdicts(command("discard", "--good", "--untrusted", "--dry-run")) == [True, True, False]
+
+
+@pytest.mark.parametrize("state", ["recovered", "replaced", "down", "hanging"])
+def test_the_server_says_which_cluster_is_alive(command, world, server, state):
+    """The newest backups are of another one, and displace nothing. The server changes only the warning."""
+    keys = [world.add(day) for day in range(4)]
+    for key, cluster_id in zip(keys, ("old", "old", "new", "new"), strict=True):
+        file = world.target / receipt_key(key)
+        receipt = json.loads(file.read_text())
+        file.write_text(json.dumps(receipt | {"cluster": receipt["cluster"] | {"id": cluster_id}}))
+    server.cluster.id = "old" if state == "recovered" else "new"
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        if state == "down":
+            move_to_closed_port(world)
+        elif state == "hanging":
+            world.spec["connection"] = {"addresses": [f"http://127.0.0.1:{silent.getsockname()[1]}"]}
+        world.configure(world.document(retention={"maxCount": 1}))
+        answer = command("discard", "--good", "--cluster-id", "old", "--yes")
+    assert (answer.code, verdicts(answer), world.files()) == (0, [True, False], both(*keys[2:]))
+    assert ("running cluster" in answer.err) is (state == "recovered")
+    assert ("warning" in answer.err) is (state != "replaced")
+
+
+def test_a_dry_run_fails_where_the_deletion_would(command, world, bad):
+    """It still lists the rest."""
+    last = world.add(1)
+    for options in ((), ("--good",)):
+        answer = command("discard", bad, last, "--dry-run", "--json", *options)
+        assert (answer.code, [each["key"] for each in answer.json["plan"]]) == (1, [bad])
+    assert both(bad, last) <= world.files()
+
+
+def test_a_printed_command_that_was_cut_short_deletes_nothing(command, world):
+    """A status keeps only the beginning of a long warning."""
+    keys = [world.add(day) for day in range(2)]
+    words = format_discard_preview(["--class", "ordinary"], "primary").split()
+    for end in range(2, len(words) + 1):
+        command("discard", "--yes", *words[2:end])
+        assert world.files() == both(*keys)
 
 
 def test_a_hold_in_the_primary_target_protects_what_only_a_secondary_one_has(command, world, copied):

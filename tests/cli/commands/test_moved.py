@@ -75,7 +75,7 @@ def test_a_native_backup_is_latest_and_retention_leaves_moved_ones(command, worl
     newest = take(command)
     assert {name for name in world.files() if name.endswith(".snap")} == {newest, moved}
     paste_discard(command, command("prune").err)
-    assert {file.name for file in world.folder.rglob("*.snap")} & {moved.rpartition("/")[2]} == set()
+    assert {file.name for file in world.target.rglob("*.snap")} & {moved.rpartition("/")[2]} == set()
     assert "discard" not in command("prune").err
 
 

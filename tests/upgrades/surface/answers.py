@@ -44,6 +44,7 @@ OF_BACKUPS = (
     "reseal FIRST KEYS --shares 1 --threshold 1 --file COPY CONFIG",
     "accept LAST CONFIG",
     "unpin FIRST CONFIG",
+    "discard --good --dry-run FIRST CONFIG",
     "pin FIRST CONFIG",
     "key generate FILE",
 )

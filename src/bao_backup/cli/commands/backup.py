@@ -162,6 +162,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
             reporter=reporter,
             retry=retry,
             targets=targets,
+            target_name=source.target_name,
         )
     record_run_result(run_result, schedule)
     if error is not None:

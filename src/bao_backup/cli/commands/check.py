@@ -318,6 +318,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         suspended=document.spec.backup.suspend,
         other_recipients=_other_recipients(source),
         is_primary=source.target_name in {None, PRIMARY},
+        target_name=source.target_name or PRIMARY,
         # The settings of backup runs leave out the retention that a prune applies.
         expected=replace(prepared.request.expected, retention=document.spec.backup.policy),
     )

@@ -63,7 +63,7 @@ COMMON_OPTIONS = {
     "pin": "--config --cluster --target --until --reason",
     "unpin": "--config --cluster --target --reason",
     "accept": "--config --cluster --target --reason",
-    "discard": "--config --cluster --target --good --cluster-id --reason --unseal-keys --yes",
+    "discard": "--config --cluster --target --good --cluster-id --reason --dry-run --yes",
     "copy": "--config --cluster --target --into --since --encrypt-to",
     "reseal": "--config --static-key --kms --shares --threshold --file --into",
     "notify test": "--config --notify --notify-file --ping",

@@ -9,14 +9,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import timedelta
 from enum import Enum, auto
 from typing import NamedTuple
 
 from bao_backup.core import shell
 from bao_backup.core.catalog.listing import ClusterBackups
 from bao_backup.core.catalog.names import parse_key
-from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.formatting import format_count, format_time
 from bao_backup.core.snapshot.wrapping import SIDECAR_PATTERN
 from bao_backup.core.storage.objects import Stored
@@ -46,54 +44,59 @@ class MismatchKind(Enum):
     DENIED = auto()
 
 
-def format_discard_command(arguments: Iterable[str]) -> str:
-    """Format the command that deletes the good backups that these arguments select."""
-    return f"bao-backup discard --good {shell.join(arguments)}"
+def format_discard_preview(filters: Iterable[str], target_name: str | None) -> str:
+    """Format the command that lists what `discard` would delete from one target. It deletes nothing.
 
-
-def describe_left_behind(former: ClusterBackups, target_options: Sequence[str]) -> UnmanagedBackups:
-    """Describe the same server's backups in another folder, left by a change of name or path prefix.
-
-    `target_options` select the target that has this folder.
+    People paste a command without its "if", so no message prints one that deletes good backups in bulk.
+    `target_name` is None without a document.
     """
-    name = f"{former.namespace}/{former.cluster}"
-    suffix = f" (path prefix {former.path_prefix})" if former.path_prefix else ""
-    newest = next(good_backups(former.backups), former.backups[0])
-    until = f"{newest.taken - timedelta(seconds=1):%Y-%m-%dT%H:%M:%SZ}"
-    discard = format_discard_command((*target_options, "--cluster", name, "--until", until))
+    target = ("--target-name", target_name) if target_name else ()
+    # The filters come last, because a status or a notification may cut a long message short.
+    return f"bao-backup discard --good --dry-run {shell.join((*target, *filters))}"
+
+
+def describe_other_folder(other: ClusterBackups) -> UnmanagedBackups:
+    """Describe the same server's backups under another name or path prefix, which may well be in use."""
+    name = f"{other.namespace}/{other.cluster}"
+    suffix = f" (path prefix {other.path_prefix})" if other.path_prefix else ""
     return UnmanagedBackups(
-        f"the same server has {format_count(len(former.backups), 'backup')} as {name}{suffix}, the last at "
-        f"{format_time(former.backups[0].taken)}: if its document was renamed or moved, no run prunes them",
-        f"bao-backup health --retired {shell.quote(name)} clears the alert; "
-        f"to delete all but the newest, run {discard}",
+        f"the same server has {format_count(len(other.backups), 'backup')} in another folder, as "
+        f"{name}{suffix}, the last at {format_time(other.backups[0].taken)}",
+        "to back up into that folder, use its name and path prefix; with --target, the usual mistake is a "
+        f"missing --cluster {shell.quote(name)}",
     )
 
 
 def describe_mismatches(
-    kind: MismatchKind, count: int, *, is_lower_bound: bool, cluster_ids: Sequence[str] = ()
+    kind: MismatchKind,
+    count: int,
+    target_name: str | None,
+    *,
+    is_lower_bound: bool,
+    cluster_ids: Sequence[str] = (),
 ) -> UnmanagedBackups:
-    """Describe `count` backups that do not match the cluster's document.
+    """Describe `count` backups in one target that do not match the cluster's document.
 
     `is_lower_bound` means that not all receipts were read. `cluster_ids` are the IDs of the other clusters.
     """
     amount = f"{'at least ' if is_lower_bound else ''}{format_count(count, 'earlier backup')}"
     match kind:
         case MismatchKind.OTHER_CLUSTER:
-            discard = format_discard_command(word for each in cluster_ids for word in ("--cluster-id", each))
+            filters = (word for each in cluster_ids for word in ("--cluster-id", each))
             listed_ids = ", ".join(map(shell.quote, cluster_ids[:3]))  # an ID could pose as a command
             return UnmanagedBackups(
                 f"the folder has {amount} of another cluster ({listed_ids}), which retention "
                 "neither counts nor deletes",
-                "if you have restored that cluster, or may want to, keep them; if it runs beside this one, "
-                f"give it its own name; if it is gone for good, run {discard}",
+                "keep them if that cluster runs or may be restored; if both run, give each its own name; "
+                f"to review them, run {format_discard_preview(filters, target_name)}",
             )
         case MismatchKind.UNTRUSTED:
             return UnmanagedBackups(
                 f"no key in trustedKeys signed {amount}: latest and restore refuse them, and only maxAge "
                 "deletes them",
                 "add the former public key to trustedKeys; restore an unsigned one with --target and without "
-                "--trusted-key; to delete all backups without a trusted signature, run "
-                f"{format_discard_command(['--untrusted'])}",
+                "--trusted-key; to review all backups without a trusted signature, run "
+                f"{format_discard_preview(['--untrusted'], target_name)}",
             )
         case MismatchKind.DENIED:
             return UnmanagedBackups(

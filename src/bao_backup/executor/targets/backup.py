@@ -56,6 +56,7 @@ def run_backups(
     reporter: Reporter,
     retry: RetryPolicy | None,
     targets: TargetLog,
+    target_name: str | None = None,
 ) -> RunOutcome:
     """Execute the backup that `load` describes, and write its result. The process exits afterwards.
 
@@ -65,7 +66,9 @@ def run_backups(
 
     def run(loaded: RunSettings | SlotRuns, context: RunContext) -> RunOutcome:
         def attempt(settings: RunSettings) -> RunOutcome:
-            return execute_backup(settings, context, environment, Ports(store=_open_store), retry)
+            return execute_backup(
+                settings, context, environment, Ports(store=_open_store), retry, target_name
+            )
 
         if isinstance(loaded, RunSettings):
             return attempt(loaded)

@@ -12,6 +12,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog, count_damaged, is_broken
 from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import newest_good
+from bao_backup.core.documents.target_url import target_options
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
 from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError
 from bao_backup.core.formatting import format_count
@@ -25,6 +26,7 @@ from bao_backup.flows.targets.copy import CopyFlow, missing_attestations
 from bao_backup.flows.targets.recipients import recipient_warnings
 from bao_backup.flows.transfer.pipeline import create_throttle
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.wiring import credentials_for_commands
 
 
 class SourceRole(Enum):
@@ -180,13 +182,18 @@ def _describe_broken_plain_copies(route: Route, copied: Sequence[str]) -> Iterat
     A target with recipients gets no plaintext, so the copy cannot replace it.
     """
     replaced = set(map(plain_key, copied)) if route.destination.target.recipients else set()
+    place: list[str] = []
+    if not route.repairs_primary:  # without options, `discard` means the primary target
+        credentials = credentials_for_commands(route.destination.credentials)
+        cluster = f"{route.source.namespace}/{route.source.name}"
+        place = [*target_options(route.destination.target, credentials), "--cluster", cluster]
     for broken in route.copies:
         if broken.key in replaced and is_broken(broken):
             name = broken.key.rpartition("/")[2]
             yield (
                 f"{route.destination.location} received an encrypted copy of {name}, but still "
                 "has the damaged unencrypted one; remove it from that target with "
-                f"bao-backup discard {shell.operands(name)}"
+                f"bao-backup discard {shell.join([*place, name])}"
             )
 
 

@@ -33,7 +33,6 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import (
     connect,
-    credentials_for_commands,
     describe_store_login,
     load_identities,
     load_run_keys,
@@ -145,8 +144,6 @@ def prepare_check(
         method=bao.auth.method if bao is not None else None,
         expiries=expiries,
         recipients=target.recipients,
-        target=target,
-        credentials=credentials_for_commands(location.credentials),
     )
     if run is None:
         return PreparedCheck(request, location, bao)

@@ -56,8 +56,12 @@ def diagnose_target(
     trusted: Sequence[PublicKey],
     *,
     credentials: str,
+    target_name: str | None,
 ) -> TargetDiagnosis:
-    """Diagnose the target of the `completed` backup. The path `credentials` is for printed commands."""
+    """Diagnose the target of the `completed` backup.
+
+    The path `credentials` and `target_name` are for printed commands.
+    """
     receipt = completed.receipt
     warnings: tuple[str, ...] = ()
     backups, fault = _list_backups(settings.prefix, store, completed)
@@ -72,7 +76,7 @@ def diagnose_target(
     if sharing := describe_shared_folder(store, find_slot_duplicates(backups)):
         warnings += (sharing,)
     else:
-        warnings += _describe_unmanaged(settings, receipt, store, backups, context, trusted, credentials)
+        warnings += _describe_unmanaged(receipt, store, backups, context, trusted, target_name)
     has_stopped_encrypting = find_encryption_stop(backups) is not None
     if has_stopped_encrypting:
         warnings += (ENCRYPTION_STOPPED,)
@@ -137,13 +141,12 @@ def _list_backups(
 
 
 def _describe_unmanaged(
-    settings: RunSettings,
     receipt: Receipt,
     store: Store,
     backups: Sequence[StoredBackup],
     context: RunContext,
     trusted: Sequence[PublicKey],
-    credentials: str,
+    target_name: str | None,
 ) -> tuple[str, ...]:
     """Return warnings about earlier backups that no longer match the document. Errors are only logged."""
     try:
@@ -152,8 +155,7 @@ def _describe_unmanaged(
             receipt,
             backups,
             trusted,
-            target=settings.target,
-            credentials=credentials,
+            target_name=target_name,
             now=context.clock.now(),
         )
     except BaoBackupError as error:

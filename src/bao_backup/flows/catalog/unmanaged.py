@@ -1,4 +1,4 @@
-"""Finds backups that a changed document left behind in other folders, or made unusable in its own.
+"""Finds backups of the same server in other folders, and those that a changed document made unusable.
 
 `describe_shared_folder` detects a related mistake: two clusters, or two managers, that write to one folder.
 """
@@ -11,8 +11,6 @@ from contextlib import suppress
 from datetime import datetime
 from itertools import islice
 
-from msgspec.structs import replace
-
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup, Trigger
 from bao_backup.core.catalog.listing import ClusterBackups, build_cluster_catalogs
@@ -21,12 +19,10 @@ from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.catalog.unmanaged import (
     MismatchKind,
     UnmanagedBackups,
-    describe_left_behind,
     describe_mismatches,
+    describe_other_folder,
 )
 from bao_backup.core.catalog.unsigned import unsigned_keys
-from bao_backup.core.documents.target import Target
-from bao_backup.core.documents.target_url import target_options
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
@@ -62,25 +58,24 @@ def find_unmanaged(
     cluster_id: str,
     trusted: Sequence[PublicKey],
     *,
-    target: Target,
-    credentials: str,
+    target_name: str | None,
     now: datetime,
 ) -> list[UnmanagedBackups]:
     """Describe the backups that the cluster's current document no longer manages. Raises StorageError.
 
     In the cluster's folder, these are the `backups` that belong to another cluster, are untrusted, or may not
-    be read. In other folders, they are the same server's backups under a former name or path prefix. A
+    be read. In other folders, they are the same server's backups under another name or path prefix. A
     folder's last good backup is no cause for a warning, since nothing deletes it.
 
-    `target` and the path `credentials` are for the printed commands.
+    `target_name` is for the printed commands. It is None without a document.
     """
     cluster_id = cluster_id or read_cluster_id(store, backups)
     return [
-        *find_mismatches(store, backups, cluster_id, trusted, now),
+        *find_mismatches(store, backups, cluster_id, trusted, now, target_name),
         *(
-            _describe_left_behind(former, target, credentials)
-            for former in _find_left_behind(store, prefix, backups, cluster_id)
-            if any(not backup.is_pinned(now) for backup in islice(good_backups(former.backups), 1, None))
+            describe_other_folder(other)
+            for other in _find_earlier_folders(store, prefix, backups, cluster_id)
+            if any(not backup.is_pinned(now) for backup in islice(good_backups(other.backups), 1, None))
         ),
     ]
 
@@ -91,8 +86,7 @@ def find_unmanaged_after_change(
     backups: Sequence[StoredBackup],
     trusted: Sequence[PublicKey],
     *,
-    target: Target,
-    credentials: str,
+    target_name: str | None,
     now: datetime,
 ) -> list[UnmanagedBackups]:
     """Find unmanaged backups after a run, if the run's `receipt` suggests that the document changed.
@@ -104,8 +98,8 @@ def find_unmanaged_after_change(
     if receipt.previous is None:
         return []
     if not receipt.previous:
-        folders = _find_left_behind(store, receipt.key.rpartition("/")[0], backups, receipt.cluster.id)
-        return [_describe_left_behind(former, target, credentials) for former in folders]
+        folders = _find_earlier_folders(store, receipt.key.rpartition("/")[0], backups, receipt.cluster.id)
+        return list(map(describe_other_folder, folders))
     try:
         previous = read_receipt(store, receipt.previous)
     except _ACCESS_ERRORS:
@@ -115,7 +109,7 @@ def find_unmanaged_after_change(
     else:
         if previous.cluster.id in {"", receipt.cluster.id} and previous.trust == receipt.trust:
             return []
-    return list(find_mismatches(store, backups, receipt.cluster.id, trusted, now))
+    return list(find_mismatches(store, backups, receipt.cluster.id, trusted, now, target_name))
 
 
 def find_mismatches(
@@ -124,6 +118,7 @@ def find_mismatches(
     cluster_id: str,
     trusted: Sequence[PublicKey],
     now: datetime,
+    target_name: str | None,
 ) -> Iterator[UnmanagedBackups]:
     """Describe the good backups that belong to another cluster, are untrusted, or may not be read.
 
@@ -158,17 +153,19 @@ def find_mismatches(
             yield describe_mismatches(
                 kind,
                 counts[kind],
+                target_name,
                 is_lower_bound=len(good_keys) > _MAX_RECEIPTS,
                 cluster_ids=sorted(other_cluster_ids),
             )
 
 
-def _find_left_behind(
+def _find_earlier_folders(
     store: Readable, prefix: str, backups: Sequence[StoredBackup], cluster_id: str
 ) -> Iterator[ClusterBackups]:
-    """Yield the other folders in which this cluster's backups were stored before it moved to `prefix`.
+    """Yield the other folders in which this cluster's backups were stored before any went to `prefix`.
 
     Such a folder has the same cluster id, and got no new backup after the first of `backups` was stored.
+    It may still be in use: its next backup may not be due yet.
     """
     if not cluster_id:
         return
@@ -182,11 +179,6 @@ def _find_left_behind(
     for cluster in inactive[:_MAX_INSPECTED_FOLDERS]:
         if read_cluster_id(store, cluster.backups) == cluster_id:
             yield cluster
-
-
-def _describe_left_behind(former: ClusterBackups, target: Target, credentials: str) -> UnmanagedBackups:
-    former_target = replace(target, path_prefix=former.path_prefix)
-    return describe_left_behind(former, target_options(former_target, credentials))
 
 
 def _list_other_clusters(store: Readable, prefix: str) -> list[ClusterBackups]:

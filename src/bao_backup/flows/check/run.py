@@ -23,7 +23,6 @@ from bao_backup.core.check.report import (
     warning_line,
 )
 from bao_backup.core.check.storage_checks import StoreExpectations
-from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.schedule.credential_expiry import Expiry, sort_expiries
@@ -68,9 +67,8 @@ class CheckRequest(Value, frozen=True, kw_only=True):
     other_recipients: Mapping[str, tuple[str, ...]] = {}
     #: The server is checked with the primary target. Drills read it, so only it calls for an identity.
     is_primary: bool = True
-    #: The target and the path of its credentials, for printed commands.
-    target: Target = Target()
-    credentials: str = ""
+    #: The target's name in the document, for printed commands. None without a document.
+    target_name: str | None = None
     #: The names of the lines whose credentials cannot be read here.
     unreadable: tuple[str, ...] = ()
 
@@ -179,8 +177,7 @@ class CheckFlow:
                 backups,
                 self._server.cluster_id,
                 self._trusted,
-                target=request.target,
-                credentials=request.credentials,
+                target_name=request.target_name,
                 now=self._context.clock.now(),
             )
         except StorageError as error:

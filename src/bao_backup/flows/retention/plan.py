@@ -213,7 +213,9 @@ def check_store_clock(store: Store, prefix: str, clock: Clock, probe_number: int
         why = f"the store's clock is unknown, so nothing is deleted by age: {error.why}"
         hint = error.hint
         if isinstance(error, StorageFullError):
-            hint = "free some space with bao-backup prune --max-count N, which needs no clock"
+            hint = (
+                "free some space; pruning by count needs no clock: bao-backup prune --dry-run --max-count N"
+            )
         if isinstance(error, StorageDeniedError):
             key, _ = probe_keys(prefix, probe_number)
             hint = (

@@ -12,7 +12,7 @@ def test_discard_deletes_a_safety_backup_and_no_other(site):
     assert site.command("restore", "latest", "--yes").code == 0
     (safety,) = site.safety_keys()
     unconfirmed = site.command("discard", safety)
-    assert (unconfirmed.code, "needed to undo its restore" in unconfirmed.complaint) == (1, True)
+    assert (unconfirmed.code, "needed to undo its restore" in unconfirmed.err) == (1, True)
     assert (site.command("discard", site.key, "--yes").code, site.safety_keys()) == (1, [safety])
     assert site.command("discard", safety, "--yes", "--reason", "the restore was right").code == 0
     assert [name for name in site.world.files() if name.startswith(safety)] == []

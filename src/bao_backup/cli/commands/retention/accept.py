@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 
 import click
@@ -12,8 +12,7 @@ from bao_backup.cli.commands.catalog.list import key_argument
 from bao_backup.cli.commands.retention.pin import reason_option
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.lookup import open_lookup
-from bao_backup.cli.selection.target import select_backups
-from bao_backup.core.attestations.statement import PublicKey
+from bao_backup.cli.selection.target import SelectedBackups, select_backups
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import one_line
@@ -62,8 +61,9 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
     in_targets = "" if targets == [source.target_name or PRIMARY] else f" in {', '.join(targets)}"
     if result.remaining:
         status = f"retention still waits for {', '.join(unique_backup_names(result.remaining))}"
-    elif leftovers := _describe_leftovers(listings.values(), selected.trusted, now):
-        print_message(leftovers)
+    elif leftovers := _describe_leftovers(listings, selected, now):
+        for line in leftovers:
+            print_message(one_line(line))
         status = "the hold has ended"
     else:
         status = "retention continues"
@@ -81,17 +81,19 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
 
 
 def _describe_leftovers(
-    listings: Iterable[tuple[Store, Sequence[StoredBackup]]], trusted: Sequence[PublicKey], now: datetime
-) -> str:
+    listings: Mapping[str, tuple[Store, Sequence[StoredBackup]]], selected: SelectedBackups, now: datetime
+) -> list[str]:
     """Describe the backups that retention keeps even without a hold, such as a rebuilt cluster's old ones."""
     lines: list[str] = []
-    for store, backups in listings:
+    for name, (store, backups) in listings.items():
+        target_name = name if selected.spec else None
         try:
-            found = find_mismatches(store, backups, read_cluster_id(store, backups), trusted, now)
-            lines += (unmanaged.message for unmanaged in found)
+            cluster_id = read_cluster_id(store, backups)
+            found = find_mismatches(store, backups, cluster_id, selected.trusted, now, target_name)
+            lines += (f"{store.location}: {unmanaged.message}" for unmanaged in found)
         except StorageError as error:
             lines.append(f"warning: the earlier backups in {store.location} were not checked: {error.why}")
-    return "\n".join(dict.fromkeys(map(one_line, lines)))
+    return lines
 
 
 def _list_targets(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:

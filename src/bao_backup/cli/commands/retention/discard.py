@@ -27,7 +27,7 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_count
-from bao_backup.executor.discard import NOT_NEEDED, Deletion, DiscardRequest, discard_backups
+from bao_backup.executor.discard import NOT_NEEDED, Deletion, DiscardRequest, discard_backups, plan_discard
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.discard_filter import DiscardFilter
 from bao_backup.flows.run_context import RunContext
@@ -40,7 +40,7 @@ EPILOG = """\b
 Examples:
   bao-backup discard --config clusters.yaml 5c7ad90e --reason "bad disk"
   bao-backup discard --config clusters.yaml --good 5c7ad90e 3879de12
-  bao-backup discard --config clusters.yaml --good --moved --until 90d
+  bao-backup discard --config clusters.yaml --good --dry-run --moved
   bao-backup discard --target s3://backups --cluster default/vault \\
     5c7ad90e --unseal-keys keys.txt --yes
 If a secondary target has a good copy, repair it with bao-backup copy instead.
@@ -67,6 +67,7 @@ deleted the others.
 @click.option("--moved", is_flag=True, help="Only backups that were moved here from another path prefix.")
 @click.option("--untrusted", is_flag=True, help="Only backups that no trusted key signed.")
 @time_options
+@click.option("--dry-run", is_flag=True, help="Show what would be deleted, without deleting.")
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @functools.partial(keys_options, required=False)
 @server_binary_option
@@ -83,6 +84,7 @@ def discard_command(  # noqa: PLR0913 - one for each option
     moved: bool,
     untrusted: bool,
     selection: Selection,
+    dry_run: bool,
     yes: bool,
     keys: KeySource | None,
     server_binary: Path | None,
@@ -119,13 +121,21 @@ def discard_command(  # noqa: PLR0913 - one for each option
         def confirm(deletions: Sequence[Deletion]) -> None:
             with reporter.hide_progress():
                 _warn_of_repairable(deletions)
+                if not (yes and quiet):
+                    for deletion in deletions:
+                        print_message(_describe(deletion))
                 if not yes:
                     _ask(deletions, stop)
 
-        deleted, errors = discard_backups(request, context, confirm)
+        if dry_run:
+            deletions, errors = plan_discard(request, context)
+            print_outcome = _print_plan
+        else:
+            deletions, errors = discard_backups(request, context, confirm)
+            print_outcome = functools.partial(_print_deleted, single=len(names) == 1)
     errors += listing_errors
-    if deleted or not errors:
-        _print_deleted(deleted, output, single=len(names) == 1)
+    if deletions or not errors:
+        print_outcome(deletions, output)
     if errors:
         raise errors[0]
 
@@ -161,25 +171,43 @@ def _warn_of_repairable(deletions: Sequence[Deletion]) -> None:
             print_message(f"warning: {backup.key} need not be discarded: {repair}")
 
 
+def _describe(deletion: Deletion) -> str:
+    return one_line(f"{deletion.target.store.location}/{deletion.backup.key}: {deletion.cause.why}")
+
+
+def _count_backups(deletions: Sequence[Deletion]) -> str:
+    return format_count(len({plain_key(deletion.backup.key) for deletion in deletions}), "backup")
+
+
 def _ask(deletions: Sequence[Deletion], stop: Cancellation) -> None:
-    """List the deletions, and raise ConfigurationError unless the user confirms them."""
-    for target, backup, _, _, cause in deletions:
-        print_message(one_line(f"{target.store.location}/{backup.key}: {cause.why}"))
-    count = format_count(len({plain_key(deletion.backup.key) for deletion in deletions}), "backup")
+    """Raise ConfigurationError unless the user confirms the deletions."""
+    count = _count_backups(deletions)
     doing = f"discard {count}"
     if not is_terminal():
-        why = f"there is no terminal to ask for confirmation ({deletions[0].cause.why})"
+        why = "there is no terminal to ask for confirmation"
         raise ConfigurationError(doing, why, hint="confirm with --yes")
     if not prompt_confirmation(f"Delete {count} permanently? (yes/no)", {"yes", "y"}, stop):
         raise ConfigurationError(doing, "the deletion was not confirmed", hint="nothing was deleted")
 
 
+def _json_entries(deletions: Sequence[Deletion]) -> list[dict[str, str]]:
+    return [
+        {"target": target.target_name, "key": backup.key, "damage": cause.reason, "message": cause.why}
+        for target, backup, _, _, cause in deletions
+    ]
+
+
+def _print_plan(deletions: Sequence[Deletion], output: str) -> None:
+    """Print the result of a dry run."""
+    _warn_of_repairable(deletions)
+    summary = f"nothing was deleted; without --dry-run, this deletes {_count_backups(deletions)}"
+    text = "\n".join((*map(_describe, deletions), summary))
+    print_result(output, text, {"dryRun": True, "plan": _json_entries(deletions), "discarded": []})
+
+
 def _print_deleted(deleted: Sequence[Deletion], output: str, *, single: bool) -> None:
     """Print the result. For a `single` name, the fields of its first deletion are at the top level, too."""
-    entries = [
-        {"target": target.target_name, "key": backup.key, "damage": cause.reason, "message": cause.why}
-        for target, backup, _, _, cause in deleted
-    ]
+    entries = _json_entries(deleted)
     keys = dict.fromkeys(deletion.backup.key for deletion in deleted)
     text = "\n".join((*keys, "discarded" if deleted else "no backup matches"))
     if damage := next((deletion.cause for deletion in deleted if deletion.cause.reason != NOT_NEEDED), None):

@@ -15,6 +15,7 @@ from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_positive_duration, parse_timeout
 from bao_backup.core.catalog.names import Task, display_id
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.formatting import format_size, format_time
 from bao_backup.core.resolve.overrides import override_retention
 from bao_backup.core.retention.leftovers import describe_leftovers
@@ -134,12 +135,13 @@ def prune_command(
         return PruneRequest(selected, policy, cluster_id)
 
     reporter = LogReporter(quiet=quiet)
+    target_name = None if source.target else source.target_name or PRIMARY
 
     def show(justified: JustifiedPlan) -> None:
         if output == "table":
             _print_plan(justified.plan)
             # With --cluster-id, the other cluster is likely the one in use.
-            for hint in () if cluster_id else describe_leftovers(justified.plan):
+            for hint in () if cluster_id else describe_leftovers(justified.plan, target_name):
                 reporter.report(hint)
 
     if dry_run:

@@ -172,8 +172,7 @@ def _record_location(
         backups = format_count(old_count, "backup") if old_count else "the backups"
         message = (
             f"the target was changed, so runs no longer prune or check {backups} in "
-            f"{old_location or 'the former target'}/{old_folder}: you can still read them with --target; "
-            "move them with bao-backup copy, or delete them with bao-backup prune --target"
+            f"{old_location or 'the former target'}/{old_folder}: you can still read them with --target"
         )
         context.add_event("BackupsLeftBehind", message, warning=True)
 

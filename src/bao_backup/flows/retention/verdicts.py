@@ -1,0 +1,51 @@
+"""Tells somebody who deletes backups by hand whether the retention policy would keep them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import cache
+
+from bao_backup.core.attestations.statement import PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.retention.plan import Plan, RetentionDecision, plan_retention
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.flows.retention.plan import build_justified_plan
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Store
+
+
+class PolicyVerdicts:
+    """A policy's decisions about the backups in one target. Receipts are read on demand."""
+
+    def __init__(
+        self,
+        store: Store,
+        backups: Sequence[StoredBackup],
+        policy: RetentionPolicy,
+        trusted: Sequence[PublicKey],
+        context: RunContext,
+    ) -> None:
+        now = context.clock.now()
+
+        @cache
+        def plan_for(cluster_id: str) -> dict[str, RetentionDecision]:
+            justified = build_justified_plan(
+                store, backups, policy, now, cluster_id=cluster_id, trusted=trusted, stop=context.cancellation
+            )
+            return _by_key(justified.plan)
+
+        self._plan_for = plan_for
+        self._plan_without_doubts = _by_key(plan_retention(backups, policy, now))
+
+    def decide(self, key: str, cluster_id: str) -> RetentionDecision:
+        """Decide as a prune of the backup's own cluster would: a target does not show which one is alive.
+
+        A prune keeps leftovers, such as unsigned or moved backups, however old they are. That says nothing
+        about their worth, so they are judged as if they counted.
+        """
+        decision = self._plan_for(cluster_id)[key]
+        return self._plan_without_doubts[key] if decision.discard else decision
+
+
+def _by_key(plan: Plan) -> dict[str, RetentionDecision]:
+    return {decision.backup.key: decision for decision in plan.decisions}
