@@ -141,7 +141,7 @@ def check_none_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: 
         # A node that holds a challenge looks like any other sealed one.
         rejoin = (
             "a server that is not initialised after its restart must join again, at an address that leads"
-            " to the right cluster from its own machine"
+            " to the right cluster from its own machine, and with an empty data folder if it refuses"
         )
         hint = f"{drop_challenge_step(sealed)}; {rejoin}; {hint}"
     raise AlreadyInitializedError(_INIT_ACTION, "; ".join(problems), hint=hint)
