@@ -17,9 +17,9 @@ from bao_backup.core.retention.plan import Plan
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.verify.scrub import ScrubPolicy
+from bao_backup.executor.targets.copy_plan import CopyRequest
 from bao_backup.executor.targets.destination import resolve_destination
 from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.executor.tasks.copy import CopyRequest
 from bao_backup.executor.tasks.prune import PruneRequest
 from bao_backup.executor.tasks.scrub import ScrubRequest
 from bao_backup.executor.tasks.table import COPY, PRUNE, SCRUB

@@ -207,6 +207,7 @@ def _run_copy(
     The backups that `other_fallbacks` took are copied, too.
     """
     from bao_backup.core.resolve.overrides import apply_copy_max_age
+    from bao_backup.executor.targets import copy_plan
     from bao_backup.executor.targets.copy_route import SourceRole
     from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
     from bao_backup.executor.tasks import copy
@@ -215,14 +216,14 @@ def _run_copy(
     if fallback is None:
         source = OpenTarget(open_run_store(settings, environment), settings.target, settings.credentials)
     else:
-        source = copy.open_target_fail_fast(fallback, environment)
+        source = copy_plan.open_target_fail_fast(fallback, environment)
     trusted = parse_trusted_keys(settings.trusted_keys)
     selected = SelectedBackups(
         source, settings.namespace, settings.name, settings.retention, trusted, settings.signing_key, settings
     )
-    request = copy.CopyRequest(
+    request = copy_plan.CopyRequest(
         selected,
-        copy.open_copy_destination(settings, environment),
+        copy_plan.open_copy_destination(settings, environment),
         apply_copy_max_age(run.spec, Selection(), started),
         settings.secondary,
         SourceRole.PRIMARY if fallback is None else SourceRole.FALLBACK,
@@ -230,7 +231,7 @@ def _run_copy(
         environment,
         routine=True,
     )
-    planned = copy.plan(request, context)
+    planned = copy_plan.plan_copy(request, context)
     last_copied = max((backup.modified for backup in planned.copies if backup.good), default=None)
     is_not_due = (
         run.schedule is not None

@@ -30,8 +30,8 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.resolve.local import fallback_locations, settings_for_copy
 from bao_backup.core.resolve.overrides import apply_copy_max_age
 from bao_backup.core.run.settings import RunSettings, SecondaryRules
+from bao_backup.executor.targets.copy_plan import CopyRequest, check_same_prefix, open_copy_destination
 from bao_backup.executor.targets.copy_route import SourceRole
-from bao_backup.executor.tasks.copy import CopyRequest, check_same_prefix, open_copy_destination
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import COPY
 from bao_backup.flows.verify.verify import VerifyVerdict
