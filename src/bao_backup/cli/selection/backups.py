@@ -1,4 +1,4 @@
-"""The options that filter stored backups, and the option that sets the class of a new one."""
+"""The parameters that name or filter stored backups, and the option that sets the class of a new one."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.request import REQUESTABLE_CLASSES, trigger_for_class
 
 BACKUP_CLASSES = (ORDINARY_CLASS, PRE_UPGRADE_KIND, PRE_RESTORE_KIND, BREAK_GLASS_KIND)
+
+key_argument = click.argument("key", metavar="BACKUP")
 
 #: Adds --class to a command that makes a backup, as the argument `trigger`.
 class_option = click.option(

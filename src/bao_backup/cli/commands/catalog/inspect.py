@@ -7,7 +7,7 @@ from contextlib import ExitStack
 import click
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.commands.catalog.list import print_contents
+from bao_backup.cli.commands.catalog.contents import print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import SnapshotResolver

@@ -1,7 +1,4 @@
-"""`bao-backup list`: prints the catalog of backups from the store. It needs no manager.
-
-With `--others`, it lists the snapshots that other tools stored in the target instead.
-"""
+"""`bao-backup list`: prints the catalog of backups from the store. It needs no manager."""
 
 from __future__ import annotations
 
@@ -15,6 +12,7 @@ import click
 import msgspec
 from msgspec.structs import replace
 
+from bao_backup.cli.commands.catalog.foreign_snapshots import print_foreign_snapshots
 from bao_backup.cli.commands.catalog.key_generations import print_key_generations
 from bao_backup.cli.selection.backups import time_options
 from bao_backup.cli.selection.cluster import (
@@ -23,7 +21,6 @@ from bao_backup.cli.selection.cluster import (
 )
 from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.target import (
-    OpenTarget,
     SelectedBackups,
     foreign_snapshots_hint,
     nested_target_urls,
@@ -37,14 +34,12 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key, build_cluster_catalogs
 from bao_backup.core.catalog.names import display_id, parse_attestation_keys, plain_key
 from bao_backup.core.catalog.selection import Selection, find_slot_duplicates, good_backups
-from bao_backup.core.catalog.unmanaged import foreign_snapshots
 from bao_backup.core.catalog.unsigned import is_signed
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_age, format_count, format_size, format_time
 from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
-from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.verify.levels import Level
 from bao_backup.executor.targets.enclosing import location_url
 from bao_backup.flows.catalog.find import LATEST, describe_nearby_folders, read_candidate_receipts
@@ -59,13 +54,9 @@ from bao_backup.terminal.output import (
     output_option,
     print_json,
     print_message,
-    print_pairs,
     print_table,
-    write_out,
 )
 from bao_backup.terminal.progress import LogReporter
-
-key_argument = click.argument("key", metavar="BACKUP")
 
 
 def format_backup_state(backup: StoredBackup, now: datetime, *, signed_only: bool) -> str:
@@ -150,7 +141,7 @@ def list_command(  # noqa: PLR0913 - one for each option
         if keys or not selection.is_all:
             why = "--others cannot be combined with filters or --keys"
             raise ConfigurationError("select backups", why, hint="omit the other options")
-        _list_foreign_snapshots(open_target(source), output)
+        print_foreign_snapshots(open_target(source), output)
     elif all_clusters:
         if keys:
             hint = "name one with --cluster"
@@ -389,53 +380,3 @@ def _format_backup_count(backups: Sequence[StoredBackup]) -> str:
 
 def _format_total_size(backups: Iterable[StoredBackup]) -> str:
     return format_size(sum(backup.size for backup in backups))
-
-
-def print_contents(meta: SnapshotMeta, inventory: Inventory) -> None:
-    """Print the contents of a snapshot."""
-    print_pairs(
-        (
-            ("raft index, term", f"{meta.index}, {meta.term}"),
-            ("snapshot id", meta.id),
-            (
-                "servers",
-                ", ".join(f"{server.id} {server.address} ({server.suffrage})" for server in meta.servers),
-            ),
-            ("newest version", inventory.server_version),
-            ("seal", inventory.seal_in_words),
-            ("own seals", inventory.sealed_namespaces_in_words),
-            ("barrier key term", str(inventory.barrier_term or "")),
-            ("entries", f"{inventory.entries}, {format_size(inventory.size)}"),
-            (
-                "inventory",
-                "" if inventory.complete else "incomplete: the snapshot has records in an unknown format",
-            ),
-        )
-    )
-    write_out("")
-    rows = [
-        (area.name, str(area.entries), format_size(area.size))
-        for area in sorted(inventory.areas, key=lambda area: -area.size)
-    ]
-    print_table(("AREA", "ENTRIES", "SIZE"), rows, right=("ENTRIES", "SIZE"))
-
-
-def _list_foreign_snapshots(target: OpenTarget, output: str) -> None:
-    """Print the objects that look like other tools' snapshots, newest first."""
-    listed = foreign_snapshots(target.store.list(target.path_prefix))
-    snapshots = sorted(listed, key=lambda stored: (stored.modified, stored.key), reverse=True)
-    if output == "json":
-        objects = [
-            {"key": stored.key, "size": stored.size, "modified": stored.modified} for stored in snapshots
-        ]
-        print_json({"location": target.store.location, "count": len(snapshots), "objects": objects})
-        return
-    rows = [(format_time(stored.modified), format_size(stored.size), stored.key) for stored in snapshots]
-    print_table(("STORED", "SIZE", "KEY"), rows, right=("SIZE",))
-    if not snapshots:
-        print_message(f"no snapshots of other tools found in {target.location}")
-        return
-    print_message(
-        f"{format_count(len(snapshots), 'object')} in {target.location} named like a snapshot; "
-        "none was read: bao-backup inspect KEY verifies one"
-    )

@@ -8,8 +8,9 @@ from datetime import UTC, datetime
 import click
 import msgspec
 
+from bao_backup.cli.commands.catalog.contents import print_contents
 from bao_backup.cli.commands.catalog.key_generations import format_key_status
-from bao_backup.cli.commands.catalog.list import key_argument, print_contents
+from bao_backup.cli.selection.backups import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import (
     SelectedBackups,

@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 import click
 
 from bao_backup.adapters.audit_trail import current_user
-from bao_backup.cli.commands.catalog.list import key_argument
 from bao_backup.cli.commands.retention.pin import reason_option
+from bao_backup.cli.selection.backups import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.target import SelectedBackups, select_backups

@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from bao_backup.adapters.audit_trail import current_user
-from bao_backup.cli.commands.catalog.list import key_argument
+from bao_backup.cli.selection.backups import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.core.attestations.statement import AttestationKind

@@ -8,7 +8,7 @@ import click
 
 from bao_backup.adapters.new_file import check_new_file, create_atomically
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.commands.catalog.list import key_argument
+from bao_backup.cli.selection.backups import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.target import find_copies, select_backups
