@@ -47,6 +47,14 @@ def test_a_cron_job_gets_its_arguments_unchanged(folder):
     assert printed.splitlines() == ["backup", "--config", folder, "--notify-file", folder, "--silent"]
 
 
+def test_each_crontab_of_the_manual_sets_its_path():
+    """Cron's own PATH has neither pipx's programs nor a downloaded `bao`."""
+    manual = "".join(page.read_text() for page in DOCS.rglob("*.md"))
+    first_lines = re.findall(r"```crontab\n(.*)", manual)
+    assert first_lines
+    assert [line for line in first_lines if not re.match(r"PATH=.*/usr/local/bin", line)] == []
+
+
 def test_a_system_crontab_names_the_user():
     """Cron also needs the last line's newline."""
     text = crontab(["/bin/bb"], "/c", DAILY | {"drill": "0 6 * * 0"}, notify_folder=None, user="root")

@@ -2,6 +2,7 @@
 
 import re
 import sys
+from pathlib import Path
 
 import yaml
 from tests.servers.manual import grants
@@ -59,8 +60,10 @@ def run_python(reader, text, shown):
 
 
 def run_cron_jobs(reader, text, shown):
-    """Run the command of each line without a terminal, as cron does."""
-    commands = [line.split(maxsplit=5)[5] for line in text.splitlines()]
+    """Run the command of each line without a terminal, and with the PATH of the first line, as cron does."""
+    path, *jobs = text.splitlines()
+    path = path.replace("/usr/local/bin", f"{reader.site.home}/bin:{Path(sys.executable).parent}")
+    commands = [f"{path} {line.split(maxsplit=5)[5]}" for line in jobs]
     return "".join(
         reader.run(f"(set -o pipefail; {each} < /dev/null 2>&1 | cat)", shown) for each in commands
     )
