@@ -67,6 +67,7 @@ LEFT_OUT = {
     how_to("lost-quorum"): DISASTER,
     "bao-backup root-token": DISASTER,
     (PRODUCTION, "With systemd"): "needs systemd: deploy/test_deb starts the service, and a cue runs `serve`",
+    (how_to("drills"), "On Ubuntu"): "needs AppArmor, and changes the settings of the kernel",
     "MINIO_IDENTITY_OPENID": "configures MinIO for the tokens of Kubernetes: servers/policies/test_store",
     "From Vault Enterprise": "needs Vault Enterprise",
     "SFTP and WebDAV": "needs such servers: servers/commands/test_targets_page pastes it",

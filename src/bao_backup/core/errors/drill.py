@@ -24,8 +24,8 @@ class NotIsolatedError(ConfigurationError):
 
     reason = "NotIsolated"
     default_hint = (
-        "allow unprivileged user namespaces on this machine (sysctl, AppArmor, seccomp or "
-        "RestrictNamespaces may block them), or run the drill on another machine"
+        "allow unprivileged user namespaces (on Ubuntu, with an AppArmor profile; a sysctl, seccomp or "
+        "RestrictNamespaces may also block them), or run the drill on another machine"
     )
 
 

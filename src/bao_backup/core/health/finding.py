@@ -141,7 +141,10 @@ CODES = {
     Code.VERIFY_FAILED: CodeFacts(_EITHER, "run bao-backup verify --verbose"),
     Code.DRILL_FAILED: CodeFacts(_EITHER, "run bao-backup drill --verbose"),
     Code.DRILL_OVERDUE: CodeFacts(_WARNING, "check spec.backup.restoreTest, and the cluster's events"),
-    Code.DRILLS_IMPOSSIBLE: CodeFacts(_WARNING, "allow user namespaces for the service, then restart it"),
+    Code.DRILLS_IMPOSSIBLE: CodeFacts(
+        _WARNING,
+        "allow user namespaces for the service (on Ubuntu, with an AppArmor profile), then restart it",
+    ),
     Code.COPY_FAILED: CodeFacts(_WARNING, "check the secondary target with bao-backup check"),
     Code.COPY_OVERDUE: CodeFacts(_WARNING, "check the secondary target, and the cluster's events"),
     Code.PRUNE_FAILED: CodeFacts(_WARNING, "check the credentials of spec.backup.prune"),
