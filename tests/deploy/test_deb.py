@@ -31,6 +31,8 @@ trap 'journalctl --no-pager -u bao-backup' ERR
 eventually() { for _ in $(seq 400); do if "$@" >/dev/null 2>&1; then return; fi; sleep 0.5; done; "$@"; }
 says() { local words=$1; shift; "$@" | grep -E "$words"; }
 cp /trial/bao /usr/local/bin/bao
+# As Vault's packages do.
+setcap cap_ipc_lock=+ep /usr/local/bin/bao
 mkdir /tmp/raft
 bao server -config=/trial/server.json >/tmp/server.log 2>&1 &
 eventually says Initialized bao status
@@ -84,6 +86,7 @@ def run(*command: str | Path, **variables: str) -> str:
 def test_from_the_package_to_a_drill(tmp_path: Path, server_binary: Path) -> None:
     """On a separate machine, a copy of this one."""
     debian.require("systemd", "systemd-analyze")
+    debian.require("libcap2-bin", "setcap")
     trial, machine = tmp_path / "trial", tmp_path / "machine"
     run(ROOT / "deploy" / "deb" / "build", trial, PYTHON=sys.executable)
     (package,) = trial.glob("*.deb")

@@ -29,6 +29,7 @@ PACKAGES = {
     "gnupg": "gpg",
     "iproute2": "ip",
     "jq": "jq",
+    "libcap2-bin": "setcap",
     "lz4": "lz4",
     "nodejs": "node",
     "npm": "npm",
