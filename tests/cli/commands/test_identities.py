@@ -115,6 +115,25 @@ def test_drills_need_their_own_identity(command, world, people):
     assert states == ["Failed", "Failed", "Passed"]
 
 
+def test_a_new_backup_cures_a_new_drill_identity(command, world, people):
+    """After a lost host, only the safe decrypts the newest backup. No hint asks to store its key here."""
+    safe, lost, new = people
+    encrypt_to(world, safe, lost)
+    take(command)
+    (secret := world.folder / "secrets" / "drill").mkdir()
+    (secret / "key").write_text(new.identity.read_text())
+    drills = {"schedule": "@daily", "server": {}, "identitySecretRef": {"name": "drill"}}
+    for recipient in (lost, new):
+        encrypt_to(world, safe, recipient, restoreTest=drills)
+        code, lines = check(command)
+        drill = command("drill")
+        assert (code, drill.code, "IdentityMissing" in drill.complaint) == (1, 1, True)
+        for advice in (lines["drill identity"]["remedy"], " ".join(drill.complaint.split())):
+            assert ("take a new backup" in advice, "Secret" in advice) == (True, False)
+    take(command)
+    assert check(command)[1]["drill identity"]["state"] == "Passed"
+
+
 def test_verify_says_whether_it_decrypted(command, world, people):
     """Of a plain backup it says neither."""
     anna = people[0]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bao_backup.core.check.report import CheckLine, failed_line, passed_line, skipped_line, warning_line
-from bao_backup.core.errors.keys import IdentityError
+from bao_backup.core.errors.keys import DRILL_IDENTITY_HINT, IdentityError
 from bao_backup.core.formatting import shorten_recipient
 from bao_backup.core.values import Value
 
@@ -80,8 +80,8 @@ def _evaluate_identity(
 def missing_drill_identity_line(cluster: str) -> CheckLine:
     """Return the failed line for a cluster whose drills have no identity for its encrypted backups."""
     why = "the backups are encrypted, but spec.backup.restoreTest has no identity, so every drill will fail"
-    hint = "set spec.backup.restoreTest.identitySecretRef to a Secret with a recipient's private key"
-    return failed_line("drill identity", IdentityError(f"run drills for {cluster}", why, hint=hint))
+    error = IdentityError(f"run drills for {cluster}", why, hint=DRILL_IDENTITY_HINT)
+    return failed_line("drill identity", error)
 
 
 def _format_recipients(recipients: Sequence[str]) -> str:

@@ -90,5 +90,12 @@ class IdentityError(ConfigurationError):
     reason = "IdentityMissing"
     default_hint = (
         "pass a recipient's private key with --identity FILE, or with identitySecretRef for a manager's "
-        "drill or restore"
+        "restore"
     )
+
+
+#: Drills get an identity of their own. Any other recipient's private key may belong in a safe.
+DRILL_IDENTITY_HINT = (
+    "give drills their own identity in spec.backup.restoreTest.identitySecretRef, add its public key to the "
+    "target's recipients, and take a new backup"
+)

@@ -37,7 +37,7 @@ _OPTION_BY_FIELD = {field: option for option, field in FIELD_BY_OPTION.items()}
 _DOCUMENT_SUBSTITUTIONS = {
     r"\w+: (?:true|false) \((--[a-z-]+)\)": r"\1",
     r" \(spec\.activeDeadlineSeconds of an OpenBaoRestore\)": "",
-    r"--identity FILE, or with identitySecretRef for a manager's drill or restore": "--identity-secret",
+    r"--identity FILE, or with identitySecretRef for a manager's restore": "--identity-secret",
     r"spec\.backup\.auth\b": "the OpenBaoRestore's login, or else the cluster's spec.restore.jwtAuthRole",
     r"allow it with --follow-leader, or ": "",
     r"with --(?:to|encrypt-to) or ": "",

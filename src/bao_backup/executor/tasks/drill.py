@@ -20,6 +20,7 @@ from bao_backup.core.documents.maintenance import Canary
 from bao_backup.core.drill.result import DrillResult
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.drill import DrillFailedError
+from bao_backup.core.errors.keys import DRILL_IDENTITY_HINT, IdentityError
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.executor.attestations import record_attestation
 from bao_backup.executor.keys.source import KeySource
@@ -32,6 +33,12 @@ from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.wiring import open_drill_server
+
+_NO_IDENTITY_HINT = f"to drill this backup by hand, pass --identity FILE; otherwise {DRILL_IDENTITY_HINT}"
+_OTHER_IDENTITY_HINT = (
+    "if the drill's identity is new, make sure that it is one of the target's recipients, and take a new "
+    "backup; to drill this backup by hand, pass one of its own identities with --identity FILE"
+)
 
 
 @dataclass(frozen=True)
@@ -75,6 +82,10 @@ def execute(request: DrillRequest, source: SnapshotSource, _context: RunContext)
         for warning in _attest(request, source, drill, error):
             source.context.reporter.report(f"warning: {warning}")
         raise record_damage(source, error) from error
+    except IdentityError as error:
+        if error.hint == error.default_hint:  # an unusable key file has a better hint
+            error.hint = _OTHER_IDENTITY_HINT if source.context.identities else _NO_IDENTITY_HINT
+        raise
     finally:
         with suppress(OSError):  # on a full disk, closing repeats the error of the last write
             stack.close()

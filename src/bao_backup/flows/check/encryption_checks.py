@@ -138,8 +138,8 @@ def check_drill_identities(
 ) -> CheckLine:
     """Check that a manager's drills can decrypt the backups. Raises IdentityError and StorageError."""
     doing = "drill encrypted backups"
-    hint = "put a recipient's private key in the Secret that identitySecretRef names"
     if recipients and not can_decrypt(identities, recipients):
+        hint = "add the drill identity's public key to the target's recipients, and take a new backup"
         raise no_matching_identity_error(doing, "no drill identity matches a recipient", identities, hint)
     keys = _newest_and_oldest_encrypted(listing)
     if listing and keys:
@@ -147,6 +147,7 @@ def check_drill_identities(
         newest = keys[0]
         head = _read_head(store, newest)
         if not any(_decrypts_head(identity, head) for identity in as_identities(identities)):
+            hint = "take a new backup: an identity decrypts only backups made since it became a recipient"
             raise no_matching_identity_error(doing, f"no drill identity decrypts {newest}", identities, hint)
     return passed_line("drill identity", "the drill identities decrypt the target's backups")
 
