@@ -643,7 +643,8 @@ def test_hints_name_what_a_policy_grants(provider: Provider) -> None:
     """Who follows a hint ends with the rights that `policy` prints, and no others."""
     account = {"azure": {"storageAccount": "acme"}} if provider is Provider.AZURE else {}
     lock = {"objectLock": {"mode": "GOVERNANCE", "days": 3}}
-    target = {"provider": provider.value, "bucket": "b", **lock, **account}
+    tags = {} if provider is Provider.GCS else {"tags": {"team": "blue"}}
+    target = {"provider": provider.value, "bucket": "b", **lock, **account, **tags}
     granted = PERMISSION.findall(script(asked(cluster(target, retention={"maxAge": "72h"}))))
     hints = TABLES[provider.facts.scheme].permissions.values()
     named = {each for hint in hints for each in PERMISSION.findall(hint)}
