@@ -101,7 +101,7 @@ def _evaluate_versioning(facts: StoreFacts, expected: StoreExpectations) -> Chec
         return passed_line(name, "on")
     if f"{expected.prefix}/{CENTURY_PREFIX}".startswith(facts.version_expiry_prefixes):
         return passed_line(name, "on, and a lifecycle rule removes old versions")
-    remedy = "make sure that a lifecycle rule removes old versions after a few days"
+    remedy = "make sure that a lifecycle rule removes old versions and, on S3, expired delete markers"
     return passed_line(name, "on: deleted backups remain as old versions", remedy)
 
 
