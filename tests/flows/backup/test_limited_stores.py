@@ -102,9 +102,17 @@ def test_conditions_are_ignored() -> None:
 
 
 def test_conditions_are_refused() -> None:
-    """Each run on such a store reports it, and its backup counts."""
+    """The first run on such a store reports it, and its backup counts."""
     taken = Site().flow(store=UnconditionalStore()).take()
     assert any("rejects conditional writes" in warning for warning in taken.warnings)
+
+
+@pytest.mark.parametrize("kind", [OverwritingStore, UnconditionalStore])
+def test_later_runs_do_not_repeat_it(kind) -> None:
+    """Nobody can change it, and `check` still reports it."""
+    store = kind()
+    store.put(f"{KEY.rpartition('/')[0]}/2020-01-01T00-00-00Z-00000000.snap", iter([b"earlier"]))
+    assert not Site().flow(store=store).take().warnings
 
 
 def test_an_object_of_another_size_is_not_read_back() -> None:

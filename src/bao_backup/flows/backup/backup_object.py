@@ -57,11 +57,6 @@ RECEIPT_ATTEMPTS = 5
 LIST_ATTEMPTS = 5
 LIST_RETRY_DELAY = 1.0
 
-#: The warning for stores that do not support conditional writes.
-NO_CONDITIONAL_WRITES_WARNING = (
-    "the store rejects conditional writes: if the same run is started twice at once, one could overwrite"
-    " the other's receipt"
-)
 NO_LOCK_WARNING = (
     "s3.objectLock is set, but the backup has no known lock: set a default retention on the bucket, and"
     " grant the identity s3:GetObjectRetention"
@@ -289,8 +284,6 @@ class BackupObject:
             if not self._may_have_receipt():
                 self._delete_own_object(stored, "has no receipt")
             raise
-        if not self._store.conditional:
-            self.warnings.append(NO_CONDITIONAL_WRITES_WARNING)
 
     def _may_have_receipt(self) -> bool:
         """Whether a receipt may exist: from a write whose response was lost, or from another instance."""

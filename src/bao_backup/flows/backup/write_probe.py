@@ -8,11 +8,7 @@ from bao_backup.core.errors.storage import BackupsMissingError, ObjectExistsErro
 from bao_backup.core.storage.objects import PROBE_CONTENT, probe_keys
 from bao_backup.ports import Store
 
-#: The warning for stores that overwrite an object despite the condition.
-CONDITION_IGNORED_WARNING = (
-    "the store ignores conditional writes: if the same run is started twice at once, one could overwrite"
-    " the other's receipt"
-)
+_OVERWRITE_RISK = "if the same run is started twice at once, one could overwrite the other's receipt"
 
 
 def probe_empty_folder(store: Store, prefix: str, number: int, earlier: str = "") -> str:
@@ -41,7 +37,9 @@ def probe_empty_folder(store: Store, prefix: str, number: int, earlier: str = ""
         raise backups_missing_error(store, prefix, earlier)
     key, _ = probe_keys(prefix, number)
     try:
-        return "" if enforces_conditional_create(store, key) else CONDITION_IGNORED_WARNING
+        if not enforces_conditional_create(store, key):
+            return f"the store ignores conditional writes: {_OVERWRITE_RISK}"
+        return "" if store.conditional else f"the store rejects conditional writes: {_OVERWRITE_RISK}"
     finally:
         with suppress(StorageError):  # a later check removes it
             store.delete(key)
