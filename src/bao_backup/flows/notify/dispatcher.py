@@ -49,8 +49,8 @@ from bao_backup.flows.notify.saved_ledger import SavedLedger
 from bao_backup.ports import Clock
 from bao_backup.ports.notifier import LedgerStore, Notifier, Notifiers, without_pings
 
-#: Seconds between pings.
-PING_INTERVAL = 60.0
+#: Seconds between pings. It leaves a margin below Uptime Kuma's default heartbeat interval of 60.
+PING_INTERVAL = 50.0
 #: Seconds between retries of a failing ledger store.
 STORE_RETRY_INTERVAL = 30.0
 #: A restarted manager needs this long to detect the findings below again. Until then, they stay open.
