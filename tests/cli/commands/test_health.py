@@ -123,3 +123,13 @@ def test_not_knowing_is_3(command, words):
     )
     told = command("health", *words.split(), "-o", "json", config=None)
     assert (told.code, told.json["status"]) == (3, "UNKNOWN")
+
+
+def test_a_document_in_the_variable_and_no_manager(add, world, command, monkeypatch, tmp_path):
+    """The variable does not select the targets, so the line names the option that does."""
+    add(0)
+    monkeypatch.setenv("BAO_BACKUP_CONFIG", str(world.config))
+    answer = command("health", "--state", str(tmp_path / "none"), config=None)
+    assert answer.code == 3
+    assert f"--config {world.config}" in answer.out
+    assert command("health").code == 0

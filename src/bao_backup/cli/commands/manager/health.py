@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import shlex
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -242,7 +243,7 @@ def _query_health(
             "checking a target requires --max-age, such as 26h",
         )
         fleet = (
-            read_local_fleet(state, namespaces)
+            _query_serve(state, namespaces, source)
             if manager is None
             else read_kubernetes_fleet(manager, namespaces)
         )
@@ -267,6 +268,25 @@ def _query_health(
         messages = (message for name, message in fleet.unchecked if _is_selected(name, source, namespaces))
         unchecked = next(messages, "")
     return _HealthResult(manager_findings, clusters, unchecked)
+
+
+def _query_serve(state: Path, namespaces: Sequence[str], source: ClusterSelection) -> Fleet:
+    """Read the health of `serve`. If it is not running, point out that BAO_BACKUP_CONFIG was not used."""
+    if source.config is None:
+        return read_local_fleet(state, namespaces)
+    hint = f"to check the targets without a manager, pass --config {shlex.quote(str(source.config))}"
+    try:
+        fleet = read_local_fleet(state, namespaces)
+    except ConfigurationError as error:
+        error.hint = f"{error.hint}; {hint}"
+        raise
+    findings = tuple(
+        replace(finding, message=f"{finding.message}; {hint}")
+        if finding.code is Code.MANAGER_DOWN
+        else finding
+        for finding in fleet.findings
+    )
+    return fleet._replace(findings=findings)
 
 
 def _qualify_cluster_name(
