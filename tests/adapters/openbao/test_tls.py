@@ -109,7 +109,7 @@ def test_no_ca(ours: Authority, tmp_path: Path) -> None:
     with ScriptedServer(ACTIVE, ours.server_context("private")) as server:
         bao = HttpBao(settings_for(server.url, folder=tmp_path))
         with pytest.raises(
-            ServerUntrustedError, match=r"not issued by a CA that this machine trusts.*caFile"
+            ServerUntrustedError, match=r"not issued by a CA that this machine trusts.*private CA"
         ):
             bao.find_leader()
 

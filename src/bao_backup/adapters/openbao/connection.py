@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import http.client
 import os
+import re
 import socket
 import ssl
 import time
@@ -12,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from bao_backup.adapters.openbao.proxy import connect_through, proxy_for
 from bao_backup.core.documents.auth import ServerAccess
@@ -27,16 +29,18 @@ from bao_backup.user_input import MAX_LIST_BYTES, read_bytes, read_text
 
 #: OpenSSL's X509_V_ERR_* numbers (x509_vfy.h), which are part of its interface.
 _CERTIFICATE_ERRORS = {
-    9: "it is not valid yet",
-    10: "it has expired",
-    18: "it is self-signed",
+    9: "it is not valid yet: check this machine's clock",
+    10: "it has expired, or its CA has: renew it, and reload the server",
+    18: "it is self-signed: configure the server's current certificate (its tls_cert_file) as the CA",
     19: "its chain ends in a self-signed certificate other than the configured CA",
     20: "it was not issued by the configured CA",
     21: "it was not issued by the configured CA",
-    26: "it is not a server certificate",
+    26: "it is not a server certificate: reissue it with extendedKeyUsage=serverAuth",
 }
 _NAME_MISMATCH_CODES = {62, 64}
-_UNKNOWN_ISSUER_CODES = {18, 19, 20, 21}
+_UNKNOWN_ISSUER_CODES = {19, 20, 21}
+#: A common name that can serve as the server name. An IP address cannot.
+_HOST_NAME_PATTERN = re.compile(r"(?![\d.]+$)[A-Za-z0-9][A-Za-z0-9.-]*")
 #: Permanent TLS failures, by OpenSSL's names of the reasons.
 NO_TLS_MESSAGE = "the server does not use TLS: begin the address with http://, or enable TLS on the server"
 _NO_CERTIFICATE = (
@@ -192,20 +196,15 @@ class ServerConnection(http.client.HTTPConnection):
     def _untrusted_error(self, error: ssl.SSLCertVerificationError) -> ServerUntrustedError:
         why = _CERTIFICATE_ERRORS.get(error.verify_code, error.verify_message)
         if error.verify_code in _UNKNOWN_ISSUER_CODES and not self.settings.connection.ca_file:
-            why = (
-                "it was not issued by a CA that this machine trusts: configure the private CA (caFile, "
-                "caSecretRef)"
-            )
+            why = "it was not issued by a CA that this machine trusts: configure the private CA"
         if error.verify_code in _NAME_MISMATCH_CODES:
-            why = (
-                f"it is valid for {self._fetch_certificate_names() or 'no name'}, not for {self.server_name}"
-            )
+            why = self._describe_name_mismatch()
         return ServerUntrustedError(
             f"connect to {self.address}", f"the server's certificate is not trusted: {why}"
         )
 
-    def _fetch_certificate_names(self) -> str:
-        """Return the names in the server's certificate, from a second handshake without the name check."""
+    def _describe_name_mismatch(self) -> str:
+        """Say which names the certificate has, from a second handshake without the name check."""
         context = tls_context(self.settings)
         context.check_hostname = False
         try:
@@ -213,11 +212,17 @@ class ServerConnection(http.client.HTTPConnection):
                 self._open_transport() as plain_socket,
                 context.wrap_socket(plain_socket, server_hostname=self.server_name) as tls_socket,
             ):
-                certificate = tls_socket.getpeercert() or {}
+                certificate: dict[str, Any] = tls_socket.getpeercert() or {}
         except OSError:
-            return "other names"
-        names = certificate.get("subjectAltName", ())
-        return ", ".join(str(name[1]) for name in names if len(name) == 2)
+            return f"it is not valid for {self.server_name}"
+        if names := ", ".join(str(name) for _, name in certificate.get("subjectAltName", ())):
+            return f"it is valid for {names}, not for {self.server_name}"
+        why = f"it has no subjectAltName: reissue it with one for {self.server_name}"
+        # The servers' packages install such a certificate. OpenSSL then matches its common name.
+        common_name = dict(part[0] for part in certificate.get("subject", ())).get("commonName", "")
+        if _HOST_NAME_PATTERN.fullmatch(common_name):
+            return f"{why}, or set the server name to its common name, {common_name}"
+        return why
 
 
 def _open_unix_socket(path: str, timeout: float) -> socket.socket:

@@ -66,7 +66,8 @@ class TransitSealKey:
         try:
             return call(connection, "POST", path, token=self._token, body={"ciphertext": ciphertext})
         except ServerUntrustedError as error:
-            raise KeyServiceError(self._doing, error.why, hint="pass its CA with --transit-ca") from None
+            hint = "pass its CA with --transit-ca; the server name is always the host of its address"
+            raise KeyServiceError(self._doing, error.why, hint=hint) from None
         except (OSError, http.client.HTTPException) as error:
             raise KeyServiceError(
                 self._doing, describe_connection_error(error, self._settings.connect_seconds)

@@ -139,7 +139,10 @@ class StorageUntrustedError(StorageError):
     """The store's certificate does not verify."""
 
     reason = "StorageUntrusted"
-    default_hint = "add the store's CA certificate to the credentials as caCert"
+    default_hint = (
+        "add the store's CA certificate, or its own if it is self-signed, to the credentials as caCert; "
+        "without a document, set AWS_CA_BUNDLE (S3) or SSL_CERT_FILE (any store) to that file"
+    )
 
 
 class StorageUnavailableError(StorageError):

@@ -116,8 +116,13 @@ def test_create_refused_with_another_code(code: str) -> None:
 #: Words in the dump of a fault of the transport -> its reason, and what a person reads.
 FAULTS = {
     "UnknownIssuer": ("StorageUntrusted", "to the credentials as caCert"),
+    "BadSignature": ("StorageUntrusted", "outdated"),
+    "CaUsedAsEndEntity": ("StorageUntrusted", "CA:FALSE"),
+    "UnsupportedCertVersion": ("StorageUntrusted", "version 1"),
+    "EkuError": ("StorageUntrusted", "serverAuth"),
     "NotValidForName": ("StorageUntrusted", "use a host name that matches"),
-    "certificate expired": ("StorageUntrusted", "renew the store's certificate"),
+    "ExpiredContext": ("StorageUntrusted", "renew the store's certificate"),
+    "NotValidYet": ("StorageUntrusted", "clock"),
     "InvalidCertificate(": ("StorageUntrusted", "failed verification"),
     "127.0.0.1:1,": ("StorageWrongRegion", "does not follow such redirects"),
     "BareRedirect": ("StorageWrongRegion", "another region"),

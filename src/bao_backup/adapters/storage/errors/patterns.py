@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from obstore import exceptions
 
+from bao_backup.adapters.storage.http import certificates
 from bao_backup.adapters.storage.http.connection import BLACKHOLE_PROXY_URL
 from bao_backup.core.bounds import assume_utc
 from bao_backup.core.errors import storage as storage_errors
@@ -54,11 +55,6 @@ class ErrorMeaning(NamedTuple):
     hint: str | None = None
 
 
-_TRUST_HINT = (
-    "add the store's CA certificate to the credentials as caCert, and use a host name that matches the "
-    "store's certificate"
-)
-_CERTIFICATE_HINT = "renew the store's certificate, and check this machine's clock"
 PART_SIZE_HINT = "change spec.backup.target.partSize"
 _RETRY_HINT = "take another backup; if it fails again, check the network"
 
@@ -188,34 +184,29 @@ WITHOUT_BODY: Mapping[int, ErrorMeaning] = {
 
 OTHER = ErrorMeaning(StorageError, "the store rejected the request, or sent an invalid response")
 
-_UNTRUSTED = ErrorMeaning(
-    storage_errors.StorageUntrustedError, "the store's certificate failed verification", _TRUST_HINT
-)
-_WRONG_NAME = ErrorMeaning(
-    storage_errors.StorageUntrustedError, "the store's certificate does not match the host name", _TRUST_HINT
-)
+
+def _untrusted(problem: certificates.Problem) -> ErrorMeaning:
+    return ErrorMeaning(
+        storage_errors.StorageUntrustedError, f"the store's certificate {problem.why}", problem.hint
+    )
+
+
+_WRONG_NAME = _untrusted(certificates.WRONG_NAME)
 _UNRESOLVED = ErrorMeaning(storage_errors.StorageUnreachableError, "the host name does not resolve")
 #: How a store fails that does not expect the bucket in the host name: in DNS, in TLS, or in its routing.
 BUCKET_HOST_FAILURES = (_UNRESOLVED, _WRONG_NAME, NO_BUCKET, WRONG_ADDRESS)
 
 #: Phrases in the debug output, in the order of the search: errors of Rust, hyper, reqwest and rustls.
 BY_PHRASE: tuple[tuple[str, ErrorMeaning], ...] = (
-    (
-        "UnknownIssuer",
-        ErrorMeaning(
-            storage_errors.StorageUntrustedError,
-            "the store's certificate is signed by an unknown CA",
-            _TRUST_HINT,
-        ),
-    ),
+    ("UnknownIssuer", _untrusted(certificates.UNKNOWN_CA)),
+    ("BadSignature", _untrusted(certificates.OTHER_KEY)),
+    ("CaUsedAsEndEntity", _untrusted(certificates.MARKED_AS_CA)),
+    ("UnsupportedCertVersion", _untrusted(certificates.VERSION_1)),
+    ("EkuError", _untrusted(certificates.WRONG_PURPOSE)),
     ("NotValidForName", _WRONG_NAME),
-    (
-        "certificate expired",
-        ErrorMeaning(
-            storage_errors.StorageUntrustedError, "the store's certificate has expired", _CERTIFICATE_HINT
-        ),
-    ),
-    ("InvalidCertificate(", _UNTRUSTED),
+    ("ExpiredContext", _untrusted(certificates.EXPIRED)),
+    ("NotValidYet", _untrusted(certificates.NOT_YET_VALID)),
+    ("InvalidCertificate(", _untrusted(certificates.OTHER)),
     # The proxy that does not exist: see `adapters.storage.http.connection`.
     (
         BLACKHOLE_PROXY_URL.removeprefix("http://") + ",",

@@ -40,7 +40,7 @@ from bao_backup.adapters.storage.errors.patterns import (
     parse_missing_permission,
     parse_region,
 )
-from bao_backup.adapters.storage.http.request import PROXY_HINT
+from bao_backup.adapters.storage.http.request import add_proxy_hint
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.storage import (
     StorageDeniedError,
@@ -274,7 +274,7 @@ class ErrorTranslator:
             hint = f"grant {permission} on the key, and check the key's state"
         elif self.proxy and not response.status and issubclass(error_type, _CONNECTION_ERRORS):
             why = f"{why}, through the proxy {self.proxy}"
-            hint = PROXY_HINT
+            hint = add_proxy_hint(hint)
         codes = " ".join(part for part in (response.status, response.code) if part)
         why = f"{why} ({codes})" if codes else why
         error = self.add_user_login_hint(error_type(doing, why, hint=hint, details=details))

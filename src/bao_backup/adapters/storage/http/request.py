@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from http.client import HTTPException
 from xml.etree import ElementTree as ET
 
+from bao_backup.adapters.storage.http.certificates import BY_VERIFY_CODE
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
     StorageError,
@@ -16,7 +17,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.net.client import Client, HttpResponse, NoResponseError
 
-__all__ = ["PROXY_HINT", "HttpResponse", "create_http_client", "send_request"]
+__all__ = ["HttpResponse", "add_proxy_hint", "create_http_client", "send_request"]
 
 #: The hint for a request that got no response through a proxy.
 PROXY_HINT = "check the proxy, or add the store to NO_PROXY to connect directly"
@@ -48,12 +49,23 @@ def send_request(
         return client.request(method, url, headers, body, timeout=timeout)
     except NoResponseError as error:
         error_type: type[StorageError] = StorageUnreachableError
+        why = str(error)
+        hint = None
         if isinstance(error.cause, ssl.SSLCertVerificationError):
             error_type = StorageUntrustedError
+            if problem := BY_VERIFY_CODE.get(error.cause.verify_code):
+                why = f"{why}: it {problem.why}"
+                hint = problem.hint
         elif isinstance(error.cause, TimeoutError | HTTPException):
             error_type = StorageUnavailableError
-        hint = PROXY_HINT if error.proxy else None
-        raise error_type(doing, str(error), hint=hint, details=str(error.cause)) from error.cause
+        if error.proxy:
+            hint = add_proxy_hint(hint)
+        raise error_type(doing, why, hint=hint, details=str(error.cause)) from error.cause
+
+
+def add_proxy_hint(hint: str | None) -> str:
+    """Return the hint for a request that failed through a proxy, which need not be the cause."""
+    return f"{hint}; otherwise {PROXY_HINT}" if hint else PROXY_HINT
 
 
 def parse_xml(body: bytes) -> ET.Element:
