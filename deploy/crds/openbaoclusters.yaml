@@ -3930,6 +3930,14 @@ spec:
                             type: string
                             format: date-time
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                          created:
+                            type: string
+                            format: date-time
+                            pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                          agent:
+                            type: boolean
+                          replaced:
+                            type: boolean
                     history:
                       type: string
                     lastRecoveryDuration:

@@ -74,6 +74,58 @@ def test_what_hourly_runs_make_of_a_short_credential(ends, issued, expected):
     assert due == expected
 
 
+#: Each run as (its hour, the hour of the token's creation, the hour of its expiry), and which runs warn.
+TOKENS = {
+    "periodic: outlives its period": ([(0, 0, 2), (3, 0, 5), (4, 0, 6)], "!.."),
+    "periodic: only runs renew it": ([(0, 0, 2), (1, 0, 3), (2.5, 0, 4.5)], "!!!"),
+    "periodic: a person replaces it too late": ([(0, 0, 2), (3, 3, 5), (4, 3, 6)], "!!!"),
+    "periodic: a person takes over": ([(0, 0, 2), (3, 0, 5), (4, 4, 6)], "!.!"),
+    "periodic: the new one has outlived its period": ([(0, 0, 2), (9, 1, 11), (10, 1, 12)], "!.."),
+    "periodic agent: restarts": ([(0, 0, 2), (1, 1, 3), (2, 1, 4)], "!.."),
+    "login agent: renews, and logs in again": ([(0, 0, 2), (3, 0, 5), (4, 0, 5), (9, 9, 11)], "!..."),
+    "login agent: stops": ([(0, 0, 2), (3, 0, 5), (4.9, 0, 5)], "!.!"),
+    "login: a person replaces it": ([(0, 0, 2), (1, 1, 3), (2, 1, 3)], "!!!"),
+    "login: a script replaces it now and then": (
+        [(0, 0, 50), (1, 1, 51), (2, 1, 51), (3, 3, 53), (4, 3, 53)],
+        "!!!..",
+    ),
+    "created: a person replaces it": ([(0, 0, 2), (3, 3, 50), (4, 3, 50), (5, 5, 90)], "!!!!"),
+    "created: a script replaces it, and stops": ([(0, 0, 2), (3, 3, 5), (6, 6, 8), (7, 6, 8)], "!!.!"),
+    "created: the server rounds its end": ([(0, 0, 2), (1, 0, 2 + 1 / 3600)], "!!"),
+}
+
+
+@pytest.mark.parametrize("case", TOKENS)
+def test_who_keeps_a_token_alive(case):
+    """Only evidence of a program ends the warning. The next slot is at hour 24."""
+    runs, expected = TOKENS[case]
+    kind = case.partition(":")[0]
+    known, due = (), ""
+    for run in runs:
+        now, created, end = (END + hour * HOUR for hour in run)
+        token = Expiry(
+            subject="Token",
+            time=end,
+            created=created,
+            issued=end - 2 * HOUR if "login" in kind else None,
+            renewed=now if "periodic" in kind else None,
+            agent="agent" in kind,
+        )
+        known = merge_expiries(known, [token], now)
+        due += "!" if is_warning_due(known[0], Schedule.parse("0 12 * * *"), now) else "."
+    assert due == expected
+
+
+def test_outliving_its_period_does_not_lift_a_tokens_limit():
+    """No renewal extends `explicit_max_ttl`."""
+    known = ()
+    for now in (END, END + DAY, END + 2 * DAY):
+        period = Expiry(subject="Token", time=now + HOUR, renewed=now, created=END, agent=True)
+        limit = Expiry(subject="Token", time=END + 9 * DAY, issued=END, created=END, agent=True)
+        known = merge_expiries(known, [period, limit], now)
+    assert [is_warning_due(each, Schedule.parse("@daily"), now) for each in known] == [False, True]
+
+
 def test_the_year_9999_is_no_end():
     """A result with such a time could not be decoded."""
     assert build_expiry(Credential.CA, datetime(9999, 12, 31, tzinfo=UTC)) == ()

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import time
 from datetime import UTC, datetime, timedelta
+from uuid import uuid4
 
 import pytest
 from tests.harness.certificates import Authority
@@ -33,12 +35,13 @@ def warned(ended):
     return [(line["name"], line["words"]) for line in ended.json["lines"] if line["state"] == "Warning"]
 
 
-def by_token(site, cluster, in_bucket, schedule="@daily", **asked):
+def by_token(site, cluster, in_bucket, schedule="@daily", path="auth/token/create", **asked):
     """Describe a cluster with a token of these properties."""
-    created = cluster.ask("PUT", "auth/token/create", {"policies": [allow_snapshots(cluster)], **asked})
+    created = cluster.ask("PUT", path, {"policies": [allow_snapshots(cluster)], **asked})
     secret = site.secret("short", token=created["auth"]["client_token"])
     auth = {"method": "token", "secretRef": {"name": secret}}
     site.describe("prod", cluster, in_bucket.target(site), auth=auth, schedule=schedule)
+    return created["auth"]["client_token"]
 
 
 @pytest.mark.parametrize(
@@ -58,6 +61,34 @@ def test_the_end_of_a_token(site, openbao, in_bucket, asked, hours, warns):
     assert ("warning: the token expires at" in ended.err) is warns
     lines = warned(site.run("check", "prod", "--output", "json"))
     assert [name for name, _ in lines] == (["login"] if warns else [])
+
+
+@every_server
+@pytest.mark.parametrize(
+    ("role", "periodic"),
+    [
+        ({"token_period": "72h"}, True),
+        ({}, False),
+        ({"token_period": "99h", "token_explicit_max_ttl": "72h"}, False),
+    ],
+    ids=["periodic", "fixed", "periodic at its limit"],
+)
+def test_a_token_of_a_token_role(site, openbao, in_bucket, role, periodic):
+    """A lookup does not show the role's period. A token without one is never extended."""
+    name = uuid4().hex
+    openbao.ask("POST", f"auth/token/roles/{name}", {"orphan": True, **role})
+    token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}", ttl="72h")
+
+    def end():
+        found = openbao.ask("POST", "auth/token/lookup", {"token": token})
+        return datetime.fromisoformat(found["data"]["expire_time"])
+
+    first = end()
+    time.sleep(1)  # the server counts whole seconds
+    for _ in range(2):
+        assert ("warning: the token expires at" in site.backup("prod").err) is not periodic
+    assert (end() > first + timedelta(seconds=1)) is periodic
+    assert end() > first - timedelta(seconds=10)
 
 
 @every_server

@@ -33,6 +33,8 @@ _LOOKUP_DENIED = TokenWarning(
 )
 _ALLOW_RENEWAL_HINT = 'add to the token\'s policy: path "auth/token/renew-self" { capabilities = ["update"] }'
 _REPLACE_TOKEN_HINT = "if this persists, replace the token with a renewable one before it expires"  # noqa: S105 - a hint
+#: Seconds. The server rounds a token's times, so a smaller difference between them means nothing.
+_ROUNDING_MARGIN = 3
 
 
 class TokenLifetime:
@@ -55,6 +57,7 @@ class TokenLifetime:
                 return
             self.lifetimes = Lifetimes(expiries=_parse_token_expiry(data))
             if not data.get("period"):
+                self._renew_if_role_has_period(connect, token, data)
                 return
             response = call(connect(), "POST", "/v1/auth/token/renew-self", token=token, body={})
         except (OSError, http.client.HTTPException):
@@ -63,6 +66,38 @@ class TokenLifetime:
             self.lifetimes = Lifetimes(expiries=_expiries_after_renewal(data, response.decode()))
         else:
             self.lifetimes = replace(self.lifetimes, warnings=(_describe_refused_renewal(response, token),))
+
+    def _renew_if_role_has_period(
+        self, connect: Callable[[], ServerConnection], token: str, data: Mapping[str, Any]
+    ) -> None:
+        """Renew a token whose period comes from its token role, which a lookup does not show.
+
+        The renewal asks for slightly less time than the token has left. A periodic token gets its whole
+        period regardless, and any other token is not extended.
+        """
+        if not _may_have_role_period(data):
+            return
+        increment = max(data["ttl"] - _ROUNDING_MARGIN, 1)
+        body = {"increment": f"{increment}s"}
+        renewal = call(connect(), "POST", "/v1/auth/token/renew-self", token=token, body=body).decode()
+        # After a refusal, the expiry from the lookup stands, and so does its warning.
+        auth = renewal.get("auth")
+        granted = auth.get("lease_duration", 0) if isinstance(auth, dict) else 0
+        if granted > increment and granted >= data["creation_ttl"]:
+            self.lifetimes = Lifetimes(expiries=_expiries_after_renewal(data, renewal))
+        elif granted:
+            end = datetime.fromisoformat(data["expire_time"]) + timedelta(seconds=granted - data["ttl"])
+            self.lifetimes = Lifetimes(expiries=_build_token_expiry(data, end.astimezone(UTC)))
+
+
+def _may_have_role_period(token: Mapping[str, Any]) -> bool:
+    """Whether the token is from a token role, and its last renewal, if any, granted the whole TTL."""
+    try:
+        end = datetime.fromisoformat(token["expire_time"]).timestamp()
+        last_ttl = end - token.get("last_renewal_time", token["creation_time"])
+        return bool(token["role"]) and last_ttl >= token["creation_ttl"] - 1
+    except (KeyError, TypeError, ValueError):
+        return False  # it has no role, or never expires
 
 
 def _describe_refused_renewal(response: ApiResponse, token: str) -> TokenWarning:
@@ -81,13 +116,22 @@ def _is_denied(response: ApiResponse) -> bool:
 def _parse_token_expiry(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
     """Return the expiry in a token's `lookup-self` data, or () if it never expires."""
     try:
-        end = datetime.fromisoformat(token["expire_time"]).astimezone(UTC).replace(microsecond=0)
-        # A token from a login is presumably renewed by an agent, unlike one that a user created.
-        from_login = "/login" in str(token.get("path"))
-        start = end - timedelta(seconds=token["creation_ttl"]) if from_login else None
-    except (KeyError, TypeError, ValueError, OverflowError):
+        return _build_token_expiry(token, datetime.fromisoformat(token["expire_time"]).astimezone(UTC))
+    except (KeyError, TypeError, ValueError, OverflowError, OSError):
         return ()  # null: it never expires
-    return build_expiry(Credential.TOKEN, end, start)
+
+
+def _build_token_expiry(token: Mapping[str, Any], end: datetime) -> tuple[Expiry, ...]:
+    """Return an expiry at `end`, with what the `lookup-self` data says about the token's origin."""
+    # A token from a login may be renewed by a program, unlike one that a user created.
+    from_login = "/login" in str(token.get("path"))
+    start = end.replace(microsecond=0) - timedelta(seconds=token["creation_ttl"]) if from_login else None
+    # An agent renews its token right after the login, unless it is a batch token. A person does not.
+    agent = from_login and ("last_renewal_time" in token or token.get("type") == "batch")
+    created = datetime.fromtimestamp(token["creation_time"], UTC)
+    return tuple(
+        replace(expiry, created=created, agent=agent) for expiry in build_expiry(Credential.TOKEN, end, start)
+    )
 
 
 def _expiries_after_renewal(token: Mapping[str, Any], renewal: Mapping[str, Any]) -> tuple[Expiry, ...]:
@@ -98,13 +142,15 @@ def _expiries_after_renewal(token: Mapping[str, Any], renewal: Mapping[str, Any]
     """
     now = datetime.now(UTC).replace(microsecond=0)
     try:
-        granted = now + timedelta(seconds=renewal["auth"]["lease_duration"])
-        max_ttl = token.get("explicit_max_ttl")
-        limit = datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC) if max_ttl else None
+        granted = _build_token_expiry(token, now + timedelta(seconds=renewal["auth"]["lease_duration"]))
+        expiries = tuple(replace(expiry, issued=None, renewed=now) for expiry in granted)
+        if max_ttl := token.get("explicit_max_ttl"):
+            expiries += _build_token_expiry(
+                token, datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC)
+            )
     except (KeyError, TypeError, ValueError, OverflowError, OSError):
         return _parse_token_expiry(token)
-    renewed = (replace(expiry, renewed=now) for expiry in build_expiry(Credential.TOKEN, granted))
-    return (*renewed, *build_expiry(Credential.TOKEN, limit))
+    return expiries
 
 
 def read_chain_expiries(connection: ssl.SSLSocket) -> tuple[Expiry, ...]:

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 
 #: The minimum warning period. A schedule with long gaps is warned two slots ahead instead.
 MIN_EXPIRY_NOTICE = timedelta(days=14)
+#: Each renewal of a token that has reached its maximum TTL moves its expiry by a rounding error.
+_ROUNDING = timedelta(seconds=2)
 
 
 class Credential(StrEnum):
@@ -73,10 +75,16 @@ class Expiry(Value, frozen=True, kw_only=True):
     issued: Moment | None = None
     #: For a credential that is renewed regularly: when a run last saw it. It must only last to the next slot.
     renewed: Moment | None = None
-    #: Whether the last run got a new one, as from an agent that rotates it.
+    #: Whether a program, such as an agent, was seen to renew or replace it between runs.
     rotated: bool = False
     #: In a status: when a run first reported this expiry. Its finding cannot begin earlier.
     seen: Moment | None = None
+    #: For a token: when the server created it. It tells a new token from a renewed one.
+    created: Moment | None = None
+    #: For a token: whether it looks like an agent's.
+    agent: bool = False
+    #: In a status: whether the token replaced another one, which a person may have done.
+    replaced: bool = False
 
     @property
     def name(self) -> str:
@@ -162,27 +170,67 @@ def merge_expiries(
 ) -> tuple[Expiry, ...]:
     """Return the expiries that a run reported, marking the credentials that are replaced automatically.
 
-    A short-lived credential is always within the warning period, so it needs different rules. If it expires
-    later than it did in `previous`, it is marked `rotated` and causes no warning. If a later run still uses
-    the same credential, the mark is dropped. The credential is then marked `renewed` if it has an `issued`
-    time, and only has to last until the next slot.
-
     `previous` holds the expiries saved in the status, and `finished` is when the run ended.
     """
-    previous_by_subject = {expiry.subject: expiry for expiry in previous}
+    # A periodic token may have two expiries: the end of its period, and its `explicit_max_ttl`.
+    known = {(expiry.subject, _is_periodic(expiry)): expiry for expiry in previous}
 
-    def classify(new: Expiry) -> Expiry:
-        old = previous_by_subject.get(new.subject)
+    def merge(new: Expiry) -> Expiry:
+        old = known.get((new.subject, _is_periodic(new)))
         new = replace(new, seen=old.seen if old is not None and old.time == new.time else finished)
-        # Each node has its own certificate, so a later expiry alone does not indicate a rotation.
-        is_long_lived = (
-            new.subject in _LONG_LIVED_CREDENTIALS or new.time - (new.issued or finished) > MIN_EXPIRY_NOTICE
-        )
-        if old is None or new.renewed is not None or is_long_lived:
+        if old is None:
             return new
-        if new.time > old.time:
-            return replace(new, rotated=True)
-        was_rotated = new.time == old.time and (old.rotated or old.renewed is not None)
-        return replace(new, renewed=finished) if was_rotated and new.issued else new
+        if new.renewed is not None:
+            return _merge_periodic_token(old, new, new.renewed)
+        return _merge_fixed_expiry(old, new, finished)
 
-    return tuple(map(classify, reported))
+    return tuple(map(merge, reported))
+
+
+def _is_periodic(expiry: Expiry) -> bool:
+    return expiry.renewed is not None and expiry.issued is None
+
+
+def _is_another_token(old: Expiry, new: Expiry) -> bool:
+    return old.created not in (None, new.created)
+
+
+def _merge_replaced_token(old: Expiry, new: Expiry) -> Expiry:
+    """Mark a new token `rotated` if it is an agent's, or if the previous one was a replacement too."""
+    return replace(new, rotated=new.agent or old.replaced, replaced=not new.agent)
+
+
+def _merge_periodic_token(old: Expiry, new: Expiry, renewed: datetime) -> Expiry:
+    """Mark a periodic token `rotated` once it has outlived its period without a run, or is rotated."""
+    if _is_another_token(old, new):
+        is_older_than_period = renewed - (new.created or renewed) > new.time - renewed
+        return replace(new, rotated=True) if is_older_than_period else _merge_replaced_token(old, new)
+    # Without `created`, a person may have replaced the token after it expired.
+    has_outlived_period = old.created is not None and old.time < renewed
+    was_kept_alive = old.rotated and not old.replaced
+    return replace(new, rotated=has_outlived_period or was_kept_alive)
+
+
+def _merge_fixed_expiry(old: Expiry, new: Expiry, finished: datetime) -> Expiry:
+    """Mark a credential that runs cannot extend.
+
+    A short-lived credential is always within the warning period, so it needs different rules. If it expires
+    later than it did before, it is marked `rotated` and causes no warning. If a later run still uses the same
+    credential, the mark is dropped, unless an agent still has time to act. The credential is then marked
+    `renewed` if it has an `issued` time, and only has to last until the next slot.
+    """
+    lifetime = new.time - (new.issued or finished)
+    # Each node has its own certificate, so a later expiry alone does not indicate a rotation.
+    is_long_lived = new.subject in _LONG_LIVED_CREDENTIALS or lifetime > MIN_EXPIRY_NOTICE
+    if is_long_lived and not new.agent:
+        return new
+    if _is_another_token(old, new):
+        return _merge_replaced_token(old, new)
+    # An agent renews its token, or logs in again, before the last tenth of the TTL.
+    is_agent_on_time = new.agent and new.time - finished > lifetime / 10
+    if new.time > old.time + _ROUNDING or (old.rotated and is_agent_on_time):
+        return replace(new, rotated=True)
+    if new.issued is None:
+        return new
+    was_rotated = new.time == old.time and (old.rotated or old.renewed is not None)
+    return replace(new, renewed=finished if was_rotated else None, replaced=old.replaced)

@@ -19,6 +19,7 @@ from bao_backup.core.errors.base import InternalError, InterruptedRunError
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState, StartTask
 from bao_backup.core.run.outcome import Result
+from bao_backup.core.schedule.credential_expiry import merge_expiries
 
 CONFIGURATION_PROVEN = "ConfigurationProven"
 #: A check whose run does not exist this long after its start is considered lost.
@@ -89,7 +90,8 @@ def _track_check(context: ReconcileContext, check: CheckAttempt, document: OpenB
         return
     if run is not None and run.result is not None and run.result.succeeded:
         if not check.target:
-            context.update_status(expiries=run.result.expiries)
+            expiries = merge_expiries(context.status.expiries, run.result.expiries, run.result.finished)
+            context.update_status(expiries=expiries)
         backup = document.spec.backup
         targets = ["", *(secondary.name for secondary in (backup.secondary_targets if backup else ()))]
         if remaining := targets[targets.index(check.target) + 1 :]:
