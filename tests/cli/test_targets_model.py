@@ -4,13 +4,16 @@ import hashlib
 import json
 import random
 import re
+import shlex
 import shutil
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 import pytest
 import time_machine
+from tests.cli.commands.test_changed_documents import signing
 from tests.harness.age import person
+from tests.servers.manual.output import commands_in
 
 #: Each target's `maxCount`. `spare` is a fallback.
 KEEPS = {"primary": 3, "spare": 2, "offsite": 4}
@@ -27,7 +30,14 @@ WEIGHTS = {
     "bring_up": 3,
     "damage": 2,
     "delete": 2,
+    "rebuild": 1,
+    "recover": 2,
+    "back_up_by_hand": 1,
+    "forget_the_name": 1,
+    "sign": 1,
+    "paste": 3,
 }
+OUR_STEPS = {"back_up", "back_up_by_hand", "forget_the_name", "copy", "prune", "accept", "paste"}
 #: The store's clock is the real one, and retention tolerates a minute of skew.
 FIRST_SKEW, STEP = timedelta(seconds=-25), timedelta(seconds=1.2)
 
@@ -43,6 +53,12 @@ class Backup:
     #: How many losses and forks came before it.
     era: int
     taken_by: str
+    cluster_id: str
+    signed: bool
+
+    def succeeds(self, other):
+        """Whether it is a later backup of the same cluster."""
+        return self.number > other.number and self.cluster_id == other.cluster_id
 
 
 class History:
@@ -55,6 +71,11 @@ class History:
         self.backups, self.down, self.log = {}, set(), []
         self.era, self.accepted_era = 0, 0
         self.deletions = 0
+        self.signs = False
+        #: The ID, the Raft index and the secrets of each cluster that a rebuild has replaced.
+        self.replaced = []
+        #: The printed commands that nobody has pasted yet, and those that were pasted.
+        self.printed, self.pasted = [], []
         #: For each backup, its files in the targets that were up when it was last read.
         self.read = {}
         places = {name: {"provider": "file", "path": str(world.folder / name)} for name in KEEPS}
@@ -72,9 +93,8 @@ class History:
             if name != "primary"
         ]
         retention = {"maxCount": KEEPS["primary"]}
-        world.configure(
-            world.document(target=places["primary"], retention=retention, secondaryTargets=secondaries)
-        )
+        self.fields = {"target": places["primary"], "retention": retention, "secondaryTargets": secondaries}
+        world.configure(world.document(**self.fields))
         cluster.index = 1_000_000
         for number in range(400):
             cluster.write(f"app/{number}", {"value": number})
@@ -106,11 +126,16 @@ class History:
             and any(mark.with_name(found[1] + suffix).exists() for suffix in ("", ".json"))
         )
 
+    def is_trusted(self, backup):
+        """Once keys are trusted, an unsigned backup is not copied, and no read fails over to its copies."""
+        return backup.signed or not self.signs
+
     def up(self):
         return [target for target in KEEPS if target not in self.down]
 
-    def run(self, *arguments):
-        answer = self.command(*arguments)
+    def run(self, *arguments, **options):
+        answer = self.command(*arguments, **options)
+        self.printed += commands_in(answer.err if "json" in arguments else answer.out + answer.err)
         self.log.append(f"$ {' '.join(arguments)} -> {answer.code}\n{answer.err}")
         assert answer.code != 8, self.story()
         return answer
@@ -125,12 +150,58 @@ class History:
         answer = self.run("backup", "-o", "json")
         assert (answer.code == 0) is not self.down.issuperset({"primary", "spare"}), self.story()
         if answer.code == 0:
-            result, name = answer.json, plain(answer.json["key"].rpartition("/")[2])
-            taken_by = result["target"] or "primary"
-            self.backups[name] = backup = Backup(
-                name, result["sha256"], len(self.backups), self.era, taken_by
-            )
+            backup = self.remember(answer.json, signed=self.signs)
             assert all(backup in self.intact(target) for target in self.up()), self.story()
+
+    def remember(self, result, *, signed):
+        name, taken_by = plain(result["key"].rpartition("/")[2]), result["target"] or "primary"
+        self.backups[name] = Backup(
+            name, result["sha256"], len(self.backups), self.era, taken_by, self.cluster.id, signed
+        )
+        return self.backups[name]
+
+    def back_up_by_hand(self):
+        if result := self.back_up_without_document("--cluster", "prod"):
+            self.remember(result, signed=False)
+
+    def forget_the_name(self):
+        self.back_up_without_document()
+
+    def back_up_without_document(self, *options):
+        folder, (address,) = self.world.folder, self.world.spec["connection"]["addresses"]
+        options += ("--address", address, "--token-file", str(folder / "secrets/token/token"))
+        if "encryption" in self.fields["target"]:
+            options += ("--encrypt-to", self.owner.recipient)
+        if "primary" in self.down:
+            return None
+        answer = self.run(
+            "backup", "--target", f"file://{folder}/primary", *options, "-o", "json", config=None
+        )
+        assert answer.code == 0, self.story()
+        return answer.json
+
+    def sign(self):
+        self.signs = True
+        self.world.configure(self.world.document(**self.fields, **signing(self.world, "key")))
+
+    def paste(self):
+        """Paste all that was printed, and what that prints, without its "if". Every answer is yes."""
+        self.run("check")
+        done = []
+        while self.printed:
+            _, *words = shlex.split(self.printed.pop(0))
+            if words in done:
+                continue
+            done.append(words)
+            marks = self.marks()
+            if words[0] == "backup":
+                self.back_up()
+            else:
+                self.run(*words, *["--yes"] * (words[0] == "discard"), config=None)
+            if words[0] == "accept" and self.marks() != marks:
+                (accepted,) = (each for name, each in self.backups.items() if plain(words[1]) in name)
+                self.accepted_era = max(self.accepted_era, accepted.era)
+        self.pasted += done
 
     def copy(self):
         self.run("copy", "--into", self.chance.choice(list(KEEPS)))
@@ -157,6 +228,15 @@ class History:
     def fork(self):
         self.cluster.index -= 10_000
         self.era += 1
+
+    def rebuild(self):
+        cluster = self.cluster
+        self.replaced.append((cluster.id, cluster.index, cluster.secrets))
+        cluster.id, cluster.index, cluster.secrets = f"rebuilt-{len(self.log)}", 500_000, {}
+
+    def recover(self):
+        if self.replaced:
+            self.cluster.id, self.cluster.index, self.cluster.secrets = self.replaced.pop()
 
     def empty(self):
         target = self.chance.choice(list(KEEPS))
@@ -198,10 +278,18 @@ class History:
         self.log.append(f"--- {name}; down: {sorted(self.down)}")
         before = {target: self.intact(target) for target in KEEPS}
         getattr(self, name)()
-        if name in {"back_up", "copy", "prune", "accept"}:
+        if name in OUR_STEPS:
+            self.check_policies(before)
             self.check_deletions(before)
         self.check_reading()
         self.check_health()
+
+    def check_policies(self, before):
+        """Each target keeps what its own policy asks for. Clusters count apart: any may be recovered."""
+        for target, had in before.items():
+            for backup in had - self.intact(target):
+                newer = [each for each in self.stored(target) if each.succeeds(backup)]
+                assert len(newer) >= KEEPS[target], f"{self.story()}\n{target} wanted {backup}"
 
     def check_deletions(self, before):
         """A backup loses its last copy only where enough newer ones continue it."""
@@ -212,7 +300,7 @@ class History:
                 successors = [
                     newer
                     for newer in self.stored(target)
-                    if newer.number > backup.number
+                    if newer.succeeds(backup)
                     and newer.era <= max(backup.era, self.accepted_era)
                     and newer.taken_by in {"primary", target}
                 ]
@@ -232,17 +320,24 @@ class History:
             file.unlink(missing_ok=True)
             answer = self.command("download", backup.name, str(file), *self.owner.option)
             story = f"{self.story()}\n{backup}: {answer.err}"
+            has_bad_copy = any(
+                backup not in self.intact(target) and any(self.folder(target).glob(f"{backup.name}*"))
+                for target in self.up()
+            )
+            may_fail = backup not in readable or (has_bad_copy and not self.is_trusted(backup))
             # A snapshot without its receipt may be read, too.
-            assert digest(file) == backup.sha256 if answer.code == 0 else backup not in readable, story
+            assert digest(file) == backup.sha256 if answer.code == 0 else may_fail, story
 
     def check_health(self):
         """OK means: all targets answer, nothing is held or unreadable, and each has the newest backups."""
         with time_machine.travel(datetime.now(UTC) + timedelta(hours=2)):
             answer = self.command("health", "--max-age", "24h")
+        self.printed += commands_in(answer.out)
         self.healthy = answer.code == 0
         if self.healthy:
             assert (self.down, self.marks(), self.unreadable) == (set(), [], set()), self.story()
             newest = set(list(self.backups.values())[-min(KEEPS.values()) :]) & self.intact("primary")
+            newest = set(filter(self.is_trusted, newest))
             for target in KEEPS:
                 assert newest <= self.stored(target).keys(), f"{self.story()}\n{target} lacks a copy"
 
@@ -287,4 +382,20 @@ def test_a_history_of_disasters(begin, seed, encrypted):
     history, take = begin(seed, encrypted)
     take(*["back_up"] * 5)
     assert (history.healthy, history.deletions) == (True, 1), "the checks must not pass idly"
-    take(*history.chance.choices(list(WEIGHTS), list(WEIGHTS.values()), k=STEPS))
+    take(*history.chance.choices(list(WEIGHTS), list(WEIGHTS.values()), k=STEPS), "paste")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("steps", "has_leftovers"),
+    [
+        ("forget_the_name back_up", False),
+        ("sign back_up prune", True),
+        ("rebuild back_up accept recover prune", True),
+    ],
+)
+def test_pasted_advice_takes_no_wanted_backup(begin, steps, has_leftovers):
+    """In each of these histories, backups that a policy asks for look abandoned."""
+    history, take = begin(0, "")
+    take(*["back_up"] * 3, *steps.split(), "paste")
+    assert any(words[0] == "discard" for words in history.pasted) is has_leftovers
