@@ -1,0 +1,65 @@
+"""What befalls the production site after its page: scheduled backups, a lost server, and a recovery."""
+
+import shutil
+import time
+
+import yaml
+from tests.harness.openbao.node import NOT_INITIALISED
+from tests.harness.process import wait_until
+from tests.servers.manual import grants
+from tests.servers.manual.actions import paste_command
+from tests.servers.manual.document import with_fragment
+
+#: Seconds for the manager to read a new schedule before its slot, and until a missed slot is replaced.
+_NOTICE, _PATIENCE = 4, 60
+
+
+def await_scheduled_backup(reader):
+    """Move the schedule's next slot close, and wait until the manager has filled it in both targets.
+
+    The slots stay hours apart, so a busy machine makes no backup overdue.
+    """
+    site = reader.site
+    before, slot = site.backups(), 0
+    log = site.home / "serve.log"
+
+    def is_filled():
+        nonlocal slot
+        if (newest := site.backups()[-1]) not in before:
+            return "CopyCompleted" in log.read_text().partition(f"BackupCompleted: {newest}")[2]
+        if time.time() > slot + _PATIENCE:
+            slot = int(time.time()) + _NOTICE
+            interval = min(range(7200, 86400), key=lambda seconds: -slot % seconds)  # counts from the epoch
+            grants.install(reader, with_fragment(site.read_document(), {"schedule": f"@every {interval}s"}))
+        return False
+
+    wait_until("a scheduled backup and its copy", is_filled, seconds=3 * _PATIENCE, every=0.2, log=log)
+
+
+def lose_the_server(site):
+    """Kill it, and empty its disk."""
+    site.cluster.rest()
+    data = site.cluster.nodes[0].folder / "data"
+    shutil.rmtree(data)
+    data.mkdir()
+
+
+def back_up_an_empty_cluster(reader):
+    """Somebody initialises a new cluster, and backs it up into production's targets. Returns the output."""
+    site = reader.site
+    former_token = site.cluster.root_token
+    site.cluster.start()
+    site.write("secrets/new-token/token", site.cluster.root_token)
+    site.cluster.root_token = former_token
+    login = {"auth": {"method": "token", "secretRef": {"name": "new-token"}}}
+    document = site.write("rebuilt.yaml", yaml.safe_dump(with_fragment(site.read_document(), login)))
+    return reader.run(f"bao-backup backup --config {document}")
+
+
+def recover(reader, key):
+    """Restore this backup into an empty server, with the contents of the safe."""
+    (node,) = reader.site.cluster.nodes
+    node.start()
+    wait_until("an empty server", lambda: node.health() == NOT_INITIALISED, seconds=30, log=node.process.log)
+    keys = '--unseal-keys - --identity "$HOME/safe/identity.txt"'
+    paste_command(reader, f"bao-backup restore --key {key} --init --yes {keys}")
