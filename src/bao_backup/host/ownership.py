@@ -150,6 +150,11 @@ class IntendedReader(NamedTuple):
             f"the group {_group_name(self.gid)}" if self.uid is None else f"the user {_user_name(self.uid)}"
         )
 
+    @property
+    def group(self) -> str:
+        """The name of the folder's group."""
+        return _group_name(self.gid)
+
     def can_read(self, path: Path) -> bool:
         """Whether the path's mode lets this reader read the file, or list and enter the folder."""
         path_stat = path.stat()

@@ -46,6 +46,14 @@ def apply_tls_policy(context: ssl.SSLContext, *, unverified: bool = False) -> ss
     return context
 
 
+def only_certificates(pem: str) -> str:
+    """Return the certificates in PEM text, without anything else that it holds, such as a private key."""
+    return "".join(
+        f"-----BEGIN {trusted}CERTIFICATE-----\n{encoded.strip()}\n-----END {trusted}CERTIFICATE-----\n"
+        for trusted, encoded in _PEM_PATTERN.findall(pem)
+    )
+
+
 def parse_validity_periods(pem: str) -> tuple[Validity, ...]:
     """Return the validity periods of the certificates in PEM text, in order, skipping malformed ones."""
     periods = []

@@ -166,7 +166,7 @@ class Receivers:
         """
         problems: dict[str, Notifier | BaoBackupError] = {}
         try:
-            self._path_lines = self._read_path()
+            self._path_lines = self.read_lines()
         except ConfigurationError as error:
             problems[RECEIVERS_FILE_NAME] = error
         receivers = dict.fromkeys(parse_receivers((*self._lines, *self._path_lines)))
@@ -187,7 +187,7 @@ class Receivers:
         except ConfigurationError as error:
             return error
 
-    def _read_path(self) -> list[str]:
+    def read_lines(self) -> list[str]:
         """Return the receiver lines in the file or folder. Raises ConfigurationError."""
         path = self._path
         # Once the path has had receivers, losing them is an error. Its disk may have failed, and the previous

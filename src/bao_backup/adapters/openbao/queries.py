@@ -30,7 +30,9 @@ def fetch_capabilities(
     https://openbao.org/api-docs/system/capabilities-self/ ; raises UnknownTokenError or LeaderLostError.
     """
     doing = f"read the login's permissions from {connection.address}"
-    response = _request(doing, connection, "POST", "/v1/sys/capabilities-self", token, {"paths": list(paths)})
+    response = send_request(
+        doing, connection, "POST", "/v1/sys/capabilities-self", token, {"paths": list(paths)}
+    )
     if is_unknown_token(response):
         raise UnknownTokenError(doing, f"the server does not know the token ({response.describe((token,))})")
     if response.status != 200:
@@ -47,7 +49,7 @@ def fetch_seal(connection: ServerConnection) -> Seal:
     https://openbao.org/api-docs/system/seal-status/
     """
     doing = f"read the seal status of {connection.address}"
-    response = _request(doing, connection, "GET", "/v1/sys/seal-status")
+    response = send_request(doing, connection, "GET", "/v1/sys/seal-status")
     status = response.decode()
     shares = status.get("n")
     threshold = status.get("t")
@@ -65,7 +67,7 @@ def fetch_server_time(connection: ServerConnection) -> datetime | None:
     """
     doing = f"read the clock of {connection.address}"
     # A standby's clock is as good: one address may lead to several nodes.
-    response = _request(doing, connection, "GET", "/v1/sys/health", any_status=True)
+    response = send_request(doing, connection, "GET", "/v1/sys/health", any_status=True)
     seconds = response.decode().get("server_time_utc")
     try:
         if isinstance(seconds, int) and seconds > 0:
@@ -82,7 +84,7 @@ def fetch_token_info(connection: ServerConnection, token: str) -> TokenInfo:
     https://openbao.org/api-docs/auth/token/ ; raises LeaderLostError.
     """
     doing = f"look up the login token at {connection.address}"
-    response = _request(doing, connection, "GET", "/v1/auth/token/lookup-self", token)
+    response = send_request(doing, connection, "GET", "/v1/auth/token/lookup-self", token)
     if response.status == 403:
         return TokenInfo(valid=False if is_unknown_token(response) else None)
     data = response.decode().get("data")
@@ -107,7 +109,7 @@ def write_marker(connection: ServerConnection, token: str, seconds: float) -> tu
     """
     doing = f"write a marker to {connection.address}"
     ttl_header = {"X-Vault-Wrap-TTL": f"{seconds:.0f}s"}
-    response = _request(
+    response = send_request(
         doing, connection, "POST", "/v1/sys/wrapping/wrap", token, {"for": "bao-backup"}, ttl_header
     )
     wrap_info = response.decode().get("wrap_info")
@@ -124,7 +126,7 @@ def marker_exists(connection: ServerConnection, marker: str) -> bool:
     https://openbao.org/api-docs/system/wrapping-lookup/ ; raises LeaderLostError on an unclear response.
     """
     doing = f"look for the marker at {connection.address}"
-    response = _request(
+    response = send_request(
         doing, connection, "POST", "/v1/sys/wrapping/lookup", body={"token": marker}, any_status=True
     )
     if response.status == 200 and isinstance(response.decode().get("data"), dict):
@@ -140,7 +142,7 @@ def fetch_members(connection: ServerConnection, token: str) -> tuple[str, ...] |
     https://openbao.org/api-docs/system/storage/raft/ ; raises LeaderLostError.
     """
     doing = f"list the cluster members at {connection.address}"
-    response = _request(doing, connection, "GET", "/v1/sys/storage/raft/configuration", token)
+    response = send_request(doing, connection, "GET", "/v1/sys/storage/raft/configuration", token)
     data = response.decode().get("data")
     config = data.get("config") if isinstance(data, dict) else None
     servers = config.get("servers") if isinstance(config, dict) else None
@@ -168,7 +170,7 @@ def read_without_forwarding(connection: ServerConnection, token: str, path: str)
     return NodeResponse(200, data if isinstance(data, dict) else {})
 
 
-def _request(
+def send_request(
     doing: str,
     connection: ServerConnection,
     method: str,

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import math
 import textwrap
+from collections.abc import Callable
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -20,6 +23,12 @@ _TOKEN_TTL = "768h"  # noqa: S105 - a duration
 _NO_VALUE = "No value found"
 #: What the method ldap reports as its URL while it has no configuration.
 _DEFAULT_LDAP_URL = "ldap://127.0.0.1"
+#: How a command writes a token setting of each type.
+_FORMATS: dict[type, Callable[[Any], str]] = {
+    list: ",".join,
+    bool: json.dumps,
+    int: lambda seconds: f"{seconds // 60}m",
+}
 
 
 def login_steps(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
@@ -300,15 +309,21 @@ def _read_field(path: str, field: str) -> str:
     return shell_command("bao", "read", "-format=table", f"-field={field}", path)
 
 
-def _token_parameters(request: PolicyRequest, policy: str) -> tuple[str, ...]:
-    """Return a role's token settings: only this policy, and a TTL as long as a run may take.
+def token_settings(request: PolicyRequest, policy: str) -> dict[str, Any]:
+    """Return a role's token settings, as the API has them: only this policy, for as long as a run may take.
 
     A token that expired earlier could not be revoked at the end of the run.
     """
-    ttl = f"{max(1, math.ceil(request.deadline_seconds / 60))}m"
-    return (
-        f"token_policies={policy}",
-        "token_no_default_policy=true",
-        f"token_ttl={ttl}",
-        f"token_max_ttl={ttl}",
-    )
+    ttl = 60 * max(1, math.ceil(request.deadline_seconds / 60))
+    return {
+        "token_policies": [policy],
+        "token_no_default_policy": True,
+        "token_ttl": ttl,
+        "token_max_ttl": ttl,
+    }
+
+
+def _token_parameters(request: PolicyRequest, policy: str) -> tuple[str, ...]:
+    """Return the token settings as arguments of `bao write`."""
+    settings = token_settings(request, policy)
+    return tuple(f"{name}={_FORMATS[type(value)](value)}" for name, value in settings.items())

@@ -1,4 +1,4 @@
-"""The files of a production set-up, as text.
+"""What a production set-up consists of: its document, logins, scripts and pages.
 
-Nothing here reads or writes a file. Start with `scheduler`.
+Nothing here reads or writes a file. Start with `layout`.
 """

@@ -10,15 +10,16 @@ import click
 import yaml
 from msgspec.structs import replace
 
-from bao_backup.cli.commands.init.files import NewFiles
+from bao_backup.adapters.new_file import NewFiles
 from bao_backup.cli.commands.init.login import SECRET_KEYS_BY_METHOD, LoginPrompt, login_secret_name
+from bao_backup.cli.commands.init.production import set_up_production
+from bao_backup.cli.commands.init.production_options import ProductionOptions, production_options
 from bao_backup.cli.commands.init.prompts import (
     CLUSTER_NAME,
     INIT_ACTION,
     KEEP_COUNT_TYPE,
     Prompter,
     describe_next_slots,
-    format_document,
     missing_credential_names,
     probe_server,
     probe_target,
@@ -39,13 +40,21 @@ from bao_backup.core.policies.from_document import policy_request_for_document
 from bao_backup.core.policies.openbao import acl_rules, to_hcl
 from bao_backup.core.policies.request import Accounts, Purpose
 from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.setup.document import new_document
 from bao_backup.core.storage.settings import find_credentials
+from bao_backup.executor.setup.document_text import format_document
+from bao_backup.executor.setup.run import is_finished
 from bao_backup.terminal.confirm import is_terminal
 from bao_backup.terminal.output import print_message, write_data
 
 EPILOG = """\b
 Examples:
+  bao-backup init --production --file /etc/bao-backup/clusters.yaml \\
+    --safe ~/safe
   bao-backup init
+  bao-backup init --production --non-interactive --safe ~/safe \\
+    --target s3://backups --credentials backup.env \\
+    --prune-credentials prune.env --notify-file receivers
   BAO_ADDR=https://vault-0:8200 BAO_TOKEN=... bao-backup init \\
     --target s3://backups/team-a --non-interactive
 Tokens and keys are written to files in the folder `secrets`, which only you
@@ -60,6 +69,7 @@ same way.
 
 @click.command("init", epilog=EPILOG)
 @verbose_option
+@production_options
 @click.option(
     "--file",
     type=click.Path(path_type=Path, dir_okay=False),
@@ -125,8 +135,9 @@ same way.
     help="Webhook, chat or mail URL to notify when backups fail. Repeatable.",
 )
 @click.option("--non-interactive", is_flag=True, help="Do not prompt, and fail if an answer is missing.")
-def init_command(
+def init_command(  # noqa: PLR0913 - one for each option
     *,
+    production: ProductionOptions | None,
     file: Path,
     server: ServerOptions,
     login: str,
@@ -140,14 +151,31 @@ def init_command(
     """Create a configuration by answering a few questions. Each answer is tested right away.
 
     The questions cover the server, login, target, schedule, retention and notifications. Secrets are not
-    echoed.
+    echoed. Backups use the login that you give, and are not encrypted.
+
+    --production needs an administrator's login, and never saves it. It finds all nodes, shows a plan, and
+    creates the AppRoles, the identities, the document, a script for the store's permissions, a systemd unit,
+    a crontab, and a safe. After a failure, the same command continues. Beside a finished set-up, it changes
+    nothing, and prints nothing on standard output.
     """
-    if file.exists():
+    if os.path.exists(file):
+        if production and is_finished(file):
+            print_message(f"{file} is set up already, so nothing was changed; to change a setting, edit it")
+            return
         raise ConfigurationError(
             INIT_ACTION, f"{file} already exists", hint="edit that file, or choose another --file"
         )
     describe_next_slots("@daily", time_zone)  # validate the zone first: no prompt can correct it
     prompter = Prompter(interactive=not non_interactive and is_terminal())
+    if production:
+        if not (prompter.interactive or non_interactive):
+            why = "there is no terminal to confirm the plan at"
+            raise ConfigurationError(INIT_ACTION, why, hint="pass --non-interactive to go ahead unasked")
+        describe_next_slots(schedule, time_zone)
+        retention = _prompt_retention(Prompter(interactive=False), keep)
+        chosen = _without_empty({"schedule": schedule, "timeZone": time_zone, "retention": retention})
+        set_up_production(prompter, file, server, production, target_option=target, backup=chosen)
+        return
     secrets = file.parent / "secrets"
     files = NewFiles()
     connection = _prompt_server(prompter, server)
@@ -169,7 +197,9 @@ def init_command(
         as_default=True,
     )
     backup = {"schedule": schedule, "timeZone": time_zone, "auth": auth, "target": store}
-    text = format_document(connection, {**backup, "retention": _prompt_retention(prompter, keep)})
+    backup["retention"] = _prompt_retention(prompter, keep)
+    spec = {"connection": connection, "backup": _without_empty(backup)}
+    text = format_document(new_document({"name": CLUSTER_NAME}, spec))
     document = parse_cluster(yaml.safe_load(text), strict=True)
     if receivers := prompt_receivers(notify, interactive=prompter.interactive):
         files.add_secret(secrets / RECEIVERS_SECRET, receivers)
@@ -183,7 +213,17 @@ def init_command(
     if method is AuthMethod.TOKEN:
         token_file = secrets / auth.secret / "token"
         print_message(f"saved the token in {token_file}; replace it with a least-privilege login")
+    if lacking := login_prompt.lacking_nodes:
+        print_message(
+            f"warning: the document lacks the nodes {', '.join(lacking)}; unless its address follows the"
+            " leader, add them to spec.connection.addresses"
+        )
+    print_message("for production, use init --production: it adds logins, encryption, drills and a safe")
     _print_next_steps(document, file)
+
+
+def _without_empty(fields: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value}
 
 
 def _prompt_server(prompter: Prompter, options: ServerOptions) -> ConnectionSpec:

@@ -5,19 +5,21 @@ from __future__ import annotations
 import os
 import tempfile
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
+from bao_backup.adapters.new_file import NewFiles
 from bao_backup.adapters.openbao.login import read_token
-from bao_backup.cli.commands.init.files import NewFiles
 from bao_backup.cli.commands.init.prompts import INIT_ACTION, Prompter
 from bao_backup.cli.selection.server_options import ServerOptions, select_login
 from bao_backup.core.check.server_checks import accepted_login_line, evaluate_token
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.server import LoginError
+from bao_backup.core.errors.server import LeaderLostError, LoginError
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities
 from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.setup.addresses import lacking_standbys
 from bao_backup.terminal.output import print_message
 from bao_backup.wiring import connect
 
@@ -39,7 +41,8 @@ class LoginPrompt:
     """Obtains the credentials for a login method, and tests them against the server.
 
     After `try_login`, `credentials` holds the values that must be saved in the method's Secret. It is empty
-    if they were read from that Secret.
+    if they were read from that Secret. `lacking_nodes` has the nodes that the connection does not name, if
+    the login may list them.
     """
 
     def __init__(
@@ -51,6 +54,7 @@ class LoginPrompt:
         self._secrets = secrets
         self._tried_existing_token = False
         self.credentials: dict[str, str] = {}
+        self.lacking_nodes: tuple[str, ...] = ()
 
     def try_login(self, name: str) -> str:
         """Log in with this method, and return a status message. Raises ConfigurationError or LoginError."""
@@ -106,6 +110,9 @@ class LoginPrompt:
             # Raises for a token that the server does not know.
             capabilities = bao.capabilities(leader, [SNAPSHOT_PATH])
             facts = bao.look_up_token(leader) if method is AuthMethod.TOKEN else None
+            with suppress(LeaderLostError):  # only advice, which check gives too
+                status = bao.read_without_forwarding(leader, "sys/ha-status").data
+                self.lacking_nodes = lacking_standbys(self._connection.addresses, status)
         finally:
             try:
                 bao.revoke(leader)

@@ -5,22 +5,20 @@ On a terminal, a prompt is repeated until its answer passes the test.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
 import click
 import msgspec
-import yaml
 
-from bao_backup.adapters.documents import SCHEMA_COMMENT
 from bao_backup.adapters.notify.receivers import open_notifier, send_test
 from bao_backup.adapters.storage import open_store
 from bao_backup.cli.help.options import reword_range_error
 from bao_backup.cli.printed_commands import standby_hint
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.auth import Auth, ServerAccess
-from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError, printable
@@ -30,6 +28,7 @@ from bao_backup.core.notify.receivers import parse_receivers
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import find_credentials
+from bao_backup.executor.setup.certificates import read_ca
 from bao_backup.terminal.output import print_error, print_message
 from bao_backup.wiring import connect
 
@@ -42,17 +41,6 @@ _RECEIVER_PROMPT = "Webhook, Slack or mail URL to notify when backups fail (hidd
 CLUSTER_NAME = "openbao"
 #: How many of the next scheduled backups are shown.
 PREVIEW_SLOT_COUNT = 3
-_FILE_HEADER = (
-    "# What bao-backup backs up, where to, and when. Created by `bao-backup init`.\n" + SCHEMA_COMMENT
-)
-#: The comment above each field of the document, by the beginning of its line.
-_FIELD_COMMENTS = {
-    "  connection": "List every node of the cluster: each backup finds the leader among them.",
-    "    schedule": "Minute, hour, day of the month, month, day of the week. Or @daily, @every 6h.",
-    "    auth": "The login. Each Secret is a folder in `secrets`, with one file per key.",
-    "    target": "Where the backups go. The bucket or folder must exist.",
-    "    retention": "Keep one backup for each of this many days, weeks and months. The others are deleted.",
-}
 
 
 def _parse_count(text: str) -> int:
@@ -85,6 +73,26 @@ class Prompter:
     def read_secret(self, question: str) -> str:
         """Prompt for a secret without echo, and return it stripped of whitespace."""
         return self._prompt(question, hidden=True)
+
+    def read_optional(self, question: str, *, hidden: bool = False) -> str:
+        """Prompt for an answer that may be empty. Return "" if not interactive."""
+        if not self.interactive:
+            return ""
+        return str(
+            click.prompt(question, default="", show_default=False, hide_input=hidden, err=True)
+        ).strip()
+
+    def read_ca_file(self, question: str) -> str | None:
+        """Prompt until the answer names a file of certificates, and return its path. None if skipped."""
+        while answer := self.read_optional(f"{question} (Enter to go back)"):
+            file = os.path.abspath(os.path.expanduser(answer))
+            try:
+                read_ca(file)
+            except ConfigurationError as error:
+                print_error(error)
+            else:
+                return file
+        return None
 
     def read_count(self, question: str, default: int) -> int:
         """Prompt for a number of backups to keep. Return `default` if not interactive."""
@@ -141,17 +149,17 @@ class Prompter:
 def prompt_receivers(option_values: Sequence[str], *, interactive: bool) -> dict[str, str]:
     """Return the tested receivers as name -> URL, from --notify or else from a prompt."""
     if option_values:
-        return _test_receivers(option_values)
+        return check_receivers(option_values)
     while interactive:
         try:
             url = click.prompt(_RECEIVER_PROMPT, default="", show_default=False, hide_input=True, err=True)
-            return _test_receivers([url])
+            return check_receivers([url])
         except BaoBackupError as error:
             print_error(error)
-    return _test_receivers(())
+    return check_receivers(())
 
 
-def _test_receivers(lines: Sequence[str]) -> dict[str, str]:
+def check_receivers(lines: Sequence[str]) -> dict[str, str]:
     """Parse the receivers, send each a test message, and return their URLs by name."""
     receivers = parse_receivers(lines)
     for receiver in receivers:
@@ -161,22 +169,6 @@ def _test_receivers(lines: Sequence[str]) -> dict[str, str]:
     if not receivers:
         print_message("nobody is notified when backups fail; to add a receiver, pass --notify to serve")
     return {receiver.name: receiver.url for receiver in receivers}
-
-
-def format_document(connection: ConnectionSpec, backup: Mapping[str, Any]) -> str:
-    """Format the document as commented YAML. `backup` is `spec.backup`; its empty fields are omitted."""
-    spec = {"connection": connection, "backup": {name: value for name, value in backup.items() if value}}
-    document = {
-        "apiVersion": API_VERSION,
-        "kind": CLUSTER_KIND,
-        "metadata": {"name": CLUSTER_NAME},
-        "spec": spec,
-    }
-    text = yaml.safe_dump(msgspec.to_builtins(document), sort_keys=False, width=100, allow_unicode=True)
-    for field, comment in _FIELD_COMMENTS.items():
-        indent = field.removesuffix(field.lstrip())
-        text = text.replace(f"\n{field}:", f"\n{indent}# {comment}\n{field}:")
-    return _FILE_HEADER + text
 
 
 def target_fields(url: str, region: str) -> dict[str, Any]:

@@ -1,0 +1,81 @@
+"""The content of the production document, and of the safe's document for restores."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
+from bao_backup.core.setup import layout
+
+Fields = dict[str, Any]
+
+_PRUNE = {"schedule": "0 4 * * *"}
+_SCRUB = {"schedule": "0 5 * * *"}
+_DRILL = {"schedule": "0 6 * * 0", "server": {}}
+#: Other ways to name a login, which would conflict with `auth`.
+_LOGIN_SHORTHANDS = ("jwtAuthRole", "tokenSecretRef")
+
+
+def new_document(metadata: Mapping[str, Any], spec: Mapping[str, Any]) -> Fields:
+    """Return a cluster's document with these fields."""
+    return {"apiVersion": API_VERSION, "kind": CLUSTER_KIND, "metadata": metadata, "spec": spec}
+
+
+def production_document(
+    base: Fields, connection: Fields, recipients: Sequence[str], *, has_keys: bool, can_drill: bool
+) -> Fields:
+    """Complete a document with all that belongs to one host: addresses, Secrets and recipients.
+
+    `base` has the user's answers, or is the safe's document. Its other fields stay, above all the retention.
+    """
+    backup = _without(base["spec"]["backup"], *_LOGIN_SHORTHANDS)
+    target = _without(backup["target"], "credentialsSecretRef")
+    prune = backup.pop("prune", _PRUNE)
+    drill = backup.pop("restoreTest", _DRILL)
+    backup["auth"] = _approle(layout.LOGIN)
+    if has_keys:
+        target["credentialsSecretRef"] = {"name": layout.STORE}
+        if backup.get("retention") or backup.get("retentionPolicy"):
+            backup["prune"] = {**prune, "credentialsSecretRef": {"name": layout.STORE_PRUNE}}
+    backup["target"] = target | {"encryption": {"recipients": list(recipients)}}
+    backup.setdefault("scrub", _SCRUB)
+    if can_drill:
+        backup["restoreTest"] = {**drill, "identitySecretRef": {"name": layout.DRILL_IDENTITY}}
+    others = _without(base["spec"], "connection", "backup")
+    return new_document(base["metadata"], {"connection": connection, "backup": backup, **others})
+
+
+def restore_document(production: Fields, recipient: str) -> Fields:
+    """Return the document that the safe's page uses. It needs no Secret but those in the safe.
+
+    It has no retention, so it deletes nothing. Safety backups are encrypted only to the safe's `recipient`,
+    since the drill identity may have been lost with its host.
+    """
+    spec = production["spec"]
+    target = _without(spec["backup"]["target"], "credentialsSecretRef")
+    backup = {
+        "schedule": spec["backup"]["schedule"],
+        "auth": _approle(layout.RESTORE_LOGIN),
+        "target": target | {"encryption": {"recipients": [recipient]}},
+    }
+    return new_document(production["metadata"], {"connection": spec["connection"], "backup": backup})
+
+
+def cron_jobs(backup: Fields) -> dict[str, str]:
+    """Return the schedule of each command that the document schedules."""
+    parts = {
+        "backup": backup,
+        "prune": backup.get("prune", {}),
+        "scrub": backup["scrub"],
+        "drill": backup.get("restoreTest", {}),
+    }
+    return {command: part["schedule"] for command, part in parts.items() if "schedule" in part}
+
+
+def _approle(secret: str) -> Fields:
+    return {"method": "approle", "secretRef": {"name": secret}}
+
+
+def _without(fields: Fields, *names: str) -> Fields:
+    return {name: value for name, value in fields.items() if name not in names}

@@ -1,0 +1,51 @@
+"""Where the files of a production set-up are: on its host, and in its safe."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import NamedTuple
+
+SETUP_ACTION = "set up production"
+
+#: The names of the Secrets.
+LOGIN = "login"
+RESTORE_LOGIN = "restore-login"
+SERVER_CA = "server-ca"
+STORE = "store"
+STORE_PRUNE = "store-prune"
+DRILL_IDENTITY = "drill-identity"
+
+#: Paths below the document's folder, or below the safe.
+SECRETS = "secrets"
+SERVER_CA_FILE = f"{SECRETS}/{SERVER_CA}/ca.crt"
+STORE_CA_FILE = f"{SECRETS}/{STORE}/caCert"
+
+#: Paths below the document's folder.
+DRILL_IDENTITY_FILE = f"{SECRETS}/{DRILL_IDENTITY}/identity.txt"
+STORE_SCRIPT = "store-permissions.sh"
+UNIT = "bao-backup.service"
+CRONTAB = "crontab"
+
+#: Paths below the safe. Later releases must find these in a safe that has lain in a drawer for years.
+SAFE_IDENTITY = "identity.txt"
+SAFE_CLUSTER_ID = "cluster-id"
+SAFE_DOCUMENT = "clusters.yaml"
+SAFE_RESTORE_DOCUMENT = "restore.yaml"
+SAFE_PAGE = "README.md"
+
+
+class Layout(NamedTuple):
+    """The absolute paths that the user chose."""
+
+    document: Path
+    safe: Path
+
+    @property
+    def folder(self) -> Path:
+        """The folder of the host's files."""
+        return self.document.parent
+
+    @property
+    def secrets(self) -> Path:
+        """The folder of the host's Secrets."""
+        return self.folder / SECRETS

@@ -1,0 +1,231 @@
+"""The page in the safe, with one site's commands for each emergency."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from string import Template
+from typing import NamedTuple
+
+from bao_backup.core import shell
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.target import Target
+from bao_backup.core.documents.target_url import format_target_url
+from bao_backup.core.products import VAULT
+from bao_backup.core.setup import layout
+from bao_backup.core.storage.settings import CREDENTIAL_NAMES
+
+
+class _Page(Template):
+    delimiter = "@"  # the commands are full of dollar signs
+
+
+_PAGE = _Page("""\
+# The safe of @cluster
+
+**Keep this folder away from the backup host, the bucket and the cluster.** It decrypts every backup, and
+its login can overwrite the cluster. The backups are in `@target`.
+
+| file | what it is |
+|---|---|
+| `identity.txt` | the private key that decrypts the backups |
+| `clusters.yaml` | the host's document, for a new host. Copy it here again whenever you change it |
+| `restore.yaml` | the document for the commands below. Correct it if the target moves |
+| `secrets` | the login for restores, the CAs, and the receivers |
+| `cluster-id` | the ID of the cluster that this safe belongs to |
+
+You also need the seal's keys, access to the store, and the programs `bao-backup` and `@client`.
+
+## Start here
+
+Open `bash` in this folder, and paste the blocks one at a time: some ask a question. If the servers have
+moved, correct their addresses in this block. Each needs its own address, not a load balancer's.
+
+```sh
+@variables
+```
+@store_login
+Choose a backup from before the damage. For another than the newest, set `BACKUP` to its ID:
+
+```sh
+bao-backup list
+BACKUP="latest"
+```
+
+## A lost secret
+
+The cluster runs, and everything else stays as it is. Log in with a token that may write the secret:
+
+```sh
+@client login -no-print
+```
+
+Put in the secret's path. If the newest backup has the damage too, set `BACKUP` to the ID that this shows
+under `RESTORE FROM`:
+
+```sh
+SECRET="secret/app/db"
+bao-backup secrets history "$SECRET" @open_keys
+```
+
+```sh
+bao-backup secrets restore "$BACKUP" "$SECRET" "${SERVERS[@@]}" @open_keys
+```
+
+## A roll-back
+
+The cluster runs, and **everything** goes back to the time of the backup. This uses the safe's login, and
+takes a safety backup first. Nodes may need a restart afterwards, so have the seal's keys at hand.
+
+```sh
+bao-backup restore "$BACKUP" "${SERVERS[@@]}"
+```
+
+Follow the steps that it prints. Then run `bao-backup check` on the backup host: a roll-back erases the login
+of a host that is newer than the backup.
+
+## A lost cluster
+
+If a server still has its data, do not restore: see "Most servers are gone" in the manual.
+
+1. Keep the old servers off, and stop any automatic unsealer.
+2. Start new servers with empty data folders, the same seal, and the backup's version or a newer one. Do not
+   initialise them. Their certificates must be from the CA in the first block, if it names one.
+3. Until you are done, each needs `http_read_timeout = "4h"` in its `listener` block, and for the root token
+   @root_token_setting.
+
+For a rehearsal, first cut the servers off from production and its databases, or they rotate its passwords.
+Then skip the pins and "A lost host".
+
+```sh
+bao-backup restore "$BACKUP" --init "${SERVERS[@@]}"@unseal_keys
+```
+
+Follow the steps that it prints. Keep retention from deleting the restored backup and the newest one:
+
+```sh
+bao-backup pin "$BACKUP" --until 30d
+bao-backup pin latest --until 30d
+```
+
+Logins from the time of the backup work again. If you have none, make a root token from the @root_keys:
+
+```sh
+export @{prefix}_TOKEN="$(bao-backup root-token "${SERVERS[@@]}")"
+```
+
+```sh
+@client operator raft list-peers
+```
+
+## A lost host
+
+On the new host, as root, and with an administrator's login or the root token from above:
+
+```sh
+@init
+```
+
+It makes a new login and a new drill identity, and prints the remaining steps. It leaves the safe as it is.
+
+## Afterwards
+
+Revoke the token that you used, and remove this folder from the machine, once you know that you have another
+copy of it:
+
+```sh
+@client token revoke -self
+```
+""")
+_STORE_LOGIN = _Page("""
+Enter the keys of the store's user that makes backups:
+
+```sh
+for name in @names; do read -rsp "$name: " "$name"; echo; export "$name"; done
+```
+""")
+_GOOGLE_LOGIN = """
+Name the key file of the service account that makes backups:
+
+```sh
+read -erp "Key file: " GOOGLE_APPLICATION_CREDENTIALS; export GOOGLE_APPLICATION_CREDENTIALS
+```
+"""
+_FOR_OPENBAO = {
+    "client": "bao",
+    "prefix": "BAO",
+    "root_token_setting": "`disable_unauthed_generate_root_endpoints = false` there",
+}
+_FOR_VAULT = {
+    "client": "vault",
+    "prefix": "VAULT",
+    "root_token_setting": '`enable_unauthenticated_access = ["generate-root"]` at the top level (Vault 2)',
+}
+_FOR_SHAMIR = {"open_keys": "--unseal-keys -", "unseal_keys": " --unseal-keys -", "root_keys": "unseal keys"}
+_FOR_AUTOMATIC_SEAL = {"open_keys": '"${SEAL[@]}"', "unseal_keys": "", "root_keys": "recovery keys"}
+#: The server does not report where its seal's key is.
+_SEAL_OPTIONS = {"static": "--static-key FILE", "transit": "--transit URL --transit-token FILE"}
+
+
+class Site(NamedTuple):
+    """What the page says of its set-up."""
+
+    cluster: str
+    connection: ConnectionSpec
+    product: str
+    seal_type: str
+    target: Target
+    #: The names of the store's credentials, without their values.
+    credential_names: Collection[str]
+    #: The options that a new host's `init` must repeat.
+    init_options: tuple[str, ...]
+
+
+def safe_page(site: Site) -> str:
+    """Return the page as Markdown."""
+    product = _FOR_VAULT if site.product == VAULT else _FOR_OPENBAO
+    lines = _variables(site, product["prefix"])
+    seal = _FOR_SHAMIR
+    if site.seal_type != "shamir":
+        seal = _FOR_AUTOMATIC_SEAL
+        options = _SEAL_OPTIONS.get(site.seal_type, "--kms KEY")
+        lines.append(f"SEAL=({options})  # for a lost secret, fill in the key of the servers' seal")
+    return _PAGE.substitute(
+        product | seal,
+        cluster=site.cluster,
+        target=format_target_url(site.target),
+        variables="\n".join(lines),
+        store_login=_store_login(site.credential_names),
+        init=shell.join(("bao-backup", "init", "--production", "--safe", ".", *site.init_options)),
+    )
+
+
+def _variables(site: Site, prefix: str) -> list[str]:
+    connection = site.connection
+    servers = [f"--to {shell.quote(address)}" for address in connection.addresses]
+    if connection.allow_insecure:
+        servers.append("--allow-insecure")
+    lines = [
+        f"SERVERS=({' '.join(servers)})",
+        "unset BAO_ADDR BAO_TOKEN VAULT_TOKEN",
+        f'export {prefix}_ADDR="${{SERVERS[1]}}"',
+        f'export BAO_BACKUP_CONFIG="$PWD/{layout.SAFE_RESTORE_DOCUMENT}"',
+        f'export BAO_BACKUP_IDENTITY="$PWD/{layout.SAFE_IDENTITY}"',
+    ]
+    if connection.ca_file:
+        lines.append(f'export {prefix}_CACERT="$PWD/{layout.SERVER_CA_FILE}"')
+    if "caCert" in site.credential_names:
+        lines.append(f'export AWS_CA_BUNDLE="$PWD/{layout.STORE_CA_FILE}"')
+    tls = {
+        "TLS_SERVER_NAME": connection.server_name,
+        "CLIENT_CERT": connection.client_cert_file,
+        "CLIENT_KEY": connection.client_key_file,
+    }
+    return lines + [f"export {prefix}_{name}={shell.quote(value)}" for name, value in tls.items() if value]
+
+
+def _store_login(names: Collection[str]) -> str:
+    if "credentials.json" in names:
+        return _GOOGLE_LOGIN
+    # A credential's second spelling is its variable. The CA has none.
+    variables = [variable for name in names for variable in CREDENTIAL_NAMES[name][1:2]]
+    return _STORE_LOGIN.substitute(names=" ".join(variables)) if variables else ""

@@ -1,0 +1,139 @@
+"""Finds a cluster's nodes, and creates its AppRoles."""
+
+from __future__ import annotations
+
+import json
+import socket
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.new_file import NewFiles
+from bao_backup.adapters.openbao.administration import Administration
+from bao_backup.core import shell
+from bao_backup.core.documents.auth import Auth, ServerAccess
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.server import LoginError
+from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.server.nodes import Leader, NodeState, StandbyHint
+from bao_backup.core.setup.addresses import advertised_addresses, choose_addresses
+from bao_backup.core.setup.layout import SETUP_ACTION
+from bao_backup.core.setup.logins import AppRole
+from bao_backup.wiring import connect
+
+_STANDBY_HINT = StandbyHint(before="give --address once for each node, including the leader, ", after="")
+_DIFFERS_HINT = "nothing was changed; others may use it, so choose other names with --role-prefix"
+
+
+class Cluster(NamedTuple):
+    """A live cluster, and the administrator's access to its leader."""
+
+    connection: ConnectionSpec
+    leader: Leader
+    seal_type: str
+    administration: Administration
+    #: Why each of these advertised addresses was left out.
+    left_out: Mapping[str, str]
+
+
+class ServerChange(NamedTuple):
+    """One write to the server."""
+
+    description: str
+    path: str
+    body: Mapping[str, Any]
+
+
+def find_serving_node(connection: ConnectionSpec) -> Leader:
+    """Return the leader, or else a standby, which forwards requests. Raises as `find_leader` does."""
+    bao = connect(_access(connection))
+    for node in bao.nodes():
+        if node.state in (NodeState.ACTIVE, NodeState.STANDBY):
+            return node.leader or Leader(address=node.address, ip=node.ip, standby=True)
+    return bao.find_leader()
+
+
+def find_cluster(given: ConnectionSpec, token: str) -> Cluster:
+    """Find all nodes from any one of them. An advertised address gets the token only once it is confirmed."""
+    entry = Administration(_access(given), find_serving_node(given), token)
+    status = entry.read("sys/seal-status")
+    if status.get("storage_type") != "raft":
+        why = "the server does not use Raft storage, so it has no snapshots"
+        raise ConfigurationError(SETUP_ACTION, why, hint="back up its storage with that storage's own tools")
+    advertised = advertised_addresses(entry.read("sys/ha-status"))
+    doubts = {address: _doubt_address(given, address, status["cluster_id"]) for address in advertised}
+    confirmed = [address for address, doubt in doubts.items() if doubt is None]
+    connection = replace(given, addresses=choose_addresses(given.addresses, confirmed, len(advertised)))
+    leader = connect(_access(connection)).find_leader()
+    lacks_nodes = len(given.addresses) < len(advertised)
+    left_out = {address: doubt for address, doubt in doubts.items() if doubt and lacks_nodes}
+    administration = Administration(_access(connection), leader, token)
+    return Cluster(connection, leader, status["type"], administration, left_out)
+
+
+def _doubt_address(given: ConnectionSpec, address: str, cluster_id: str) -> str | None:
+    """Return why the address is not known to lead to this cluster, or None if it does."""
+    connection = replace(given, addresses=(address,))
+    try:
+        status = Administration(_access(connection), find_serving_node(connection)).read("sys/seal-status")
+    except BaoBackupError as error:
+        return error.why
+    return None if status.get("cluster_id") == cluster_id else "another cluster answers there"
+
+
+def _access(connection: ConnectionSpec) -> ServerAccess:
+    return ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN), standby_hint=_STANDBY_HINT)
+
+
+def plan_roles(server: Administration, roles: Sequence[AppRole]) -> list[ServerChange]:
+    """Return the writes that the roles still need. Raises ConfigurationError if one exists and differs."""
+    changes = []
+    mount = server.read("sys/auth").get("approle/")
+    if mount is None:
+        changes.append(
+            ServerChange("enable the auth method approle", "sys/auth/approle", {"type": "approle"})
+        )
+    elif mount["type"] != "approle":
+        why = "auth/approle is another kind of auth method"
+        raise ConfigurationError(SETUP_ACTION, why, hint="write the document yourself, with auth.mountPath")
+    for role in roles:
+        policy = server.read(role.policy_path)
+        if not policy:
+            body = {"policy": role.policy}
+            changes.append(ServerChange(f"create the policy {role.name}", role.policy_path, body))
+        elif not role.has_policy(policy["policy"]):
+            why = f"the policy {role.name} exists with other rules"
+            raise ConfigurationError(SETUP_ACTION, why, hint=_DIFFERS_HINT)
+        settings = server.read(role.path)
+        if not settings:
+            changes.append(ServerChange(f"create the AppRole {role.name}", role.path, role.settings))
+        elif differing := role.differing_settings(settings):
+            why = f"the AppRole {role.name} exists with another {', '.join(differing)}"
+            raise ConfigurationError(SETUP_ACTION, why, hint=_DIFFERS_HINT)
+    return changes
+
+
+def issue_login(cluster: Cluster, role: AppRole, folder: Path) -> None:
+    """Save the role's credentials in a Secret's folder, unless it has them, and log in with them once."""
+    server = cluster.administration
+    files = NewFiles()
+    files.add_secret(folder, {"role_id": server.read(f"{role.path}/role-id")["role_id"]})
+    if not (folder / "secret_id").exists():
+        # By this, an administrator finds the secret ID of a lost host.
+        metadata = json.dumps({"host": socket.gethostname()})
+        issued = server.write(f"{role.path}/secret-id", {"metadata": metadata})
+        files.add_secret(folder, {"secret_id": issued["secret_id"]})
+    files.write()
+    auth = Auth(method=AuthMethod.APPROLE, file=str(folder))
+    bao = connect(ServerAccess(connection=cluster.connection, auth=auth))
+    leader = bao.find_leader()
+    try:
+        bao.login(leader)
+    except LoginError as error:
+        hint = f"for a new secret ID, move {shell.quote(str(folder))} away, and repeat the command"
+        raise LoginError(f"log in as {role.name}", error.why, hint=hint) from error
+    bao.revoke(leader)

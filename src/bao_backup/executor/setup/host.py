@@ -1,0 +1,65 @@
+"""Finds the programs on this machine, and what of it the service could not reach."""
+
+from __future__ import annotations
+
+import os
+import stat
+import sys
+from pathlib import Path
+
+from bao_backup.adapters.drill.programs import find_program
+from bao_backup.core.drill.server_choice import Release
+from bao_backup.core.errors.drill import DrillServerMissingError
+from bao_backup.core.policies.file import SERVICE_USER
+from bao_backup.core.server.nodes import Leader
+from bao_backup.core.setup.scheduler import is_hidden_from_service
+from bao_backup.host.ownership import intended_reader
+
+_INSTALL_HINT = (
+    "use cron, or install the Debian package, or install with umask 022 and"
+    " PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin"
+)
+
+
+def own_command() -> tuple[str, ...]:
+    """Return the absolute command that starts this installation."""
+    script = Path(sys.executable).with_name("bao-backup")
+    return (str(script),) if script.exists() else (sys.executable, "-m", "bao_backup")
+
+
+def installation_warnings() -> list[str]:
+    """Return a warning if the service could not run this installation."""
+    files = (own_command()[0], sys.executable, __file__)
+    closed = next(filter(is_closed_to_service, files), None)
+    if closed is None:
+        return []
+    return [
+        f"the systemd service could not run this installation, as it cannot read {closed}: {_INSTALL_HINT}"
+    ]
+
+
+def is_closed_to_service(file: str) -> bool:
+    """Whether the unit hides this existing file, or its modes keep other users from reading it."""
+    real = Path(file).resolve()
+    can_enter = all(folder.stat().st_mode & stat.S_IXOTH for folder in real.parents)
+    can_read = can_enter and real.stat().st_mode & stat.S_IROTH
+    return is_hidden(file) or not can_read
+
+
+def is_hidden(path: str | Path) -> bool:
+    """Whether the unit's sandbox hides this path, or where it leads."""
+    return is_hidden_from_service(str(path)) or is_hidden_from_service(os.path.realpath(path))
+
+
+def is_shared_with_service(folder: Path) -> bool:
+    """Whether the service can read what is written into this folder, as after installing the package."""
+    reader = intended_reader(folder)
+    return reader is not None and reader.group == SERVICE_USER
+
+
+def find_drill_program(leader: Leader) -> str | None:
+    """Return the path of a program on the PATH that can load this cluster's backups, if there is one."""
+    try:
+        return str(find_program(None, Release(product=leader.product, version=leader.version)).path)
+    except DrillServerMissingError:
+        return None

@@ -1,0 +1,229 @@
+"""Plans a production set-up from the user's answers, and carries the plan out.
+
+No record of progress is kept. Each step keeps what exists, and the host's document is written last, so the
+same command continues after any failure.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from bao_backup.adapters.new_file import NewFiles
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.connection import CaSecret, ConnectionSpec
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.notify.receivers import RECEIVERS_SECRET
+from bao_backup.core.policies.request import Purpose
+from bao_backup.core.setup import layout
+from bao_backup.core.setup.addresses import missing_from
+from bao_backup.core.setup.document import Fields, cron_jobs, production_document, restore_document
+from bao_backup.core.setup.layout import SETUP_ACTION, Layout
+from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX, AppRole, define_role
+from bao_backup.core.setup.safe_page import Site, safe_page
+from bao_backup.core.setup.scheduler import crontab, systemd_unit
+from bao_backup.core.setup.store_script import StoreScript, store_script
+from bao_backup.executor.setup.certificates import read_ca
+from bao_backup.executor.setup.cluster import Cluster, ServerChange, issue_login, plan_roles
+from bao_backup.executor.setup.document_text import format_document
+from bao_backup.executor.setup.host import find_drill_program, own_command
+from bao_backup.executor.setup.identities import ensure_identity
+from bao_backup.executor.setup.safe import SavedSetup, check_cluster_of_safe
+from bao_backup.executor.setup.store import ExistingBackups
+from bao_backup.host.ownership import describe_os_error
+
+_PUBLIC = 0o644
+_STORE_SECRETS = {Purpose.BACKUP: layout.STORE, Purpose.PRUNE: layout.STORE_PRUNE}
+
+
+@dataclass(frozen=True)
+class Answers:
+    """What the user chose, tested as far as that changes nothing."""
+
+    layout: Layout
+    #: None: the safe is new.
+    saved: SavedSetup | None
+    cluster: Cluster
+    #: NAMESPACE/NAME
+    name: str
+    #: A document with the name, the schedule, the target and the retention.
+    base: Fields
+    target: Target
+    #: None: the store denies access.
+    existing: ExistingBackups | None
+    role_prefix: str
+    #: The credentials of the store's users. Without keys there is one user, and it has none.
+    users: Mapping[Purpose, Mapping[str, str]] = field(repr=False)
+    receivers: Mapping[str, str] = field(repr=False)
+
+
+@dataclass(frozen=True)
+class Plan:
+    """All that `apply` will do."""
+
+    answers: Answers
+    document: Fields
+    server_changes: list[ServerChange]
+    #: The role of each login, by the folder of its Secret.
+    logins: Mapping[Path, AppRole]
+    script: StoreScript
+    drill_program: str | None
+    #: The servers that the safe does not name.
+    other_addresses: tuple[str, ...]
+    #: The safe's recipients that new backups lose: above all, the lost host's drill identity.
+    dropped_recipients: tuple[str, ...]
+    identities: NewFiles
+    files: NewFiles
+
+
+def is_finished(document: Path) -> bool:
+    """Whether this existing document belongs to a production set-up."""
+    return os.path.exists(document.parent / layout.DRILL_IDENTITY_FILE)
+
+
+def plan_setup(answers: Answers) -> Plan:
+    """Build the plan, and change nothing. Raises ConfigurationError for whatever is in its way."""
+    _check_same_cluster(answers)
+    paths, saved = answers.layout, answers.saved
+    identities = NewFiles()
+    recipients = (
+        ensure_identity(paths.safe / layout.SAFE_IDENTITY, identities),
+        ensure_identity(paths.folder / layout.DRILL_IDENTITY_FILE, identities),
+    )
+    connection = answers.cluster.connection
+    other_addresses = missing_from(saved.connection.addresses, connection.addresses) if saved else ()
+    if saved and not other_addresses:  # a node that is down today keeps its place
+        connection = replace(connection, addresses=saved.connection.addresses)
+    drill_program = find_drill_program(answers.cluster.leader)
+    content = production_document(
+        answers.base,
+        _connection_fields(connection),
+        recipients,
+        has_keys=bool(answers.users[Purpose.BACKUP]),
+        can_drill=drill_program is not None,
+    )
+    document = parse_cluster(content, strict=True)
+    script = store_script(document, answers.users)
+    logins = {paths.secrets / layout.LOGIN: define_role(document, Purpose.BACKUP, answers.role_prefix)}
+    files = NewFiles()
+    if saved is None:
+        restore_login = paths.safe / layout.SECRETS / layout.RESTORE_LOGIN
+        logins[restore_login] = define_role(document, Purpose.RESTORE, answers.role_prefix)
+        identities.add(paths.safe / layout.SAFE_CLUSTER_ID, f"{answers.cluster.leader.cluster_id}\n")
+        _add_safe(files, answers, content, recipients[0])
+    _add_host(files, answers, content, script, drill_program)
+    return Plan(
+        answers=answers,
+        document=content,
+        server_changes=plan_roles(answers.cluster.administration, list(logins.values())),
+        logins=logins,
+        script=script,
+        drill_program=drill_program,
+        other_addresses=other_addresses,
+        dropped_recipients=tuple(sorted(set(saved.recipients) - set(recipients))) if saved else (),
+        identities=identities,
+        files=files,
+    )
+
+
+def apply(plan: Plan) -> None:
+    """Carry out the plan. The first files show that both folders are writable, before the server changes."""
+    answers = plan.answers
+    # Not by `NewFiles`, which would share a safe beside the document with the service.
+    _make_folder(answers.layout.safe, 0o700)
+    if answers.target.path:
+        _make_folder(Path(answers.target.path), 0o750)
+    plan.identities.write()
+    for change in plan.server_changes:
+        answers.cluster.administration.write(change.path, change.body)
+    for folder, role in plan.logins.items():
+        issue_login(answers.cluster, role, folder)
+    plan.files.write()
+
+
+def _make_folder(folder: Path, mode: int) -> None:
+    try:
+        folder.mkdir(mode, parents=True, exist_ok=True)
+    except OSError as error:
+        hint = "run the command as root, or choose another folder"
+        raise ConfigurationError(f"create {folder}", describe_os_error(error), hint=hint) from error
+
+
+def _check_same_cluster(answers: Answers) -> None:
+    """Refuse a server that would take another cluster's place in the safe or in the target."""
+    cluster_id = answers.cluster.leader.cluster_id
+    if check_cluster_of_safe(answers.layout.safe, cluster_id) and answers.saved:
+        return
+    stored_id = (answers.existing or ExistingBackups()).cluster_id
+    if stored_id not in (None, cluster_id):
+        why = f"the target's newest backup is of the cluster {stored_id}, but the server is {cluster_id}"
+        hint = "check the server's address; a second or rebuilt cluster needs its own --cluster and --safe"
+        raise ConfigurationError(SETUP_ACTION, why, hint=hint)
+    if answers.saved and stored_id is None:
+        why = "neither the safe nor a readable backup says which cluster the safe belongs to"
+        hint = f"if it is this one, write {cluster_id} into the safe's file {layout.SAFE_CLUSTER_ID}"
+        raise ConfigurationError(SETUP_ACTION, why, hint=hint)
+
+
+def _connection_fields(connection: ConnectionSpec) -> Fields:
+    """The CA becomes a Secret: the service may be unable to read its file, and the safe needs it too."""
+    if connection.ca_file:
+        connection = replace(connection, ca_file="", ca_secret_ref=CaSecret(name=layout.SERVER_CA))
+    return msgspec.json.decode(msgspec.json.encode(connection), type=Fields)
+
+
+def _add_ca_and_receivers(files: NewFiles, folder: Path, answers: Answers) -> None:
+    if ca_file := answers.cluster.connection.ca_file:
+        files.add(folder / layout.SERVER_CA_FILE, read_ca(ca_file))
+    files.add_secret(folder / layout.SECRETS / RECEIVERS_SECRET, answers.receivers)
+
+
+def _add_safe(files: NewFiles, answers: Answers, document: Fields, recipient: str) -> None:
+    """Add the safe's files. Its copy of the document comes last, and marks it as finished."""
+    safe, cluster = answers.layout.safe, answers.cluster
+    credentials = answers.users[Purpose.BACKUP]
+    _add_ca_and_receivers(files, safe, answers)
+    if "caCert" in credentials:
+        files.add(safe / layout.STORE_CA_FILE, credentials["caCert"])
+    prefix = () if answers.role_prefix == DEFAULT_ROLE_PREFIX else ("--role-prefix", answers.role_prefix)
+    site = Site(
+        cluster=answers.name,
+        connection=cluster.connection,
+        product=cluster.leader.product,
+        seal_type=cluster.seal_type,
+        target=answers.target,
+        credential_names=tuple(credentials),
+        init_options=("--file", str(answers.layout.document), *prefix),
+    )
+    files.add(safe / layout.SAFE_PAGE, safe_page(site))
+    files.add(safe / layout.SAFE_RESTORE_DOCUMENT, format_document(restore_document(document, recipient)))
+    files.add(safe / layout.SAFE_DOCUMENT, format_document(document))
+
+
+def _add_host(
+    files: NewFiles, answers: Answers, document: Fields, script: StoreScript, drill_program: str | None
+) -> None:
+    """Add the host's files. The document comes last, and marks the set-up as finished."""
+    paths = answers.layout
+    _add_ca_and_receivers(files, paths.folder, answers)
+    for purpose, credentials in answers.users.items():
+        files.add_secret(paths.secrets / _STORE_SECRETS[purpose], credentials)
+    files.add(paths.secrets / ".gitignore", "*\n")
+    files.add(paths.folder / layout.STORE_SCRIPT, script.text, 0o700)
+    program, config = own_command(), str(paths.document)
+    path = [os.path.dirname(drill_program)] if drill_program else []
+    writable = [answers.target.path] if answers.target.path else []
+    files.add(
+        paths.folder / layout.UNIT, systemd_unit(program, config, writable=writable, path=path), _PUBLIC
+    )
+    receivers = str(paths.secrets / RECEIVERS_SECRET) if answers.receivers else None
+    jobs = cron_jobs(document["spec"]["backup"])
+    lines = crontab(program, config, jobs, notify_folder=receivers, path=path)
+    files.add(paths.folder / layout.CRONTAB, lines, _PUBLIC)
+    files.add(paths.document, format_document(document), _PUBLIC)

@@ -1,0 +1,74 @@
+"""Reads an existing safe, and keeps a safe from the wrong place and the wrong cluster."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import NamedTuple
+
+from bao_backup.adapters.documents import read_documents
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.setup.document import Fields
+from bao_backup.core.setup.layout import SAFE_CLUSTER_ID, SAFE_DOCUMENT, SAFE_IDENTITY, SETUP_ACTION
+from bao_backup.executor.setup.identities import read_recipient
+from bao_backup.user_input import read_text
+
+
+class SavedSetup(NamedTuple):
+    """The set-up that a finished safe describes."""
+
+    content: Fields
+    #: NAMESPACE/NAME
+    cluster: str
+    connection: ConnectionSpec
+    backup: BackupSpec
+    recipients: tuple[str, ...]
+
+
+def read_safe(safe: Path) -> SavedSetup | None:
+    """Return the safe's set-up, or None for a new or unfinished safe. Raises ConfigurationError."""
+    file = safe / SAFE_DOCUMENT
+    if not os.path.lexists(file):
+        return None
+    doing = f"read the safe {safe}"
+    hint = "give the safe that init made for this cluster, or an empty folder for a new set-up"
+    documents = read_documents(file)
+    if len(documents) != 1:
+        raise ConfigurationError(doing, f"{file.name} must describe exactly one cluster", hint=hint)
+    content = dict(documents[0].content)
+    document = parse_cluster(content, strict=True)
+    connection, backup = document.spec.connection, document.spec.backup
+    if connection is None or backup is None or backup.target.encryption is None:
+        raise ConfigurationError(doing, f"{file.name} describes no encrypted backups", hint=hint)
+    recipients = backup.target.encryption.recipients
+    if read_recipient(safe / SAFE_IDENTITY) not in recipients:
+        raise ConfigurationError(doing, f"{SAFE_IDENTITY} is no recipient of {file.name}", hint=hint)
+    cluster = f"{document.metadata.namespace}/{document.metadata.name}"
+    return SavedSetup(content, cluster, connection, backup, recipients)
+
+
+def check_apart(safe: Path, folder: Path, role: str) -> None:
+    """Raise ConfigurationError if the safe is inside the folder, or contains it. `role` names the folder."""
+    safe, folder = Path(os.path.realpath(safe)), Path(os.path.realpath(folder))
+    if safe.is_relative_to(folder) or folder.is_relative_to(safe):
+        why = f"the safe must be apart from {role}, {folder}: it would be lost or stolen with it"
+        raise ConfigurationError(f"use {safe} as the safe", why, hint="give --safe a folder of its own")
+
+
+def check_cluster_of_safe(safe: Path, cluster_id: str) -> bool:
+    """Return whether the safe names its cluster. Raises ConfigurationError if that is another one."""
+    file = safe / SAFE_CLUSTER_ID
+    if not os.path.exists(file):
+        return False
+    saved = read_text(file, f"read {file}").strip()
+    if saved != cluster_id:
+        why = f"the safe belongs to the cluster {saved}, but the server is the cluster {cluster_id}"
+        hint = (
+            "check the server's address; restore a lost cluster first, as the safe's README.md says;"
+            " a second cluster needs its own --safe and --cluster"
+        )
+        raise ConfigurationError(SETUP_ACTION, why, hint=hint)
+    return True

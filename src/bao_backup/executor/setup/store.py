@@ -1,0 +1,37 @@
+"""Looks into a target whose permissions may not exist yet."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+from typing import NamedTuple
+
+from bao_backup.adapters.storage import open_store
+from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.storage import StorageDeniedError
+from bao_backup.flows.storage.read import read_receipt
+
+
+class ExistingBackups(NamedTuple):
+    """The good backups in a cluster's folder."""
+
+    number: int = 0
+    #: The time and the cluster of the newest.
+    taken: datetime | None = None
+    cluster_id: str | None = None
+
+
+def find_backups(target: Target, prefix: str, credentials: Mapping[str, str]) -> ExistingBackups | None:
+    """Return what the folder holds, or None if the store accepts the credentials but denies access.
+
+    Raises ConfigurationError or StorageError for every other failure.
+    """
+    store = open_store(target, credentials)
+    try:
+        good = [backup for backup in build_catalog(store.list(prefix), prefix) if backup.proven]
+        if not good:
+            return ExistingBackups()
+        return ExistingBackups(len(good), good[0].taken, read_receipt(store, good[0].key).cluster.id or None)
+    except StorageDeniedError:
+        return None

@@ -1,0 +1,30 @@
+"""Which addresses a new document gets."""
+
+import pytest
+
+from bao_backup.core.setup.addresses import choose_addresses, missing_from
+
+
+def urls(hosts):
+    """An address for each word."""
+    return tuple(f"https://{host}:8200" for host in hosts.split())
+
+
+@pytest.mark.parametrize(
+    ("given", "confirmed", "nodes", "chosen"),
+    [
+        pytest.param("balancer", "a b c", 3, "a b c", id="all answer"),
+        pytest.param("balancer", "", 3, "balancer", id="none answers"),
+        pytest.param("a", "a b", 3, "a b", id="one is down"),
+        pytest.param("a b c", "balancer", 3, "a b c balancer", id="all advertise the balancer"),
+        pytest.param("name", "a", 1, "name", id="a single node"),
+    ],
+)
+def test_choice(given, confirmed, nodes, chosen):
+    """A given address is dropped only for a complete list."""
+    assert choose_addresses(urls(given), urls(confirmed), nodes) == urls(chosen)
+
+
+def test_another_spelling_is_no_other_server():
+    """Another port is."""
+    assert missing_from(urls("a"), ["https://A:8200/", "https://a:8300"]) == ("https://a:8300",)

@@ -1,0 +1,67 @@
+"""The script for a store's administrator names both users, and holds none of their secrets."""
+
+import json
+import subprocess
+
+import pytest
+
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.policies.request import Purpose
+from bao_backup.core.setup.document import new_document
+from bao_backup.core.setup.store_script import store_script
+
+AMAZON = {"bucket": "backups", "region": "eu-west-1"}
+MINIO = {"bucket": "backups", "endpoint": "https://s3.example"}
+GOOGLE = {"provider": "gcs", "bucket": "backups"}
+AZURE = {"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "account"}}
+
+
+def keys(user):
+    """Credentials for every provider."""
+    google = {"client_email": f"{user}@project.iam.gserviceaccount.com", "private_key": "hush"}
+    secrets = {"secretAccessKey": "hush", "clientSecret": "hush", "credentials.json": json.dumps(google)}
+    return secrets | {"accessKeyId": user, "clientId": user}
+
+
+def script_for(target, *, with_keys=True):
+    """The script, which a shell can parse."""
+    backup = {"schedule": "@daily", "target": target, "retention": {"keepDaily": 7}}
+    users = {Purpose.BACKUP: {}}
+    if with_keys:
+        backup["target"] = target | {"credentialsSecretRef": {"name": "store"}}
+        backup["prune"] = {"schedule": "@daily", "credentialsSecretRef": {"name": "store-prune"}}
+        users = {Purpose.BACKUP: keys("maker"), Purpose.PRUNE: keys("pruner")}
+    document = parse_cluster(new_document({"name": "vault"}, {"backup": backup}), strict=True)
+    script = store_script(document, users)
+    subprocess.run(["sh", "-n"], input=script.text, text=True, check=True)
+    assert "hush" not in script.text
+    return script
+
+
+@pytest.mark.parametrize(("target", "variables"), [(AMAZON, []), (MINIO, ["MC_ALIAS"]), (GOOGLE, [])])
+def test_nothing_is_left_to_edit(target, variables):
+    """Each user stands only in its own half."""
+    script = script_for(target)
+    assert (list(script.variables), script.placeholders) == (variables, ())
+    assert script.text.rindex("maker") < script.text.index("for prune") < script.text.index("pruner")
+
+
+def test_azures_users_have_a_placeholder_each():
+    """With one for both, the backups' identity would get the permission to delete."""
+    assert {"<PRINCIPAL>", "<PRUNE-PRINCIPAL>"} <= set(script_for(AZURE).placeholders)
+
+
+@pytest.mark.parametrize("target", [AMAZON, GOOGLE, AZURE])
+def test_a_machines_identity_is_bound_to_no_pod(target):
+    """`policy store` assumes Kubernetes wherever there are no keys."""
+    text = script_for(target, with_keys=False).text
+    assert [word for word in ("aws eks", "svc.id.goog", "federated-credential") if word in text] == []
+
+
+def test_a_missing_variable_stops_it_at_once():
+    """The error names the variable."""
+    text = script_for(MINIO).text
+    done = subprocess.run(
+        ["/bin/sh"], input=text, env={"PATH": ""}, capture_output=True, text=True, check=False
+    )
+    assert (bool(done.returncode), "MC_ALIAS" in done.stderr) == (True, True)

@@ -1,0 +1,71 @@
+"""A machine on which an administrator runs `init --production`."""
+
+import sys
+import uuid
+
+import yaml
+from tests.cli.world import plain_environment
+from tests.harness import forks
+
+
+def contents(folder):
+    """Every file below the folder."""
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+class Host:
+    """Hosts in one folder share its safe and its target. Each folder has its own roles on the server."""
+
+    def __init__(self, folder, cluster, name="host"):
+        self.cluster = cluster
+        self.folder, self.safe, self.target = folder / name, folder / "my safe", folder / "target"
+        self.document = self.folder / "clusters.yaml"
+        self.prefix = f"r{uuid.uuid5(uuid.NAMESPACE_URL, str(folder)).hex[:8]}"
+        self.role = f"auth/approle/role/{self.prefix}-backup"
+        self.variables = plain_environment(
+            BAO_ADDR=cluster.leader().url,
+            BAO_CACERT=str(cluster.ca_file),
+            BAO_TOKEN=cluster.root_token,
+            PATH="/nowhere",
+        )
+
+    def command(self, *options):
+        """The command line, without the answers that a prompt can give."""
+        fixed = ("--file", self.document, "--safe", self.safe, "--role-prefix", self.prefix)
+        return [sys.executable, "-m", "bao_backup", "init", "--production", *map(str, (*fixed, *options))]
+
+    def init(self, *options, code=0):
+        """Run it as Ansible would."""
+        done = forks.run(
+            self.command("--non-interactive", "--target", self.target, *options), env=self.variables
+        )
+        assert done.returncode == code, done.stderr
+        for secret in (self.cluster.root_token, "AGE-SECRET-KEY"):
+            assert secret not in done.stdout + done.stderr
+        return done
+
+    def run(self, *arguments, config=None):
+        """Run another command, without the administrator's variables."""
+        command = [sys.executable, "-m", "bao_backup", *arguments, "--config", config or self.document]
+        done = forks.run(command, env=plain_environment())
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done
+
+    @property
+    def spec(self):
+        """The document's `spec`."""
+        return yaml.safe_load(self.document.read_text())["spec"]
+
+    @property
+    def recipients(self):
+        """Whom backups are encrypted to."""
+        return self.spec["backup"]["target"]["encryption"]["recipients"]
+
+    def secret_ids(self):
+        """The accessors of the backups' role."""
+        return self.cluster.ask("LIST", f"{self.role}/secret-id")["data"]["keys"]
+
+    def policies(self):
+        """This folder's policies on the server."""
+        names = self.cluster.ask("LIST", "sys/policies/acl")["data"]["keys"]
+        return [name for name in names if name.startswith(self.prefix)]

@@ -1,0 +1,85 @@
+"""`init --production` with an existing safe: for a new host, and never for another cluster."""
+
+import os
+import subprocess
+
+import pytest
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.proxies.http_proxy import FaultyProxy
+from tests.servers.setup.host import Host, contents
+
+pytestmark = pytest.mark.servers
+
+
+@pytest.fixture
+def new(host, tmp_path):
+    """The successor of a host that has made a backup."""
+    host.init("--cluster", "team/prod", "--keep-monthly", "84")
+    host.run("backup")
+    return Host(tmp_path, host.cluster, "new")
+
+
+@pytest.mark.parametrize("names_its_cluster", [True, False])
+def test_a_new_host_continues_the_backups(host, new, names_its_cluster):
+    """It keeps the retention, or it would delete years. A safe that was made by hand has no cluster ID."""
+    if not names_its_cluster:
+        (host.safe / "cluster-id").unlink()
+    safe = contents(host.safe)
+    assert "1 backup, the newest taken" in new.init().stderr
+    assert contents(host.safe) == safe
+    assert [a == b for a, b in zip(host.recipients, new.recipients, strict=True)] == [True, False]
+    assert new.spec["backup"]["retention"]["keepMonthly"] == 84
+    new.run("backup")
+    assert len(list(host.target.glob("team/prod/*.snap.age"))) == 2
+
+
+def test_the_printed_commands_revoke_the_lost_hosts_login(host, new, tmp_path, server_binary):
+    """Pasted without an accessor, they revoke nothing."""
+    (lost,) = host.secret_ids()
+    find, revoke = (line for line in new.init().stderr.splitlines() if "secret-id-accessor" in line)
+    (tmp_path / "bao").symlink_to(server_binary)
+
+    def paste(command):
+        variables = new.variables | {"PATH": f"{tmp_path}:{os.defpath}"}
+        return subprocess.run(
+            ["sh", "-c", command], env=variables, capture_output=True, text=True, check=False
+        )
+
+    assert lost in paste(find).stdout
+    paste(revoke)
+    assert len(host.secret_ids()) == 2
+    paste(revoke.replace("ACCESSOR", lost))
+    assert lost not in host.secret_ids()
+    new.run("backup")
+
+
+def test_other_addresses_need_consent(new, authority):
+    """A rehearsal's copy differs from production in nothing else."""
+    with FaultyProxy(new.cluster.leader().url, authority) as elsewhere:
+        assert "--accept-other-addresses" in new.init("--address", elsewhere.url, code=1).stderr
+        assert (new.folder.exists(), len(new.secret_ids())) == (False, 1)
+        new.init("--address", elsewhere.url, "--accept-other-addresses")
+        assert new.spec["connection"]["addresses"] == [elsewhere.url]
+
+
+def test_another_cluster_gets_neither_the_safe_nor_the_folder(new, tmp_path, server_binary, authority):
+    """No consent changes that."""
+    with RaftCluster(tmp_path / "servers", server_binary, authority=authority) as cluster:
+        other = Host(tmp_path, cluster, "other")
+        assert "the safe belongs to" in other.init("--accept-other-addresses", code=1).stderr
+        own_safe = ("--safe", tmp_path / "second", "--cluster", "team/prod")
+        assert "newest backup is of" in other.init(*own_safe, code=1).stderr
+        (new.safe / "cluster-id").unlink()
+        assert "newest backup is of" in other.init("--accept-other-addresses", code=1).stderr
+        assert (other.folder.exists(), other.policies()) == (False, [])
+
+
+def test_what_contradicts_the_safe_is_refused(new, tmp_path):
+    """Another name, another target, a disk that is not mounted, and a safe that has lost its identity."""
+    new.init("--cluster", "staging", code=1)
+    new.init("--target", tmp_path / "elsewhere", code=1)
+    new.target.rename(tmp_path / "unmounted")
+    new.init(code=5)
+    (new.safe / "identity.txt").unlink()
+    new.init(code=1)
+    assert not any(path.exists() for path in (new.folder, new.target, new.safe / "identity.txt"))
