@@ -98,7 +98,8 @@ def systemd_unit(
         writable: the folders of file targets. They must exist when the service starts.
         path: further folders for PATH.
     """
-    executable, *arguments = *program, "serve", "--config", config, "--grace", "300"
+    executable, *arguments = program
+    arguments += ["serve", "--config", config, "--grace", "300"]
     # systemd expands variables only in a command's arguments.
     command = [executable, *(argument.replace("$", "$$") for argument in arguments)]
     folders = dict.fromkeys([_DEFAULT_TARGET_FOLDER, *writable])
