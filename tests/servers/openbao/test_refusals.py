@@ -220,7 +220,7 @@ def test_wrong_protocols(openbao: RaftCluster, client: Client, tmp_path: Path) -
             client.open(token="s.any").find_leader()
         assert f'spec.connection with {{addresses: ["{plain.addresses[0]}"]}};' in caught.value.hint
     client.addresses, client.ca_file = tuple(openbao.addresses), ""
-    with pytest.raises(ServerUntrustedError, match="caFile"):
+    with pytest.raises(ServerUntrustedError, match="private CA"):
         client.open(token="s.any").find_leader()
 
 
