@@ -88,7 +88,12 @@ def test_only_scripts_use_plain_quotes():
     """A script is neither shortened nor edited, and must work in every `sh`."""
     users = {str(file.relative_to(SOURCE)) for file in SOURCE.rglob("*.py") if "shlex" in file.read_text()}
 
-    assert users == {"core/shell.py", "core/policies/bundle.py", "core/setup/scheduler.py"}
+    assert users == {
+        "core/shell.py",
+        "core/policies/bundle.py",
+        "core/setup/scheduler.py",
+        "core/setup/store_script.py",
+    }
 
 
 @pytest.mark.parametrize(

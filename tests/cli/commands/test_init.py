@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -361,6 +362,9 @@ def test_a_person_gives_up(world: World, key: str) -> None:
             shown += terminal.read(4096)
         if key == "Ctrl-C":
             process.send_signal(signal.SIGINT)
+            # Python sees a signal that comes between the prompt and its read only when the read ends.
+            with suppress(OSError):  # it has exited already
+                terminal.write(b"\n")
         else:
             terminal.write(b"\x04")
         assert process.wait(60) == 7

@@ -99,7 +99,7 @@ def _warnings(plan: Plan) -> Iterator[str]:
             " to avoid that, give --address once for each node"
         )
     if plan.drill_program is None:
-        yield f"drills are left out: the PATH has no bao or vault for version {cluster.leader.version}"
+        yield f"drills are left out: the PATH has no bao or vault of version {cluster.leader.version}"
     for file in filter(None, (plan.drill_program, cluster.connection.client_key_file)):
         if is_closed_to_service(file):
             yield f"the systemd service needs {file}: let it read that, outside /home, /root and /tmp"
