@@ -14,6 +14,7 @@ from pathlib import Path
 import click
 import pytest
 import yaml
+from pyrage import x25519
 from tests.cli.world import plain_environment
 from tests.harness.page import Terminal, blocks_of
 from tests.project.tree import ROOT, pages
@@ -125,6 +126,10 @@ def test_the_first_commands_of_the_readme(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("page", "document"), list(shown_documents()), ids=name_of)
 def test_a_document_can_be_used(page: Path, document: dict[str, object]) -> None:
-    """People copy it, and change the names alone."""
+    """People copy it, and change the names and the public keys alone."""
+    text = re.sub(
+        r"age1\.\.\.", lambda _: str(x25519.Identity.generate().to_public()), yaml.safe_dump(document)
+    )
+    document = yaml.safe_load(text)
     parse = {"OpenBaoCluster": parse_cluster, "OpenBaoRestore": parse_restore}[str(document["kind"])]
     assert parse(document, strict=True), page

@@ -320,6 +320,7 @@ def test_no_block_is_left_out() -> None:
     """These are the blocks that the tests paste. A new block needs a place in one of them."""
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
     pasted |= {NO_LOGIN: 2, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 2}
+    pasted |= {"A lost host": 1}  # by `servers/manual`
     assert Counter(block.heading for block in BLOCKS if block.heading != SURVIVOR) == pasted
 
 
