@@ -59,6 +59,18 @@ systemctl restart bao-backup
 eventually says DrillsImpossible bao-backup health
 bao-backup trigger vault --wait
 
+# The recommended set-up, by the commands that it prints. Its own unit takes the place of the package's.
+systemctl disable --now bao-backup
+rm -r /etc/systemd/system/bao-backup.service.d /var/lib/bao-backup clusters.yaml secrets/*
+BAO_TOKEN="$TOKEN" bao-backup init --production --non-interactive --target '/srv/my backups' \\
+  --safe /root/safe 2>&1 | tee /tmp/said
+test "$(grep -c -e '^warning' -e useradd /tmp/said)" = 1  # nobody is notified
+grep -E '^  (sh|systemctl|bao-backup (trigger|check|drill)) ' /tmp/said > /tmp/steps
+test "$(wc -l < /tmp/steps)" = 5
+. /tmp/steps
+says bao-backup stat -c %U '/srv/my backups'/default/vault/*.snap.age
+bao-backup health
+
 apt-get remove --quiet --yes bao-backup >/dev/null
 test ! -e /usr/lib/bao-backup
 echo the end
