@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import shlex
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -29,6 +28,7 @@ from bao_backup.cli.selection.manager import (
     state_option,
 )
 from bao_backup.cli.selection.timeouts import Seconds
+from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.unmanaged import retirement_hint
 from bao_backup.core.documents.secondary_targets import PRIMARY
@@ -274,7 +274,7 @@ def _query_serve(state: Path, namespaces: Sequence[str], source: ClusterSelectio
     """Read the health of `serve`. If it is not running, point out that BAO_BACKUP_CONFIG was not used."""
     if source.config is None:
         return read_local_fleet(state, namespaces)
-    hint = f"to check the targets without a manager, pass --config {shlex.quote(str(source.config))}"
+    hint = f"to check the targets without a manager, pass --config {shell.quote(str(source.config))}"
     try:
         fleet = read_local_fleet(state, namespaces)
     except ConfigurationError as error:
