@@ -31,8 +31,8 @@ def test_a_sealed_server_is_to_be_unsealed_unless_its_cluster_lives(other, advic
     [
         (SHAMIR, "old", "; unseal https://b:8200; join https://c:8200 to it", "empty their data"),
         (TRANSIT, "old", "restart every unsealed server once, and https://a:8200 last", "unseal https"),
-        (SHAMIR, "another", "remove any initialize block", "already leads"),
-        (SHAMIR, "", "empty their data folders", "already leads"),
+        (SHAMIR, "another", "initialize block", "already leads"),
+        (SHAMIR, "", "check the addresses", "already leads"),
     ],
 )
 def test_the_cluster_of_the_backup_is_to_be_completed_and_never_emptied(seal, cluster_id, said, unsaid):
@@ -45,3 +45,14 @@ def test_the_cluster_of_the_backup_is_to_be_completed_and_never_emptied(seal, cl
     with pytest.raises(AlreadyInitializedError) as refused:
         check_none_initialized(nodes, seal, cluster_id)
     assert (said in refused.value.hint, unsaid in refused.value.hint) == (True, False)
+
+
+@pytest.mark.parametrize("state", [NodeState.ACTIVE, NodeState.STANDBY, NodeState.SEALED])
+@pytest.mark.parametrize("seal", [SHAMIR, TRANSIT])
+def test_a_server_at_a_wrong_address_is_never_to_be_emptied(state, seal):
+    """It may be production, and the backup does not have its data."""
+    node = NodeStatus(address="https://a:8200", state=state, initialized=True, cluster_id="production")
+    with pytest.raises(AlreadyInitializedError) as refused:
+        check_none_initialized([node], seal, "staging")
+    assert "check the addresses" in refused.value.hint
+    assert "empty their" not in refused.value.hint

@@ -133,9 +133,9 @@ class AlreadyInitializedError(RestoreError):
 
     reason = "AlreadyInitialized"
     default_hint = (
-        "nothing was changed; if that cluster is alive, let new nodes join it, or restore into it without "
-        "--init; if you do not need its data, stop its servers, remove any initialize block from their"
-        " configuration, and empty their data folders"
+        "nothing was changed; that cluster may be in use, so check the addresses, also in the document; new"
+        " servers need new data folders, and no initialize block in their configuration; a restore without"
+        " --init would replace that cluster's data, after a safety backup"
     )
 
 

@@ -131,10 +131,11 @@ def check_none_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: 
         hint = _running_cluster_hint(leaders[0], nodes, seal)
     elif all(node.state is NodeState.SEALED for node in nodes if node.initialized):
         hint = (
-            f"{UNCHANGED_HINT}; if a sealed server has the data that you want, as after an earlier restore,"
+            f"{UNCHANGED_HINT}; check the addresses, also in the document;"
+            " if a sealed server has the data that you want, as after an earlier restore,"
             " unseal it, and let new nodes join it; if its retry_join has found a running cluster, unseal it"
-            " only if it is to be a member there, never in a rehearsal; otherwise stop the new servers,"
-            " remove that retry_join and any initialize block, and empty their data folders"
+            " only if it is to be a member there, never in a rehearsal; otherwise keep its data folder, and"
+            " start the new servers with new folders, without that retry_join or an initialize block"
         )
     sealed = [node.name for node in nodes if node.state is NodeState.SEALED]
     if sealed and not seal.automatic:
@@ -168,6 +169,7 @@ def _running_cluster_hint(leader: NodeStatus, nodes: Sequence[NodeStatus], seal:
         UNCHANGED_HINT,
         f"{leader.name} already leads the backup's cluster, which has survived or was restored earlier",
         "for a rehearsal, leave that cluster alone: name only the copy's servers, also in the document",
+        "the remaining steps change that cluster, and are never for a rehearsal",
     ]
     if seal.automatic:
         steps.append(
