@@ -342,14 +342,27 @@ def test_unsigned_backups_are_judged_as_if_they_counted(command, world, server):
     assert verdicts(command("discard", "--good", "--untrusted", "--dry-run")) == [True, True, False]
 
 
+def set_cluster_id(world, key, cluster_id):
+    """Make the backup that of another cluster."""
+    file = world.target / receipt_key(key)
+    receipt = json.loads(file.read_text())
+    file.write_text(json.dumps(receipt | {"cluster": receipt["cluster"] | {"id": cluster_id}}))
+
+
+def test_another_cluster_does_not_displace_unsigned_backups(command, world):
+    """They are all that is left of the cluster from before a rebuild."""
+    for day, cluster_id in enumerate(("old", "old", "new", "new")):
+        set_cluster_id(world, world.add(day), cluster_id)
+    world.configure(world.document(retention={"maxCount": 1}, **signing(world, "key")))
+    assert verdicts(command("discard", "--good", "--cluster-id", "old", "--dry-run")) == [True, False]
+
+
 @pytest.mark.parametrize("state", ["recovered", "replaced", "down", "hanging"])
 def test_the_server_says_which_cluster_is_alive(command, world, server, state):
     """The newest backups are of another one, and displace nothing. The server changes only the warning."""
     keys = [world.add(day) for day in range(4)]
     for key, cluster_id in zip(keys, ("old", "old", "new", "new"), strict=True):
-        file = world.target / receipt_key(key)
-        receipt = json.loads(file.read_text())
-        file.write_text(json.dumps(receipt | {"cluster": receipt["cluster"] | {"id": cluster_id}}))
+        set_cluster_id(world, key, cluster_id)
     server.cluster.id = "old" if state == "recovered" else "new"
     with socket.create_server(("127.0.0.1", 0)) as silent:
         if state == "down":

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import datetime
 from functools import cache
 
 from bao_backup.core.attestations.statement import PublicKey
@@ -32,20 +33,24 @@ class PolicyVerdicts:
             justified = build_justified_plan(
                 store, backups, policy, now, cluster_id=cluster_id, trusted=trusted, stop=context.cancellation
             )
-            return _by_key(justified.plan)
+            return _count_leftovers(justified.plan, policy, now)
 
         self._plan_for = plan_for
-        self._plan_without_doubts = _by_key(plan_retention(backups, policy, now))
 
     def decide(self, key: str, cluster_id: str) -> RetentionDecision:
-        """Decide as a prune of the backup's own cluster would: a target does not show which one is alive.
-
-        A prune keeps leftovers, such as unsigned or moved backups, however old they are. That says nothing
-        about their worth, so they are judged as if they counted.
-        """
-        decision = self._plan_for(cluster_id)[key]
-        return self._plan_without_doubts[key] if decision.discard else decision
+        """Decide as a prune of the backup's own cluster would: a target does not show which one is alive."""
+        return self._plan_for(cluster_id)[key]
 
 
-def _by_key(plan: Plan) -> dict[str, RetentionDecision]:
-    return {decision.backup.key: decision for decision in plan.decisions}
+def _count_leftovers(plan: Plan, policy: RetentionPolicy, now: datetime) -> dict[str, RetentionDecision]:
+    """Return the plan's decisions by key, with the cluster's own leftovers judged as if they counted.
+
+    A prune keeps leftovers, such as unsigned or moved backups, however old they are. That says nothing about
+    their worth.
+    """
+    decisions = {decision.backup.key: decision for decision in plan.decisions}
+    own_backups = [decision.backup for decision in plan.decisions if "--cluster-id" not in decision.discard]
+    for counted in plan_retention(own_backups, policy, now).decisions:
+        if decisions[counted.backup.key].discard:
+            decisions[counted.backup.key] = counted
+    return decisions
