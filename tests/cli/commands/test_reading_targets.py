@@ -184,6 +184,27 @@ def test_a_damaged_backup_is_repaired_from_a_copy(command, world, targets):
     assert command("verify", key).code == 0
 
 
+@pytest.mark.usefixtures("server")
+def test_a_copy_is_verified_only_once_it_was_read(command, world, targets):
+    """`verify: Full` counts in the target that took the backup."""
+    world.configure(world.document(verify="Full"))
+    targets()
+
+    def verified():
+        report = command("report", "-o", "json").json
+        return [each["totals"]["verified"] for each in (report, *report["secondaryTargets"].values())]
+
+    assert command("backup").code == 0
+    assert verified() == [1, 0, 0]
+    assert ["verified", "no"] in map(
+        str.split, command("show", "latest", "--target-name", "far").out.splitlines()
+    )
+    assert command("scrub", "--target-name", "far").code == 0
+    assert verified() == [1, 0, 1]
+    assert command("backup", "--target-name", "near").code == 0
+    assert verified()[1] == 1
+
+
 def test_scrub_report_and_check_cover_every_target(command, world, targets):
     """The first failure is the exit code, and the JSON has each answer."""
     near, far = targets()

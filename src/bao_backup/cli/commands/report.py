@@ -76,7 +76,8 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
 
     def build_report(selection: ClusterSelection) -> Report:
         selected = select_backups(selection, tiers=True)
-        flow = ReportFlow(selected.store, selected.trusted, period_start, now)
+        is_secondary = selected.target_name != PRIMARY
+        flow = ReportFlow(selected.store, selected.trusted, period_start, now, secondary=is_secondary)
         return flow.build(selected.prefix, selected.backups(LogReporter()))
 
     if output == "html":

@@ -64,16 +64,25 @@ class Examiner:
         now: the time of the report.
         stored: False for the history. There a `damaged` mark needs a signature, too, since it no longer
             protects anybody.
+        secondary: whether the store is known to be a secondary target.
     """
 
     def __init__(
-        self, store: Readable, trusted: Sequence[PublicKey], since: datetime, now: datetime, *, stored: bool
+        self,
+        store: Readable,
+        trusted: Sequence[PublicKey],
+        since: datetime,
+        now: datetime,
+        *,
+        stored: bool,
+        secondary: bool,
     ) -> None:
         self._store = store
         self._trusted = trusted
         self._since = since
         self._now = now
         self._is_stored = stored
+        self._is_secondary = secondary
 
     def is_relevant(self, backup: StoredBackup) -> bool:
         """Whether the backup was taken or checked in the report period, or is damaged or lost."""
@@ -118,7 +127,10 @@ class Examiner:
             backup = replace(backup, damaged=False, proven=True)
         why, receipt, signed_by = self._evaluate(backup)
         checks: list[ReportedCheck] = []
-        if receipt is not None and receipt.verification.level is VerifyLevel.FULL and not why:
+        # A copy has its original's receipt, which says nothing about the bytes in this store.
+        is_original = not self._is_secondary or backup.taken_by_fallback
+        is_good_original = is_original and not why
+        if is_good_original and receipt is not None and receipt.verification.level is VerifyLevel.FULL:
             time = receipt.verification.time
             checks.append(ReportedCheck(kind=AttestationKind.VERIFIED, time=time, signed_by=signed_by))
         for name in self._attestations_in_period(backup):

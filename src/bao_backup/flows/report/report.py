@@ -58,14 +58,24 @@ class ReportFlow:
         trusted: if not empty, only what one of these keys signed counts.
         since: the start of the report period.
         now: the time of the report.
+        secondary: whether the store is known to be a secondary target.
     """
 
-    def __init__(self, store: Readable, trusted: Sequence[PublicKey], since: datetime, now: datetime) -> None:
+    def __init__(
+        self,
+        store: Readable,
+        trusted: Sequence[PublicKey],
+        since: datetime,
+        now: datetime,
+        *,
+        secondary: bool = False,
+    ) -> None:
         self._store = store
         self._trusted = trusted
         self._since = since
         self._now = now
-        self._examiner = Examiner(store, trusted, since, now, stored=True)
+        self._is_secondary = secondary
+        self._examiner = Examiner(store, trusted, since, now, stored=True, secondary=secondary)
 
     def build(self, prefix: str, backups: Sequence[StoredBackup]) -> Report:
         """Build the report on the backups below `prefix`, which are newest first. Raises StorageError."""
@@ -170,7 +180,9 @@ class ReportFlow:
     def _add_entry(self, history: _History, entry: HistoryEntry, record: HistoryName) -> None:
         """Evaluate the backup in one history entry, and add the result to `history`."""
         objects = HistoryEntryStore(entry)
-        examiner = Examiner(objects, self._trusted, self._since, self._now, stored=False)
+        examiner = Examiner(
+            objects, self._trusted, self._since, self._now, stored=False, secondary=self._is_secondary
+        )
         for backup in build_catalog(objects.list(record.prefix), record.prefix):
             reported, rejected = examiner.examine(backup)
             history.rejected.extend(rejected)

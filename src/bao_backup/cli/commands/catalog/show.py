@@ -21,6 +21,7 @@ from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.names import display_id, parse_attestation_keys
 from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_size, format_time, humanize_duration
@@ -132,7 +133,10 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
 
 def _check_rows(selected: SelectedBackups, backup: StoredBackup) -> Iterator[tuple[str, str]]:
     """Yield rows for the last verification and the last drill, which count as they do in a report."""
-    examiner = Examiner(selected.store, selected.trusted, _ALWAYS, datetime.now(UTC), stored=True)
+    is_secondary = selected.target_name != PRIMARY
+    examiner = Examiner(
+        selected.store, selected.trusted, _ALWAYS, datetime.now(UTC), stored=True, secondary=is_secondary
+    )
     reported, rejected = examiner.examine(backup)
     outcomes = {
         check.kind: f"{format_time(check.time)}, {format_check_result(check)}" for check in reported.findings
