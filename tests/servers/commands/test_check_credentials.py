@@ -32,6 +32,19 @@ def test_the_keys_of_drills(site, openbao, in_folder):
     assert states == ["Skipped", "Warning", "Warning", "Passed"]
 
 
+def test_the_program_of_drills(site, openbao, in_folder, tmp_path):
+    """A missing one, one that is older than the cluster, and the cluster's own."""
+    older = tmp_path / "older"
+    older.write_text("#!/bin/sh\necho OpenBao v2.0.0\n")
+    older.chmod(0o755)
+    states = []
+    for binary in (tmp_path / "missing", older, openbao.binary):
+        drills = {"schedule": "@daily", "server": {"binary": str(binary)}}
+        site.describe(CLUSTER, openbao, in_folder.target(site), restoreTest=drills)
+        states.append(check(site)["drills"]["state"])
+    assert states == ["Warning", "Warning", "Passed"]
+
+
 def test_the_key_of_an_automatic_seal(site, in_folder, authority, tmp_path):
     """Another key, and the server's."""
     seal = static_seal(tmp_path, "key")
@@ -71,7 +84,7 @@ def test_only_the_prune_secret_deletes(site, openbao, in_bucket, backups, prunes
 
 
 def test_the_role_for_restores(site, openbao, in_folder, issuer, authority, tmp_path):
-    """A missing role, one that may not restore, and the printed one. No token stays."""
+    """A missing role, one that may not restore, the printed one, and another identity's. No token stays."""
     printed = Printed(site, in_folder, openbao, "checked-restores")
     file = site.secrets / site.secret("jwt", token=issuer.tokens.issue("host", "openbao-internal")) / "token"
     printed.describe({"method": "jwt", "mountPath": printed.mount, "role": "backups", "file": str(file)})
@@ -90,5 +103,7 @@ def test_the_role_for_restores(site, openbao, in_folder, issuer, authority, tmp_
     assert state_with("restores") == "Warning"
     printed.paste(printed.script("--for", "restore", *options), tmp_path / "restores")
     assert (state_with("restores"), tokens(openbao)) == ("Passed", before)
+    printed.paste(printed.script("--for", "restore", *options[:-1], "admin"), tmp_path / "apart")
+    assert state_with("restores") == "Skipped"
     site.describe(CLUSTER, openbao, in_folder.target(site))
     assert state_with("restores") == "Skipped"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -23,6 +24,8 @@ _TOKEN_PREFIXES = ("s.", "b.", "hvs.", "hvb.")
 #: How long a token helper may take, in seconds. Some prompt the user.
 _HELPER_TIMEOUT = 60
 _LOG_IN_HINT = "run bao login, or pass --token-file FILE"
+#: How both products say that a JWT does not match a role's `bound_subject` or `bound_claims`.
+_OTHER_IDENTITY = re.compile("invalid subject|error validating claims")
 #: The login fields that are not secret, and may appear in an error.
 _PUBLIC_FIELDS = {"role", "name", "iam_http_request_method"}
 
@@ -154,11 +157,10 @@ def parse_login_response(doing: str, response: ApiResponse, request: LoginReques
     if error and not (isinstance(error, ServerFailedError) and request.method.facts.denies_with_500):
         raise error
     if response.status != 200:
-        raise LoginError(
-            doing,
-            f"the server returned {response.describe(secrets)}",
-            hint=_denied_login_hint(response, request),
-        )
+        reply = response.describe(secrets)
+        denied = LoginError(doing, f"the server returned {reply}", hint=_denied_login_hint(response, request))
+        denied.is_for_another_identity = bool(_OTHER_IDENTITY.search(reply))
+        raise denied
     auth = response.decode().get("auth")
     if not isinstance(auth, dict) or not auth.get("client_token"):
         needs_mfa = isinstance(auth, dict) and auth.get("mfa_requirement")

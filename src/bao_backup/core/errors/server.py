@@ -14,6 +14,8 @@ class LoginError(BaoBackupError):
     exit_code = 2
     reason = "LoginFailed"
     default_hint = "check spec.backup.auth: method, mount, role and audience"
+    #: The JWT role exists, but is bound to another subject or other claims.
+    is_for_another_identity = False
 
 
 class UnknownTokenError(LoginError):

@@ -20,6 +20,8 @@ from bao_backup.core.check.report import CheckReport
 from bao_backup.core.check.report import report_to_result as result_of_report
 from bao_backup.core.check.storage_checks import StoreExpectations
 from bao_backup.core.documents.auth import ServerAccess
+from bao_backup.core.documents.maintenance import DrillServer
+from bao_backup.core.drill.server_choice import Release, ServerProgram
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.outcome import Result
@@ -55,8 +57,8 @@ class PreparedCheck(NamedTuple):
     bao: ServerAccess | None
     #: The second target. None: there is none, or its credentials are not here.
     copies: BackupLocation | None = None
-    #: Whether drills run on this machine. False in a check's Job: drill Jobs have other permissions.
-    runs_drills: bool = False
+    #: The server of drills on this machine. None also in a check's Job: drill Jobs have other permissions.
+    drill_server: DrillServer | None = None
     #: The keys that the document trusts.
     trusted: Sequence[PublicKey] = ()
     #: Private keys that must decrypt the target's backups.
@@ -99,7 +101,7 @@ class PreparedCheck(NamedTuple):
             trusted=self.trusted,
             open_copies=None if copies is None else lambda: open_store_at(copies, environment),
             open_prune_store=None if prune is None else lambda: open_store_at(prune, environment),
-            probe_isolation=_try_isolation if self.runs_drills else None,
+            probe_drills=None if self.drill_server is None else partial(_probe_drills, self.drill_server),
             drill_identities=load_drill_identities,
             try_drill_keys=partial(_try_keys, self.drill_keys, context) if self.drill_keys else None,
             connect_for_restore=None if self.restore is None else partial(connect, self.restore),
@@ -162,7 +164,7 @@ def prepare_check(
         location,
         bao,
         run.copies,
-        bool(run.drills),
+        run.drills.server if run.drills else None,
         trusted,
         drill_identities=run.identity_folder,
         prune=prune if _is_readable(run.prune_folder) else None,
@@ -213,10 +215,12 @@ def _try_keys(folder: str, context: RunContext, barrier: SealedBarrier) -> None:
     keys.try_on(barrier, context.cancellation, LogReporter())
 
 
-def _try_isolation() -> None:
+def _probe_drills(server: DrillServer, release: Release) -> ServerProgram:
     from bao_backup.adapters.drill.isolated_server import probe_isolation
+    from bao_backup.adapters.drill.programs import find_program
 
     probe_isolation()
+    return find_program(Path(server.binary) if server.binary else None, release)
 
 
 def _probe_location(location: BackupLocation) -> BackupLocation:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from bao_backup.core.barrier.sealed import SealedBarrier
 from bao_backup.core.check.report import CheckLine, passed_line, skipped_line
+from bao_backup.core.errors.server import LoginError
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, check_may_restore
 from bao_backup.flows.check.lines import CheckLines
 from bao_backup.ports import Bao
@@ -38,14 +39,21 @@ def check_restore_login(lines: CheckLines, connect: Callable[[], Bao]) -> None:
     def check() -> CheckLine:
         bao = connect()
         leader = bao.find_leader()
-        bao.login(leader)
+        try:
+            bao.login(leader)
+        except LoginError as error:
+            if not error.is_for_another_identity:
+                raise
+            why = "not tried: the role rightly refuses the backups' JWT, so a restore here needs --token-file"
+            return skipped_line(RESTORE_LOGIN, why)
         try:
             unknown = check_may_restore(bao.capabilities(leader, [SNAPSHOT_PATH]), leader, force=False)
         finally:
             bao.revoke(leader)
         if unknown:
             return skipped_line(RESTORE_LOGIN, f"the login works, but {unknown[0]}")
-        return passed_line(RESTORE_LOGIN, "the role in spec.restore.jwtAuthRole may restore")
+        advice = "whoever has the backups' JWT can restore, too: bind that role to another identity"
+        return passed_line(RESTORE_LOGIN, "the role in spec.restore.jwtAuthRole may restore", advice)
 
     remedy = (
         "restore with --token-file and remove spec.restore.jwtAuthRole, or compare that role with what "

@@ -23,7 +23,9 @@ from bao_backup.core.check.report import (
     warning_line,
 )
 from bao_backup.core.check.storage_checks import StoreExpectations
+from bao_backup.core.drill.server_choice import Release, ServerProgram
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.drill import DrillServerMissingError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.schedule.credential_expiry import Expiry, sort_expiries
 from bao_backup.core.schedule.cron import Schedule
@@ -83,7 +85,8 @@ class CheckFlow:
         open_copies: opens the store of the secondary target, which copies go to. None: there is none.
         open_prune_store: opens the store with its `prune` Secret. None: that is not on this machine.
         context: the context of the run.
-        probe_isolation: tests the isolation of drills. Raises BaoBackupError. None: no drill runs here.
+        probe_drills: returns the program that would drill a backup of this release, after testing the
+            isolation. Raises BaoBackupError. None: no drill runs here.
         drill_identities: reads the identities of the drills. Raises BaoBackupError. None: they have none.
         try_drill_keys: opens a barrier with the drills' keys. Raises BaoBackupError. None: none are here.
         connect_for_restore: like `connect`, with the login for restores. None: there is none here.
@@ -99,7 +102,7 @@ class CheckFlow:
         context: RunContext,
         open_copies: Callable[[], Store] | None = None,
         open_prune_store: Callable[[], Store] | None = None,
-        probe_isolation: Callable[[], None] | None = None,
+        probe_drills: Callable[[Release], ServerProgram] | None = None,
         drill_identities: Callable[[], Sequence[object]] | None = None,
         try_drill_keys: Callable[[SealedBarrier], None] | None = None,
         connect_for_restore: Callable[[], Bao] | None = None,
@@ -108,7 +111,7 @@ class CheckFlow:
         self._request = request
         self._context = context
         self._open_copies = open_copies
-        self._probe_isolation = probe_isolation
+        self._probe_drills = probe_drills
         self._drill_identities = drill_identities
         self._try_drill_keys = try_drill_keys
         self._connect_for_restore = connect_for_restore
@@ -151,8 +154,8 @@ class CheckFlow:
         self._check_encryption()
         if self._open_copies is not None:
             self._lines.add(self._check_copy_target(self._open_copies))
-        if self._probe_isolation is not None:
-            self._lines.add(_check_isolation(self._probe_isolation))
+        if self._probe_drills is not None:
+            self._lines.add(_check_drills(self._probe_drills, self._server.release))
             self._check_drill_identities()
         if self._request.is_primary:
             self._check_recovery()
@@ -235,10 +238,18 @@ class CheckFlow:
         )
 
 
-def _check_isolation(probe_isolation: Callable[[], None]) -> CheckLine:
-    """Check that drills can isolate a server. A failure only warns, since backups do not need that."""
+def _check_drills(probe_drills: Callable[[Release], ServerProgram], release: Release) -> CheckLine:
+    """Check that drills have a server, and can isolate it. A failure only warns: backups need neither."""
     try:
-        probe_isolation()
+        program = probe_drills(release)
+    except DrillServerMissingError as error:
+        remedy = (
+            "install the cluster's bao or vault, in the same or a newer version, on the PATH or at "
+            "spec.backup.restoreTest.server.binary"
+        )
+        return warning_line("drills", error.summary, remedy)
     except BaoBackupError as error:
         return warning_line("drills", f"drills cannot start: {error.why}", error.hint)
-    return passed_line("drills", "the drill server can be isolated from the network")
+    return passed_line(
+        "drills", f"the drill server {program.path} ({program}) can be isolated from the network"
+    )

@@ -16,6 +16,7 @@ from bao_backup.core.check.server_checks import (
     evaluate_token,
     unrevoked_token_line,
 )
+from bao_backup.core.drill.server_choice import Release
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, UnknownTokenError
 from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
@@ -71,6 +72,8 @@ class ServerCheck:
         self.expiries: tuple[Expiry, ...] = ()
         #: The id of its cluster, after `run`. Empty: unknown.
         self.cluster_id = ""
+        #: The leader's product and version, after `run`.
+        self.release = Release(product="", version="")
         self._entries: EntryReader | None = EntryReader()
         self._barriers = BarrierCollector()
         self._reader = ArchiveReader(on_state=self._collect_barrier)
@@ -102,6 +105,7 @@ class ServerCheck:
             return
         ((bao, leader),) = connections
         self.cluster_id = leader.cluster_id
+        self.release = Release(product=leader.product, version=leader.version)
         self._lines.attempt("serverClock", lambda: self._compare_clocks(bao, leader))
         self._check_with_login(bao, leader)
         self.expiries = bao.lifetimes().expiries
