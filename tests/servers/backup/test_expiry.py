@@ -7,6 +7,7 @@ import time
 from datetime import UTC, datetime, timedelta
 from uuid import uuid4
 
+import msgspec
 import pytest
 from tests.harness.certificates import Authority
 from tests.harness.fixtures import every_server
@@ -14,6 +15,7 @@ from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, enable_approle
 
 from bao_backup.adapters.keys.ed25519 import generate_key
+from bao_backup.core.schedule.credential_expiry import Expiry, is_warning_due, merge_expiries
 
 pytestmark = pytest.mark.servers
 
@@ -80,8 +82,7 @@ def test_a_token_of_a_token_role(site, openbao, in_bucket, role, periodic):
     token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}", ttl="72h")
 
     def end():
-        found = openbao.ask("POST", "auth/token/lookup", {"token": token})
-        return datetime.fromisoformat(found["data"]["expire_time"])
+        return datetime.fromisoformat(look_up(openbao, token)["expire_time"])
 
     first = end()
     time.sleep(1)  # the server counts whole seconds
@@ -89,6 +90,65 @@ def test_a_token_of_a_token_role(site, openbao, in_bucket, role, periodic):
         assert ("warning: the token expires at" in site.backup("prod").err) is not periodic
     assert (end() > first + timedelta(seconds=1)) is periodic
     assert end() > first - timedelta(seconds=10)
+
+
+def look_up(cluster, token):
+    """What the server knows of a token."""
+    return cluster.ask("POST", "auth/token/lookup", {"token": token})["data"]
+
+
+def test_a_long_token_survives_a_lowered_max_lease_ttl(site, openbao, in_bucket):
+    """A renewal would cut it to the new limit."""
+    name = uuid4().hex
+    openbao.ask("POST", f"auth/token/roles/{name}", {"orphan": True})
+    openbao.ask("POST", "sys/auth/token/tune", {"max_lease_ttl": "8760h"})
+    try:
+        token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}", ttl="8000h")
+    finally:
+        openbao.ask("POST", "sys/auth/token/tune", {"max_lease_ttl": "system"})
+    site.backup("prod")
+    assert look_up(openbao, token)["ttl"] > 7999 * HOUR
+
+
+def test_finding_a_period_spends_no_use_of_a_token(site, openbao, in_bucket):
+    """The snapshot takes one use, and the lookup another."""
+    name = uuid4().hex
+    openbao.ask("POST", f"auth/token/roles/{name}", {"token_num_uses": 10})
+    token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}", ttl="72h")
+    site.backup("prod")
+    assert look_up(openbao, token)["num_uses"] == 8
+
+
+def test_a_token_is_still_renewed_after_its_roles_period_was_lowered(site, openbao, in_bucket):
+    """The first renewal shortens it, so it depends on the next ones."""
+    name = uuid4().hex
+    openbao.ask("POST", f"auth/token/roles/{name}", {"token_period": "720h"})
+    token = by_token(site, openbao, in_bucket, path=f"auth/token/create/{name}")
+    openbao.ask("POST", f"auth/token/roles/{name}", {"token_period": "72h"})
+    ends = []
+    for _ in range(2):
+        site.backup("prod")
+        ends.append(datetime.fromisoformat(look_up(openbao, token)["expire_time"]))
+    assert ends[0] < ends[1]
+
+
+def test_a_runs_own_renewal_does_not_hide_a_tokens_limit(site, openbao, in_bucket):
+    """A person replaces the token, and tries it before the manager's next run."""
+    name = uuid4().hex
+    user = {
+        "token_policies": allow_snapshots(openbao),
+        "token_period": "72h",
+        "token_explicit_max_ttl": "200h",
+    }
+    openbao.ask("POST", f"sys/auth/{name}", {"type": "userpass"})
+    openbao.ask("POST", f"auth/{name}/users/me", {"password": name, **user})
+    by_token(site, openbao, in_bucket, path=f"auth/{name}/login/me", password=name)
+    site.backup("prod")
+    reported = msgspec.convert(site.backup("prod").result["expiries"], list[Expiry])
+    now = datetime.now(UTC)
+    previous = Expiry(subject="Token", time=now, created=now - timedelta(hours=200))
+    tokens = [each for each in merge_expiries([previous], reported, now) if each.subject == "Token"]
+    assert [is_warning_due(each, None, now) for each in tokens] == [False, True]
 
 
 @every_server

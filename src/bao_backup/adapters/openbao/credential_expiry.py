@@ -35,6 +35,8 @@ _ALLOW_RENEWAL_HINT = 'add to the token\'s policy: path "auth/token/renew-self" 
 _REPLACE_TOKEN_HINT = "if this persists, replace the token with a renewable one before it expires"  # noqa: S105 - a hint
 #: Seconds. The server rounds a token's times, so a smaller difference between them means nothing.
 _ROUNDING_MARGIN = 3
+#: Seconds. People raise this limit to issue a longer token, and lower it again. A renewal cuts that token.
+_DEFAULT_MAX_LEASE_TTL = 768 * 3600
 
 
 class TokenLifetime:
@@ -75,7 +77,7 @@ class TokenLifetime:
         The renewal asks for slightly less time than the token has left. A periodic token gets its whole
         period regardless, and any other token is not extended.
         """
-        if not _may_have_role_period(data):
+        if not _should_probe_for_period(data):
             return
         increment = max(data["ttl"] - _ROUNDING_MARGIN, 1)
         body = {"increment": f"{increment}s"}
@@ -90,12 +92,15 @@ class TokenLifetime:
             self.lifetimes = Lifetimes(expiries=_build_token_expiry(data, end.astimezone(UTC)))
 
 
-def _may_have_role_period(token: Mapping[str, Any]) -> bool:
-    """Whether the token is from a token role, and its last renewal, if any, granted the whole TTL."""
+def _should_probe_for_period(token: Mapping[str, Any]) -> bool:
+    """Whether the token's role may have a period, and a renewal would neither use it up nor cut it short."""
     try:
+        if not token["role"] or token["num_uses"] or token["ttl"] > _DEFAULT_MAX_LEASE_TTL:
+            return False
         end = datetime.fromisoformat(token["expire_time"]).timestamp()
         last_ttl = end - token.get("last_renewal_time", token["creation_time"])
-        return bool(token["role"]) and last_ttl >= token["creation_ttl"] - 1
+        # A period grants the whole TTL again, or whole minutes if it was lowered since.
+        return bool(last_ttl >= token["creation_ttl"] - 1 or round(last_ttl) % 60 <= 1)
     except (KeyError, TypeError, ValueError):
         return False  # it has no role, or never expires
 
@@ -145,9 +150,9 @@ def _expiries_after_renewal(token: Mapping[str, Any], renewal: Mapping[str, Any]
         granted = _build_token_expiry(token, now + timedelta(seconds=renewal["auth"]["lease_duration"]))
         expiries = tuple(replace(expiry, issued=None, renewed=now) for expiry in granted)
         if max_ttl := token.get("explicit_max_ttl"):
-            expiries += _build_token_expiry(
-                token, datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC)
-            )
+            limit = _build_token_expiry(token, datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC))
+            # Runs renew this token too, so a renewal does not show that an agent will replace it.
+            expiries += tuple(replace(expiry, issued=None, agent=False) for expiry in limit)
     except (KeyError, TypeError, ValueError, OverflowError, OSError):
         return _parse_token_expiry(token)
     return expiries
