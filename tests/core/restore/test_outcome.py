@@ -87,6 +87,7 @@ def test_a_seal_is_of_the_restore_only_where_it_leads_to_one(
     assert hint in error.hint
     assert "do not restore again" in error.hint
     assert ("the unseal keys from the time of the backup" in error.hint) == submitted.may_seal
+    assert ("the addresses of all servers" in error.hint) == (kind is RestoreUnknownError)
 
 
 @pytest.mark.parametrize(("sent", "kind"), [(ACCEPTED, RestoreSealedError), (LOST, RestoreUnknownError)])

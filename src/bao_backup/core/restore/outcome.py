@@ -20,7 +20,10 @@ from bao_backup.core.snapshot.contents import Inventory
 
 #: The command that checks the outcome later. It takes the same options as the restore.
 FIND_OUT_COMMAND = "bao-backup restore --find-out"
-_FIND_OUT_HINT = f"check which data the server has with {FIND_OUT_COMMAND}; do not restore again before that"
+_FIND_OUT_HINT = (
+    f"check which data the server has with {FIND_OUT_COMMAND}; do not restore again before that;"
+    " the check needs the addresses of all servers, because a restart moves the lead"
+)
 LOGINS_GONE_HINT = (
     "tokens and leases issued since the backup are gone: log in again, and revoke newer dynamic credentials"
     " in their own systems"
