@@ -51,6 +51,15 @@ bao-backup list
 BACKUP="latest"
 ```
 
+## Test the safe
+
+While the cluster runs, this checks that the safe's identity and login can restore. It changes nothing,
+but prints the plan and the warnings of a real roll-back.
+
+```sh
+bao-backup restore "$BACKUP" --dry-run "${SERVERS[@@]}" --identity "$IDENTITY"
+```
+
 ## A lost secret
 
 The cluster runs, and everything else stays as it is. Log in with a token that may write the secret:
@@ -64,30 +73,35 @@ under `RESTORE FROM`:
 
 ```sh
 SECRET="secret/app/db"
-bao-backup secrets history "$SECRET" @open_keys
+bao-backup secrets history "$SECRET" --identity "$IDENTITY" @open_keys
 ```
 
 ```sh
-bao-backup secrets restore "$BACKUP" "$SECRET" "${SERVERS[@@]}" @open_keys
+bao-backup secrets restore "$BACKUP" "$SECRET" "${SERVERS[@@]}" --identity "$IDENTITY" @open_keys
 ```
 
 ## A roll-back
 
 The cluster runs, and **everything** goes back to the time of the backup. This uses the safe's login, and
-takes a safety backup first. Nodes may need a restart afterwards, so have the seal's keys at hand.
+takes a safety backup first. It warns of the nodes that need a restart afterwards, such as OpenBao's standbys,
+so have the seal's keys at hand.
 
 ```sh
-bao-backup restore "$BACKUP" "${SERVERS[@@]}"
+bao-backup restore "$BACKUP" "${SERVERS[@@]}" --identity "$IDENTITY"
 ```
 
-Follow the steps that it prints. Then run `bao-backup check` on the backup host: a roll-back erases the login
-of a host that is newer than the backup.
+Follow the steps that it prints. Then run this on the backup host, because a roll-back erases the login of a
+host that is newer than the backup:
+
+```sh
+bao-backup check --config @document
+```
 
 ## A lost cluster
 
 If a server still has its data, do not restore: see "Most servers are gone" in the manual.
 
-1. Keep the old servers off, and stop any automatic unsealer.
+1. Keep the old servers off, and stop any automatic unsealer. The restore reminds you with a warning.
 2. Start new servers with empty data folders, the same seal, and the backup's version or a newer one. Do not
    initialise them. Their certificates must be from the CA in the first block, if it names one.
 3. Until you are done, each needs `http_read_timeout = "4h"` in its `listener` block, and for the root token
@@ -97,7 +111,7 @@ For a rehearsal, first cut the servers off from production and its databases, or
 Then skip the pins and "A lost host".
 
 ```sh
-bao-backup restore "$BACKUP" --init "${SERVERS[@@]}"@unseal_keys
+bao-backup restore "$BACKUP" --init "${SERVERS[@@]}" --identity "$IDENTITY"@unseal_keys
 ```
 
 Follow the steps that it prints. Keep retention from deleting the restored backup and the newest one:
@@ -119,18 +133,19 @@ export @{prefix}_TOKEN="$(bao-backup root-token "${SERVERS[@@]}")"
 
 ## A lost host
 
-On the new host, as root, and with an administrator's login or the root token from above:
+On the new host, as root, paste "Start here" unless you have. You need the keys of both users of the store,
+and the root token from above or an administrator's `@client login`:
 
 ```sh
-@init
+bao-backup init --production --safe . @init_options
 ```
 
 It makes a new login and a new drill identity, and prints the remaining steps. It leaves the safe as it is.
 
 ## Afterwards
 
-Revoke the token that you used, and remove this folder from the machine, once you know that you have another
-copy of it:
+Revoke the token that you used, and close this shell. Remove this folder from the machine, once you know that
+you have another copy of it.
 
 ```sh
 @client token revoke -self
@@ -176,7 +191,9 @@ class Site(NamedTuple):
     target: Target
     #: The names of the store's credentials, without their values.
     credential_names: Collection[str]
-    #: The options that a new host's `init` must repeat.
+    #: The path of the host's document.
+    document: str
+    #: Further options that a new host's `init` must repeat.
     init_options: tuple[str, ...]
 
 
@@ -195,7 +212,8 @@ def safe_page(site: Site) -> str:
         target=format_target_url(site.target),
         variables="\n".join(lines),
         store_login=_store_login(site.credential_names),
-        init=shell.join(("bao-backup", "init", "--production", "--safe", ".", *site.init_options)),
+        document=shell.quote(site.document),
+        init_options=shell.join(("--file", site.document, *site.init_options)),
     )
 
 
@@ -209,7 +227,8 @@ def _variables(site: Site, prefix: str) -> list[str]:
         "unset BAO_ADDR BAO_TOKEN VAULT_TOKEN",
         f'export {prefix}_ADDR="${{SERVERS[1]}}"',
         f'export BAO_BACKUP_CONFIG="$PWD/{layout.SAFE_RESTORE_DOCUMENT}"',
-        f'export BAO_BACKUP_IDENTITY="$PWD/{layout.SAFE_IDENTITY}"',
+        # Not BAO_BACKUP_IDENTITY: a new host's `check` and `drill` must use that host's own identity.
+        f'IDENTITY="$PWD/{layout.SAFE_IDENTITY}"',
     ]
     if connection.ca_file:
         lines.append(f'export {prefix}_CACERT="$PWD/{layout.SERVER_CA_FILE}"')

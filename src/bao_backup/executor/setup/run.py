@@ -199,7 +199,8 @@ def _add_safe(files: NewFiles, answers: Answers, document: Fields, recipient: st
         seal_type=cluster.seal_type,
         target=answers.target,
         credential_names=tuple(credentials),
-        init_options=("--file", str(answers.layout.document), *prefix),
+        document=str(answers.layout.document),
+        init_options=prefix,
     )
     files.add(safe / layout.SAFE_PAGE, safe_page(site))
     files.add(safe / layout.SAFE_RESTORE_DOCUMENT, format_document(restore_document(document, recipient)))

@@ -5,11 +5,11 @@ Identities are tested on a probe for each recipient, and on the beginning of sto
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, is_encrypted
 from bao_backup.core.check.identities import IdentityTrial, evaluate_identities
 from bao_backup.core.check.report import (
     CheckLine,
@@ -141,7 +141,8 @@ def check_drill_identities(
     if recipients and not can_decrypt(identities, recipients):
         hint = "add the drill identity's public key to the target's recipients, and take a new backup"
         raise no_matching_identity_error(doing, "no drill identity matches a recipient", identities, hint)
-    keys = _newest_and_oldest_encrypted(listing)
+    # Drills never choose a safety backup, which may be encrypted only to whoever restored.
+    keys = _newest_and_oldest_encrypted(listing, without_kinds=EXPLICIT_ONLY_KINDS)
     if listing and keys:
         store, _ = listing
         newest = keys[0]
@@ -152,14 +153,15 @@ def check_drill_identities(
     return passed_line("drill identity", "the drill identities decrypt the target's backups")
 
 
-def _newest_and_oldest_encrypted(listing: StoreListing) -> list[str]:
+def _newest_and_oldest_encrypted(listing: StoreListing, without_kinds: Collection[str] = ()) -> list[str]:
     """Return the object keys of the newest and the oldest good, encrypted backup that is not archived.
 
     The oldest backup is included to test an identity from before a key rotation.
     """
     backups = listing[1] if listing else ()
+    readable = [backup for backup in backups if backup.good and not backup.archived]
     keys = [
-        backup.key for backup in backups if backup.good and is_encrypted(backup.key) and not backup.archived
+        backup.key for backup in readable if is_encrypted(backup.key) and backup.kind not in without_kinds
     ]
     return list(dict.fromkeys(keys[:1] + keys[-1:]))
 
