@@ -291,7 +291,8 @@ def roll_back(person: Person) -> None:
     cluster = person.cluster
     values = {"DOCUMENT": str(person.old.document), "CLUSTER": CLUSTER, "BEFORE": a_second_later()}
     cluster.ask("PUT", KNOWN, BAD)
-    person.paste(ROLL_BACK_CHOOSE, **values)
+    identity = str(person.old.owner.identity) if person.old.owner else ""
+    person.paste(ROLL_BACK_CHOOSE, IDENTITY=identity, **values)
     person.paste(ROLL_BACK, 1, [(TOKEN_ASKED, person.old.token)])
     printed = person.paste(ROLL_BACK, 2, [CONFIRMATION])
     assert ("\nnext: restart the standbys " in printed) == cluster.program.is_openbao, printed
