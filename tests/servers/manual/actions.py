@@ -1,6 +1,7 @@
 """What a reader does with a step, by its language. Each action returns what the step printed."""
 
 import re
+import shlex
 import sys
 from pathlib import Path
 
@@ -11,10 +12,18 @@ from tests.servers.manual.output import commands_in
 from tests.servers.manual.pages import CRONTAB, PYTHON, SHELL, YAML
 
 _BACKUP_ID = re.compile(r"\b[0-9a-f]{8}\b")
+#: True of a test's temporary folder, and of a checkout in /tmp or in a home.
+_HIDDEN_FROM_SERVICE = """\
+warning: the systemd service could not run this installation, as it cannot read ...
+warning: the systemd service cannot see .../work: use cron
+warning: the systemd service needs ...: let it read that
+"""
 
 
 def paste_command(reader, text, shown=""):
     """Paste a command, and then the commands that it prints."""
+    if text.startswith("bao-backup init --production"):
+        return _set_up(reader, text)
     printed = _run(reader, text, shown)
     follow(reader, printed, shown)
     return printed
@@ -38,6 +47,12 @@ def _run(reader, text, shown):
     match text.split():
         case ["bao-backup", "policy", *_]:
             return grants.follow_policy(reader, text)
+        case ["MC_ALIAS=store", "sh", _]:
+            reader.site.administrator.paste(text)
+            return ""
+        case ["systemctl", "enable", "--now", unit]:
+            _start_service(reader, Path(unit).read_text())
+            return ""
         case ["bao-backup", "serve", *_]:
             reader.launch("serve", text, ready="receivers of notifications")
             return ""
@@ -46,6 +61,27 @@ def _run(reader, text, shown):
             return reader.interrupt("watch")
         case _:
             return reader.run(text, shown)
+
+
+def _set_up(reader, command):
+    """Run `init`, and move its slots out of the test. What it prints are the page's next steps."""
+    site = reader.site
+    printed = reader.run(command, _HIDDEN_FROM_SERVICE)
+    site.document.write_text(re.sub("schedule: .*", f"schedule: {site.schedule}", site.document.read_text()))
+    return printed
+
+
+def _start_service(reader, unit):
+    """Run the unit's command with the unit's variables. `deploy/test_deb` has a real systemd."""
+    settings = dict(re.findall(r"^(\w+)=(.*)$", unit, re.MULTILINE))
+    command = f"{_bare_environment(reader)} {settings['Environment']} {settings['ExecStart']}"
+    reader.launch("serve", command, ready="receivers of notifications")
+
+
+def _bare_environment(reader):
+    return shlex.join(
+        ["env", "-i", *(f"{name}={value}" for name, value in reader.site.bare_variables().items())]
+    )
 
 
 def edit_document(reader, text, _shown):
@@ -60,10 +96,19 @@ def run_python(reader, text, shown):
 
 
 def run_cron_jobs(reader, text, shown):
-    """Run the command of each line without a terminal, and with the PATH of the first line, as cron does."""
-    path, *jobs = text.splitlines()
-    path = path.replace("/usr/local/bin", f"{reader.site.home}/bin:{Path(sys.executable).parent}")
-    commands = [f"{path} {line.split(maxsplit=5)[5]}" for line in jobs]
+    """Run a page's crontab, as if the programs were in /usr/local/bin, and the system trusted the store."""
+    site = reader.site
+    text = text.replace("/usr/local/bin", f"{site.home}/bin:{Path(sys.executable).parent}")
+    return run_crontab(reader, f"SSL_CERT_FILE={site.minio.ca_file}\n{text}", shown)
+
+
+def run_crontab(reader, text, shown=""):
+    """Run each job as cron does: in `sh`, at home, without a terminal, and with the crontab's variables."""
+    variables = re.findall(r"^\w+=.*", text, re.MULTILINE)
+    jobs = [line.split(maxsplit=5)[5] for line in text.splitlines() if line not in variables]
+    commands = [
+        f"cd; {_bare_environment(reader)} {shlex.join([*variables, '/bin/sh', '-c', job])}" for job in jobs
+    ]
     return "".join(
         reader.run(f"(set -o pipefail; {each} < /dev/null 2>&1 | cat)", shown) for each in commands
     )

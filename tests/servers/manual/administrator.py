@@ -9,7 +9,11 @@ from tests.harness.storage.minio import ADMIN
 from tests.servers.policies.site import paste
 
 #: MinIO's client is not among the test programs. This notes its calls, which then go to MinIO's admin API.
-_MC = 'mc() { echo "$@" >> mc-calls; if [ "$3" = create ]; then cp "$6" "$5.policy"; fi; }\n'
+_MC = """#!/bin/sh
+here=$(dirname "$0")
+echo "$@" >> "$here/mc-calls"
+if [ "$3" = create ]; then cp "$6" "$here/$5.policy"; fi
+"""
 _CREDENTIALS = ("token", "role_id", "secret_id")
 
 
@@ -34,7 +38,10 @@ class Administrator:
         folder = Path(tempfile.mkdtemp(prefix="policy-", dir=self._folder))
         calls = folder / "mc-calls"
         calls.touch()
-        paste(self._cluster, _MC + script.replace("<USER>", user).replace("<ALIAS>", "store"), folder)
+        (folder / "mc").write_text(_MC)
+        (folder / "mc").chmod(0o700)
+        script = f'PATH="{folder}:$PATH"\n{script}'
+        paste(self._cluster, script.replace("<USER>", user).replace("<ALIAS>", "store"), folder)
         for call in calls.read_text().splitlines():
             self._call_minio(call.split(), folder)
         return {

@@ -36,12 +36,34 @@ def await_scheduled_backup(reader):
     wait_until("a scheduled backup and its copy", is_filled, seconds=3 * _PATIENCE, every=0.2, log=log)
 
 
-def lose_the_server(site):
-    """Kill it, and empty its disk."""
+def lose_the_servers(site):
+    """Kill them, and empty their disks."""
     site.cluster.rest()
-    data = site.cluster.nodes[0].folder / "data"
-    shutil.rmtree(data)
-    data.mkdir()
+    for node in site.cluster.nodes:
+        shutil.rmtree(node.folder / "data")
+        (node.folder / "data").mkdir()
+
+
+def start_empty_servers(site):
+    """They have the old configuration."""
+    nodes = site.cluster.nodes
+    for node in nodes:
+        node.start()
+    wait_until(
+        "empty servers",
+        lambda: all(node.health() == NOT_INITIALISED for node in nodes),
+        seconds=30,
+        log=nodes[0].process.log,
+    )
+
+
+def lose_the_host(reader):
+    """Only the safe is left, and the reader has a new shell in it."""
+    site = reader.site
+    reader.open_new_shell(site.safe)
+    for folder in (site.folder, site.home / "state"):
+        shutil.rmtree(folder)
+    (site.home / ".vault-token").unlink(missing_ok=True)
 
 
 def back_up_an_empty_cluster(reader):
@@ -58,8 +80,6 @@ def back_up_an_empty_cluster(reader):
 
 def recover(reader, key):
     """Restore this backup into an empty server, with the contents of the safe."""
-    (node,) = reader.site.cluster.nodes
-    node.start()
-    wait_until("an empty server", lambda: node.health() == NOT_INITIALISED, seconds=30, log=node.process.log)
+    start_empty_servers(reader.site)
     keys = '--unseal-keys - --identity "$HOME/safe/identity.txt"'
     paste_command(reader, f"bao-backup restore --key {key} --init --yes {keys}")

@@ -2,10 +2,12 @@
 
 import re
 
+from tests.harness import trust
 from tests.harness.page import Terminal
 from tests.harness.process import wait_until
 from tests.harness.running import Running
 from tests.servers.manual.output import alarms
+from tests.servers.program import NOWHERE
 
 
 class Reader(Running):
@@ -27,6 +29,15 @@ class Reader(Running):
     def stop(self):
         """End the shell, and all that it started."""
         self._terminal.stop()
+
+    def open_new_shell(self, folder):
+        """Kill the shell and its jobs. The next one knows no server, no login and no CA."""
+        self.stop()
+        self._logs.clear()
+        variables = self.site.variables() | trust.OF_TESTS | {"AWS_ENDPOINT_URL": NOWHERE}
+        del variables["BAO_ADDR"], variables["BAO_CACERT"]
+        self._terminal = Terminal(self.site.home / "pasted", variables)
+        self.run(f"cd {folder}")
 
     def go_to(self, place):
         """Leave the present place in the manual, and note the notifications that have come there."""

@@ -7,6 +7,7 @@ from tests.project.tree import ROOT
 from tests.servers.manual.pages import steps_of
 
 README, PRODUCTION, HOW_TO = "README.md", "docs/start/production.md", "docs/how-to"
+UNATTENDED = "From Ansible or a script"
 
 
 def how_to(name):
@@ -17,6 +18,7 @@ def how_to(name):
 #: A page and the words for a part of it, or a page alone for all its other parts. The pages that set
 #: something up come first, so that the others are followed with all of it in place.
 ORDER = [
+    (PRODUCTION, UNATTENDED),  # step 1 then finds a finished set-up; `test_production` answers its questions
     PRODUCTION,
     (README, "Every day"),
     how_to("document"),
@@ -66,7 +68,8 @@ LEFT_OUT = {
     how_to("disaster-on-kubernetes"): "needs Kubernetes: cluster/node/test_disaster pastes it",
     how_to("lost-quorum"): DISASTER,
     "bao-backup root-token": DISASTER,
-    (PRODUCTION, "With systemd"): "needs systemd: deploy/test_deb starts the service, and a cue runs `serve`",
+    (PRODUCTION, "Install"): "changes the machine: deploy/test_deb installs the package",
+    (PRODUCTION, "The document"): "shows what init writes: test_production compares them",
     (how_to("drills"), "On Ubuntu"): "needs AppArmor, and changes the settings of the kernel",
     "MINIO_IDENTITY_OPENID": "configures MinIO for the tokens of Kubernetes: servers/policies/test_store",
     "From Vault Enterprise": "needs Vault Enterprise",
@@ -92,6 +95,11 @@ def steps_in_order():
             yield from (step for step in steps_of(entry[0]) if step.matches(entry))
         else:
             yield from (step for step in steps_of(entry) if not any(map(step.matches, parts)))
+
+
+def production_steps():
+    """The numbered steps of the page for production."""
+    return [step for step in steps_of(PRODUCTION) if step.heading[0].isdigit()]
 
 
 def how_to_pages():

@@ -18,6 +18,14 @@ from tests.servers.program import NOWHERE
 CLUSTER = "default/vault"
 BUCKET, PREFIX, SECOND_BUCKET = "backups", "team-a", "elsewhere"
 PASSWORD = "the-right-one"
+#: Keeps the reader's crontab away from the machine's.
+_CRONTAB = """#!/bin/sh
+case $1 in
+  -l) cat ~/crontab ;;
+  -) cat > ~/crontab.new && mv ~/crontab.new ~/crontab ;;
+  *) exit 1 ;;
+esac
+"""
 
 
 class ManualSite:
@@ -28,6 +36,7 @@ class ManualSite:
         self.hook, self.pings = hook, pings
         self.folder = home / "work"
         self.document = self.folder / "clusters.yaml"
+        self.safe = home / "safe"
         self.target = f"s3://{BUCKET}/{PREFIX}?endpoint={minio.url}"
         self.administrator = Administrator(home, cluster, minio)
         self.unseal_keys = rekey(cluster, 3, 2)[:2]
@@ -36,7 +45,7 @@ class ManualSite:
         #: What stands here for the pages' examples, as a pattern and its replacement.
         self.examples = {
             r"https://s3\.example": minio.url,
-            r", https://vault-[12]\.example:8200": "",  # the site has one node
+            r", https://vault-[12]\.example:8200": "",  # the how-to pages are followed on one node
             r"https://(vault-\d|new)\.example:8200": cluster.addresses[0],
             r"BUCKET/PREFIX": f"{BUCKET}/{PREFIX}",
             r"(/etc/[\w-]+/|(?<= ))ca\.crt": str(cluster.ca_file),
@@ -52,26 +61,35 @@ class ManualSite:
             self.set_password(name, PASSWORD)
         (home / "bin").mkdir()
         (home / "bin/bao").symlink_to(cluster.binary)
+        self.write("../bin/crontab", _CRONTAB).chmod(0o700)
         debian.require("age", "age-keygen")
+
+    def bare_variables(self):
+        """What cron and systemd give a job, and what keeps it from the machine's state, ports and cloud."""
+        return {
+            "PATH": "/usr/bin:/bin",
+            "HOME": str(self.home),
+            "STATE_DIRECTORY": str(self.home / "state"),
+            "BAO_BACKUP_SERVE_LISTEN": f"127.0.0.1:{free_ports(1)[0]}",
+            "AWS_EC2_METADATA_DISABLED": "true",
+            "AWS_EC2_METADATA_SERVICE_ENDPOINT": NOWHERE,
+            "AWS_METADATA_ENDPOINT": NOWHERE,
+        }
 
     def variables(self):
         """The environment of the reader's shell. It has no login yet, and reaches no cloud."""
-        return trust.OF_TESTS | {
+        return {
+            **trust.OF_TESTS,
+            **self.bare_variables(),
             "PATH": f"{self.home / 'bin'}:{Path(sys.executable).parent}:{os.environ['PATH']}",
-            "HOME": str(self.home),
             "LANG": "C.UTF-8",
             "TERM": "dumb",
             "COLUMNS": "1000",  # no line is wrapped
             "NO_COLOR": "1",
-            "STATE_DIRECTORY": str(self.home / "state"),
-            "BAO_BACKUP_SERVE_LISTEN": f"127.0.0.1:{free_ports(1)[0]}",
             "BAO_ADDR": self.cluster.addresses[0],
             "BAO_CACERT": str(self.cluster.ca_file),
             "SSL_CERT_FILE": str(self.cluster.ca_file),
             "AWS_ENDPOINT_URL": self.minio.url,  # for the examples that would go to Amazon
-            "AWS_EC2_METADATA_DISABLED": "true",
-            "AWS_EC2_METADATA_SERVICE_ENDPOINT": NOWHERE,
-            "AWS_METADATA_ENDPOINT": NOWHERE,
         }
 
     def fill_in(self, text):

@@ -3,33 +3,15 @@
 import json
 
 import pytest
-from tests.harness import build
-from tests.harness.openbao.cluster import RaftCluster
-from tests.harness.receivers import Hook
-from tests.harness.storage.minio import Minio
 from tests.servers.manual import disaster
 from tests.servers.manual.actions import edit_document, follow, paste_command
 from tests.servers.manual.document import store_secrets
 from tests.servers.manual.pages import YAML, steps_of
-from tests.servers.manual.reader import Reader
-from tests.servers.manual.route import PRODUCTION, how_to, is_left_out, steps_in_order
-from tests.servers.manual.site import BUCKET, PASSWORD, SECOND_BUCKET, ManualSite
+from tests.servers.manual.route import how_to, is_left_out, production_steps, steps_in_order
+from tests.servers.manual.site import BUCKET, PASSWORD, SECOND_BUCKET
 from tests.servers.manual.walk import walk
 
 pytestmark = pytest.mark.servers
-
-
-@pytest.fixture
-def reader(tmp_path, server_binary, authority, witness):
-    """A reader in an empty folder, before a new OpenBao and a new MinIO."""
-    with (
-        RaftCluster(tmp_path / "server", server_binary, authority=authority, without_token=True) as cluster,
-        Minio(tmp_path / "minio", build.binary("minio"), authority) as minio,
-        Hook() as hook,
-        Hook() as pings,
-        Reader(ManualSite(tmp_path, cluster, minio, hook, pings), witness) as reader,
-    ):
-        yield reader
 
 
 @pytest.mark.timeout(1800)  # some 20 restores and drills, on a machine that may be busy
@@ -60,7 +42,10 @@ def test_the_manual_is_quiet(reader, witness):
 def test_production_recovers_and_keeps_every_wanted_backup(reader):
     """The main job. For a while the newest backup is of a dead cluster, and all advice is pasted."""
     site = reader.site
-    walk(reader, [step for step in steps_of(PRODUCTION) if not is_left_out(step)])
+    walk(reader, production_steps())
+    reader.interrupt("serve")
+    reader.export(BAO_BACKUP_CONFIG=site.document, SSL_CERT_FILE=site.minio.ca_file)
+    reader.back_up()
     second_target = next(step for step in steps_of(how_to("targets")) if step.language == YAML)
     edit_document(reader, site.fill_in(second_target.text), "")
     paste_command(reader, "bao-backup serve")
@@ -71,9 +56,9 @@ def test_production_recovers_and_keeps_every_wanted_backup(reader):
     assert (len(wanted), site.backups(SECOND_BUCKET)) == (3, wanted)
 
     reader.go_to("the disaster")
-    disaster.lose_the_server(site)
+    disaster.lose_the_servers(site)
     advice = disaster.back_up_an_empty_cluster(reader)
-    disaster.lose_the_server(site)
+    disaster.lose_the_servers(site)
     disaster.recover(reader, wanted[-1])
     assert site.password("db") == PASSWORD
     follow(reader, advice)

@@ -1,48 +1,58 @@
-"""Cues for the page that sets up production. It has a cluster name of its own, on the site's servers."""
+"""Cues for the page that sets up production."""
 
-from tests.servers.manual.actions import paste_command
+from tests.harness import trust
 from tests.servers.manual.cues.cue import cue
-from tests.servers.manual.route import PRODUCTION, README
+from tests.servers.manual.route import PRODUCTION, README, UNATTENDED
 from tests.servers.manual.site import BUCKET
 
 
-@cue(PRODUCTION)
-def an_administrator(reader):
-    """The page's reader may create logins, and has two users of the store, which may do nothing yet."""
+@cue(PRODUCTION, UNATTENDED)
+def files_with_the_answers(reader):
+    """They are as the page's table describes them."""
     site = reader.site
-    reader.export(BAO_TOKEN=site.cluster.root_token)
-    for secret in ("store", "store-prune"):
-        keys = site.administrator.keys_of(secret)
-        reader.answers |= {f"{secret}/{name}: ": value for name, value in keys.items()}
-    reader.answers |= {"notify/ping: ": site.pings.address, "notify/ops: ": site.hook.address}
+    site.write("admin.token", site.cluster.root_token)
+    site.write("receivers.txt", f"ping={site.pings.address}\nops={site.hook.address}\n")
+    lines = "AWS_ACCESS_KEY_ID={accessKeyId}\nAWS_SECRET_ACCESS_KEY={secretAccessKey}\n"
+    for file, user in (("backup.env", "store"), ("prune.env", "store-prune")):
+        site.write(file, lines.format_map(site.administrator.keys_of(user)))
+    site.examples["--prune-credentials"] = f"--store-ca {site.minio.ca_file} --prune-credentials"
     yield
+    reader.run("rm admin.token backup.env prune.env receivers.txt")
 
 
-@cue(PRODUCTION, "bao-backup check")
-def the_administrator_logs_out(reader):
-    """From here on, only the logins that the page has made are in use."""
+@cue(PRODUCTION, "1. Answer the questions")
+def an_administrator(reader):
+    """The store's users may do nothing yet, and its CA is private. Afterwards the administrator logs out."""
+    site = reader.site
+    reader.export(BAO_TOKEN=site.cluster.root_token, **trust.OF_TESTS)
+    maker, pruner = map(site.administrator.keys_of, ("store", "store-prune"))
+    reader.answers |= {
+        "makes backups: ": maker["accessKeyId"],
+        "Its secret key: ": maker["secretAccessKey"],
+        "deletes old backups: ": pruner["accessKeyId"],
+        "secret key: ": pruner["secretAccessKey"],  # the same question again: each answer is typed once
+        "Continue? [y/N]: ": "y",
+    }
+    known_after_a_disaster = dict(reader.answers)
+    reader.answers |= {
+        "Name of the cluster": "",
+        "Target, as": f"s3://{BUCKET}?endpoint={site.minio.url}&pathStyle=true",
+        "File with the store's CA": site.minio.ca_file,
+        "Ping URL": site.pings.address,
+        "URL to notify": site.hook.address,
+    }
+    yield
+    reader.answers = known_after_a_disaster
     reader.run("unset BAO_TOKEN")
-    reader.site.hook.accepted.clear()  # the test message
-    yield
 
 
 @cue(README, "bao-backup init")
-def the_service_works_too(reader):
-    """The page's other choice, without systemd. Then the README gets the new folder that it asks for."""
+def a_new_folder(reader):
+    """The README asks for one. From here on, the system trusts the store's CA."""
     site = reader.site
-    pings = len(site.pings.accepted)
-    for command in ("serve", "trigger prod --wait", "health"):
-        paste_command(reader, f"bao-backup {command}")
     reader.interrupt("serve")
-    assert len(site.pings.accepted) > pings > 1
-    assert [ping.target for ping in site.pings.accepted if ping.target.endswith("/fail")] == []
-
-    newest = site.backups()[-1]
-    assert newest.startswith("default/prod/")
-    assert newest.endswith(".snap.age")
-    assert site.administrator.users["store"].request("DELETE", f"/{BUCKET}/{newest}").status == 403
-
     for key in site.minio.root.keys_in(BUCKET):
         site.minio.root.ask("DELETE", f"/{BUCKET}/{key}")
-    reader.run('rm -r clusters.yaml secrets "$STATE_DIRECTORY"; unset BAO_BACKUP_CONFIG; umask 022')
+    reader.run('rm -r clusters.yaml secrets "$STATE_DIRECTORY"')
+    reader.export(SSL_CERT_FILE=site.minio.ca_file)
     yield

@@ -48,9 +48,11 @@ def an_encrypted_file(reader):
 
 @cue("Prove that each identity fits")
 def identities_for_the_other_pages(reader):
-    """Those pages show no --identity, so the reader sets its variable."""
+    """Those pages show no --identity, so the reader sets its variable. Those for emergencies name a file."""
     yield
-    reader.export(BAO_BACKUP_IDENTITY=reader.site.folder / "identities.txt")
+    identities = reader.site.folder / "identities.txt"
+    reader.export(BAO_BACKUP_IDENTITY=identities)
+    reader.site.write("secrets/drill-identity/identity.txt", identities.read_text())
 
 
 @cue(how_to("signing"), "bao-backup key generate")

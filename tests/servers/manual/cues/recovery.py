@@ -41,6 +41,18 @@ def secrets_and_an_engine_are_lost(reader):
     yield
 
 
+def without_an_identity(reader):
+    """In an emergency the reader has a new shell, so the page must name the identity."""
+    reader.run("unset BAO_BACKUP_IDENTITY")
+    yield
+
+
+to_restore_secrets = cue(how_to("restore-secrets"))(without_an_identity)
+to_open_a_backup = cue(how_to("opening-a-backup"))(without_an_identity)
+to_browse = cue(how_to("browse"))(without_an_identity)
+to_roll_back = cue(how_to("roll-back"))(without_an_identity)
+
+
 @cue("Bring one secret back")
 def secrets_are_lost_again(reader):
     """The page's overview has restored them."""

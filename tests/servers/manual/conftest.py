@@ -1,0 +1,30 @@
+"""The reader, and the servers of the reader's site."""
+
+import pytest
+from tests.harness import build
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.receivers import Hook
+from tests.harness.storage.minio import Minio
+from tests.servers.manual.reader import Reader
+from tests.servers.manual.site import ManualSite
+
+
+@pytest.fixture
+def node_count():
+    """A test that needs more nodes parametrises this."""
+    return 1
+
+
+@pytest.fixture
+def reader(tmp_path, server_binary, authority, witness, node_count):
+    """A reader in an empty folder, before a new OpenBao and a new MinIO."""
+    with (
+        RaftCluster(
+            tmp_path / "server", server_binary, count=node_count, authority=authority, without_token=True
+        ) as cluster,
+        Minio(tmp_path / "minio", build.binary("minio"), authority) as minio,
+        Hook() as hook,
+        Hook() as pings,
+        Reader(ManualSite(tmp_path, cluster, minio, hook, pings), witness) as reader,
+    ):
+        yield reader

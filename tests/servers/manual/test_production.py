@@ -1,0 +1,176 @@
+"""A production site on three nodes: from its six commands to the loss of cluster and host, and back."""
+
+import re
+
+import pytest
+from tests.harness.openbao.node import SEALED
+from tests.harness.page import blocks_of
+from tests.harness.process import wait_until
+from tests.servers.manual import disaster
+from tests.servers.manual.actions import follow, paste_command, run_crontab
+from tests.servers.manual.cues.recovery import MISTAKE
+from tests.servers.manual.cues.start import CONFIRMATION
+from tests.servers.manual.output import commands_in
+from tests.servers.manual.pages import steps_of
+from tests.servers.manual.route import PRODUCTION, how_to, production_steps
+from tests.servers.manual.site import BUCKET, CLUSTER, PASSWORD
+from tests.servers.manual.walk import walk
+
+STANDBYS = "warning: afterwards the standbys ... need a restart"
+#: Every restore of several nodes has these warnings in its plan, and the safe's page says so.
+ANNOUNCED = {
+    "Test the safe": STANDBYS,
+    "A roll-back": STANDBYS,
+    "A lost cluster": "warning: the backup's cluster had 3 nodes ... an old server that still runs",
+}
+
+
+class SafePage:
+    """The README.md in the site's safe. Nothing in it is filled in."""
+
+    def __init__(self, reader):
+        self._reader = reader
+        self._blocks = blocks_of((reader.site.safe / "README.md").read_text())
+        self.not_pasted = {block.heading for block in self._blocks}
+        keys = reader.site.administrator.keys_of("store")
+        reader.answers |= {
+            "AWS_ACCESS_KEY_ID: ": keys["accessKeyId"],
+            "AWS_SECRET_ACCESS_KEY: ": keys["secretAccessKey"],
+            CONFIRMATION: CLUSTER,
+        }
+
+    def paste(self, heading):
+        """Paste a section's blocks, and return their output."""
+        self._reader.go_to(f"the safe: {heading}")
+        blocks = [block for block in self._blocks if block.heading == heading]
+        assert blocks, heading
+        self.not_pasted.discard(heading)
+        if heading == "A lost host":
+            return "".join(paste_command(self._reader, block.text) for block in blocks)
+        return "".join(self._reader.run(block.text, ANNOUNCED.get(heading, "")) for block in blocks)
+
+
+def test_production_takes_six_commands():
+    """None hides a second one."""
+    commands = [step.text for step in production_steps()]
+    assert len(commands) == 6
+    assert [command for command in commands if re.search(r"[;&|\n]", command)] == []
+
+
+@pytest.mark.servers
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("node_count", [3])
+def test_the_safe_recovers_cluster_and_host(reader, witness):
+    """The safe serves the new host as it served the first."""
+    site = reader.site
+    walk(reader, production_steps())
+    for key in (*site.unseal_keys, (site.safe / "identity.txt").read_text().split()[-1]):
+        witness.secret("a key", key)
+    compare_the_example(site)
+    change_the_leader(site.cluster)
+    for command in ("trigger vault --wait", "health"):
+        paste_command(reader, f"bao-backup {command}")
+    reader.interrupt("serve")
+    use_cron(reader)
+    wanted = site.backups()
+    assert len(wanted) == 4
+    assert site.administrator.users["store"].request("DELETE", f"/{BUCKET}/{wanted[-1]}").status == 403
+
+    page = SafePage(reader)
+    disaster.lose_the_servers(site)
+    disaster.lose_the_host(reader)
+    disaster.start_empty_servers(site)
+    for heading in ("Start here", "A lost cluster", "A lost host"):
+        page.paste(heading)
+    assert site.password("db") == PASSWORD
+    walk(reader, production_steps()[1:])
+    page.paste("Afterwards")
+    reader.interrupt("serve")
+
+    page.paste("Test the safe")
+    find_out, _undo = commands_in(undo_a_mistake(reader, page, "A roll-back"))
+    restart_the_standbys(site)
+    reader.run(find_out)
+    reader.answers["Token (will be hidden): "] = site.cluster.root_token
+    follow(reader, undo_a_mistake(reader, page, "A lost secret"))
+    assert page.not_pasted == set()
+    replace_the_host_by_the_manual(reader)
+    assert set(wanted) <= set(site.backups())
+
+    # With `minKeep` newer backups, only its pin keeps the restored one.
+    for _ in range(4):
+        reader.back_up()
+    paste_command(reader, f"bao-backup prune --config {site.document}")
+    assert wanted[-1] in site.backups()
+    assert not set(wanted) <= set(site.backups())
+    reader.read_notifications()
+    assert not reader.faults, "\n".join(reader.faults)
+    assert [ping.target for ping in site.pings.accepted if ping.target.endswith("/fail")] == []
+
+
+def section(page, heading):
+    """The steps below a heading."""
+    return [step for step in steps_of(page) if step.heading == heading]
+
+
+def compare_the_example(site):
+    """The page shows the written document, with its comments and all three nodes."""
+    (example,) = section(PRODUCTION, "The document")
+    written = re.sub(r"age1\w+", "age1...", (site.safe / "clusters.yaml").read_text())
+    written = written.replace(site.minio.url, "https://s3.example")
+    for number, address in enumerate(sorted(site.cluster.addresses)):
+        written = written.replace(address, f"https://vault-{number}.example:8200")
+    assert written[written.index("apiVersion") :].strip() == example.text
+
+
+def change_the_leader(cluster):
+    """Move the lead away from the one node that `init` was given."""
+
+    def another_leads():
+        if cluster.leader() is not cluster.nodes[0]:
+            return True
+        cluster.step_down()
+        return False
+
+    wait_until("another leader", another_leads, seconds=60, every=2)
+
+
+def use_cron(reader):
+    """Install the crontab, and run its jobs. They print nothing, or cron would send mail."""
+    site = reader.site
+    walk(reader, section(PRODUCTION, "Cron instead of the service"))
+    crontab = (site.home / "crontab").read_text()
+    assert re.findall(r"(\w+) --config", crontab) == ["backup", "prune", "scrub", "drill"]
+    pings = len(site.pings.accepted)
+    assert run_crontab(reader, crontab) == ""
+    assert len(site.pings.accepted) > pings
+
+
+def undo_a_mistake(reader, page, heading):
+    """Overwrite a secret, and bring it back by this section, in a new shell. Returns the output."""
+    site = reader.site
+    site.set_password("db", MISTAKE)
+    reader.open_new_shell(site.safe)
+    page.paste("Start here")
+    printed = page.paste(heading)
+    assert site.password("db") == PASSWORD
+    return printed
+
+
+def restart_the_standbys(site):
+    """As a roll-back demands."""
+    for node in site.cluster.standbys():
+        site.cluster.kill(node)
+        node.start()
+        wait_until("a sealed node", lambda node=node: node.health() == SEALED, seconds=30)
+        for key in site.unseal_keys:
+            node.ask("PUT", "sys/unseal", {"key": key})
+        site.cluster.settle()
+
+
+def replace_the_host_by_the_manual(reader):
+    """This time the cluster has survived."""
+    site = reader.site
+    disaster.lose_the_host(reader)
+    reader.export(BAO_ADDR=site.cluster.addresses[0], BAO_TOKEN=site.cluster.root_token)
+    walk(reader, section(how_to("disaster-recovery"), "A lost host"))
