@@ -285,3 +285,11 @@ def test_a_receipt_runs_nothing_in_a_pasted_command(command, world, back_up, tmp
         assert paste([f"show {arguments}"], tmp_path)[5:7] == ["--cluster-id", cluster_id]
         assert told.replace("\n", "").isprintable()
     assert not (tmp_path / "executed").exists()
+
+
+def test_another_folder_is_to_be_written_by_its_document(world, back_up):
+    """A backup with only --target and --cluster is unsigned, and fails every copy of a signed folder."""
+    back_up()
+    world.configure(world.document("new"))
+    (warning,) = back_up()
+    assert re.search("use its document.*without a document.*--cluster default/prod", warning)

@@ -134,7 +134,7 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
             recipients=options.pop("encrypt_to", ()),
         )
         if source.target_name and (source.config is None or source.target) and not options.get("manager"):
-            hint = "give --config instead of --target"
+            hint = "give --config FILE, and no --target"
             raise ConfigurationError("use --target-name", "target names exist only in a document", hint=hint)
         with _allow_user_login(allowed=source.config is not None or source.target is not None):
             return command(source=source, **options)

@@ -62,8 +62,8 @@ def describe_other_folder(other: ClusterBackups) -> UnmanagedBackups:
     return UnmanagedBackups(
         f"the same server has {format_count(len(other.backups), 'backup')} in another folder, as "
         f"{name}{suffix}, the last at {format_time(other.backups[0].taken)}",
-        "to back up into that folder, use its name and path prefix; with --target, the usual mistake is a "
-        f"missing --cluster {shell.quote(name)}",
+        "to back up into that folder, use its document, which may sign and encrypt the backups; "
+        f"without a document, the usual mistake is a missing --cluster {shell.quote(name)}",
     )
 
 
