@@ -97,6 +97,8 @@ host that is newer than the backup:
 bao-backup check --config @document
 ```
 
+If the login fails, create a secret ID as it says, and put that into the host's `secrets/login/secret_id`.
+
 ## A lost cluster
 
 If a server still has its data, do not restore: see "Most servers are gone" in the manual.
