@@ -16,6 +16,7 @@ def urls(hosts):
         pytest.param("balancer", "a b c", 3, "a b c", id="all answer"),
         pytest.param("balancer", "", 3, "balancer", id="none answers"),
         pytest.param("a", "a b", 3, "a b", id="one is down"),
+        pytest.param("a b c", "a b", 2, "a b c", id="a given one is down, and no longer listed"),
         pytest.param("a b c", "balancer", 3, "a b c balancer", id="all advertise the balancer"),
         pytest.param("name", "a", 1, "name", id="a single node"),
     ],

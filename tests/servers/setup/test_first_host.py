@@ -80,6 +80,31 @@ def test_one_standby_leads_to_all_nodes(name, tmp_path, authority):
         assert {*other.spec["connection"]["addresses"]} == {*cluster.addresses} - {standbys[0].url}
 
 
+def test_an_administrator_who_may_not_list_the_nodes_keeps_the_given_address(host):
+    """The plan says so. A login without an administrator's rights is refused."""
+    paths = ("sys/auth", "sys/auth/approle", "sys/policies/acl/*", "auth/approle/*")
+    rules = (f'path "{path}" {{ capabilities = ["create", "read", "update", "sudo"] }}' for path in paths)
+    created = host.cluster.ask("POST", "auth/token/create", {"policies": [host.prefix]})
+    host.variables["BAO_TOKEN"] = created["auth"]["client_token"]
+    host.init(code=2)
+    host.cluster.policy(host.prefix, "\n".join(rules))
+    assert "sys/ha-status" in host.init().stderr
+    assert host.spec["connection"]["addresses"] == [host.variables["BAO_ADDR"]]
+
+
+def test_the_hint_leads_from_plain_init_to_production(host, tmp_path):
+    """The backups continue in the same folder."""
+    host.target.mkdir()
+    plain = [*host.command()[:4], "--non-interactive", "--target", host.target, "--file", host.document]
+    forks.run(plain, env=host.variables)
+    host.run("backup")
+    assert "--cluster" in host.init(code=1).stderr
+    host.folder.rename(tmp_path / "former")
+    said = host.init("--cluster", "openbao").stderr
+    assert "1 backup," in said
+    assert "keeping" not in said, "only the plan knows which retention applies"
+
+
 def test_a_policy_that_differs_stops_it_before_any_change(host, tmp_path):
     """Other names get past it."""
     rules = 'path "secret/*" { capabilities = ["read"] }'

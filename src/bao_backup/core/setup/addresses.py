@@ -28,11 +28,12 @@ def choose_addresses(given: Sequence[str], confirmed: Sequence[str], node_count:
     """Return the nodes' own addresses if every node has one that works, or else the given ones too.
 
     `confirmed` has the distinct advertised addresses that answered as this cluster. A single node keeps the
-    given address, since a second name for it adds nothing.
+    given address, since a second name for it adds nothing. `node_count` omits nodes that have been down for
+    some seconds, so more given addresses than that all stay.
     """
     if node_count <= 1:
         return tuple(given)
-    if len(confirmed) == node_count:
+    if len(confirmed) == node_count and len(given) <= node_count:
         return tuple(confirmed)
     return (*given, *missing_from(given, confirmed))
 

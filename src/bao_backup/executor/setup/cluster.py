@@ -36,8 +36,8 @@ class Cluster(NamedTuple):
     leader: Leader
     seal_type: str
     administration: Administration
-    #: Why each of these advertised addresses was left out.
-    left_out: Mapping[str, str]
+    #: Which nodes the connection may lack, and why.
+    left_out: Sequence[str]
 
 
 class ServerChange(NamedTuple):
@@ -64,13 +64,19 @@ def find_cluster(given: ConnectionSpec, token: str) -> Cluster:
     if status.get("storage_type") != "raft":
         why = "the server does not use Raft storage, so it has no snapshots"
         raise ConfigurationError(SETUP_ACTION, why, hint="back up its storage with that storage's own tools")
-    advertised = advertised_addresses(entry.read("sys/ha-status"))
+    entry.read("sys/auth")  # refuses any but an administrator's login, before anybody types keys
+    left_out = []
+    try:
+        advertised = advertised_addresses(entry.read("sys/ha-status"))
+    except LoginError:  # the usual policies for administrators lack this path
+        advertised = ()
+        left_out.append("any other node is left out: your login may not read sys/ha-status")
     doubts = {address: _doubt_address(given, address, status["cluster_id"]) for address in advertised}
     confirmed = [address for address, doubt in doubts.items() if doubt is None]
     connection = replace(given, addresses=choose_addresses(given.addresses, confirmed, len(advertised)))
     leader = connect(_access(connection)).find_leader()
-    lacks_nodes = len(given.addresses) < len(advertised)
-    left_out = {address: doubt for address, doubt in doubts.items() if doubt and lacks_nodes}
+    if len(given.addresses) < len(advertised):
+        left_out += [f"the node {address} is left out: {doubt}" for address, doubt in doubts.items() if doubt]
     administration = Administration(_access(connection), leader, token)
     return Cluster(connection, leader, status["type"], administration, left_out)
 
@@ -92,14 +98,10 @@ def _access(connection: ConnectionSpec) -> ServerAccess:
 def plan_roles(server: Administration, roles: Sequence[AppRole]) -> list[ServerChange]:
     """Return the writes that the roles still need. Raises ConfigurationError if one exists and differs."""
     changes = []
-    mount = server.read("sys/auth").get("approle/")
-    if mount is None:
+    if "approle/" not in server.read("sys/auth"):
         changes.append(
             ServerChange("enable the auth method approle", "sys/auth/approle", {"type": "approle"})
         )
-    elif mount["type"] != "approle":
-        why = "auth/approle is another kind of auth method"
-        raise ConfigurationError(SETUP_ACTION, why, hint="write the document yourself, with auth.mountPath")
     for role in roles:
         policy = server.read(role.policy_path)
         if not policy:

@@ -65,6 +65,10 @@ With --non-interactive, `--login approle` reads the files role_id and secret_id
 in secrets/openbao-approle. userpass and ldap read username and password in the
 same way.
 """
+_REPLACE_HINT = (
+    "to replace that set-up, move the file and its Secrets away, and give --cluster the name in it;"
+    " for a second set-up, choose a --file in another folder"
+)
 
 
 @click.command("init", epilog=EPILOG)
@@ -162,9 +166,8 @@ def init_command(  # noqa: PLR0913 - one for each option
         if production and is_finished(file):
             print_message(f"{file} is set up already, so nothing was changed; to change a setting, edit it")
             return
-        raise ConfigurationError(
-            INIT_ACTION, f"{file} already exists", hint="edit that file, or choose another --file"
-        )
+        hint = _REPLACE_HINT if production else "edit that file, or choose another --file"
+        raise ConfigurationError(INIT_ACTION, f"{file} already exists", hint=hint)
     describe_next_slots("@daily", time_zone)  # validate the zone first: no prompt can correct it
     prompter = Prompter(interactive=not non_interactive and is_terminal())
     if production:
@@ -172,7 +175,7 @@ def init_command(  # noqa: PLR0913 - one for each option
             why = "there is no terminal to confirm the plan at"
             raise ConfigurationError(INIT_ACTION, why, hint="pass --non-interactive to go ahead unasked")
         describe_next_slots(schedule, time_zone)
-        retention = _prompt_retention(Prompter(interactive=False), keep)
+        retention, _ = _prompt_retention(Prompter(interactive=False), keep)  # a safe may have another
         chosen = _without_empty({"schedule": schedule, "timeZone": time_zone, "retention": retention})
         set_up_production(prompter, file, server, production, target_option=target, backup=chosen)
         return
@@ -197,7 +200,8 @@ def init_command(  # noqa: PLR0913 - one for each option
         as_default=True,
     )
     backup = {"schedule": schedule, "timeZone": time_zone, "auth": auth, "target": store}
-    backup["retention"] = _prompt_retention(prompter, keep)
+    backup["retention"], kept = _prompt_retention(prompter, keep)
+    print_message(kept)
     spec = {"connection": connection, "backup": _without_empty(backup)}
     text = format_document(new_document({"name": CLUSTER_NAME}, spec))
     document = parse_cluster(yaml.safe_load(text), strict=True)
@@ -281,10 +285,10 @@ def _prompt_target(
     return target
 
 
-def _prompt_retention(prompter: Prompter, defaults: dict[str, int]) -> dict[str, int]:
-    """Prompt for the retention policy, and return the fields of `spec.backup.retention`.
+def _prompt_retention(prompter: Prompter, defaults: dict[str, int]) -> tuple[dict[str, int], str]:
+    """Prompt for the retention policy, and return the fields of `spec.backup.retention` and a summary.
 
-    If every answer is 0, the result is empty, which keeps all backups.
+    If every answer is 0, there are no fields, which keeps all backups.
     """
     retention = {}
     kept = []
@@ -296,10 +300,9 @@ def _prompt_retention(prompter: Prompter, defaults: dict[str, int]) -> dict[str,
     if retention and (newest := defaults["min_keep"]):
         retention["minKeep"] = newest
         kept.insert(0, f"the newest {newest}")
-    print_message(
+    return retention, (
         f"keeping {', '.join(kept)} backups; the others will be deleted" if kept else "keeping all backups"
     )
-    return retention
 
 
 def _print_next_steps(document: OpenBaoCluster, file: Path) -> None:

@@ -92,7 +92,7 @@ def _changes(plan: Plan) -> Iterator[str]:
 def _warnings(plan: Plan) -> Iterator[str]:
     answers = plan.answers
     cluster = answers.cluster
-    yield from (f"the node {address} is left out: {why}" for address, why in cluster.left_out.items())
+    yield from cluster.left_out
     if cluster.left_out:
         yield (
             "backups fail while such a node leads, unless the given address follows the leader;"
