@@ -127,6 +127,18 @@ ARGUMENTS = {
 }
 
 
+OF_PRODUCTION = {"--credentials", "--prune-credentials", "--store-ca", "--notify-file"}
+
+
+def production_words(flag, world, server):
+    """What `init --production` needs to come to this option's file."""
+    Path("store.env").write_text("AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\n")
+    target = world.target.as_uri() if flag == "--notify-file" else f"s3://bucket?endpoint=http://{DEAD}"
+    words = ["init", "--production", "--non-interactive", "--file", "new.yaml", "--safe", "safe"]
+    words += ["--target", target, "--address", server.address, "--token-file", "secrets/token/token"]
+    return words + ["--credentials", "store.env"] * (flag != "--credentials")
+
+
 def words_for(name, option, world, server):
     """The command line that makes the command read this option's file, without that option."""
     flag = option.opts[0]
@@ -150,7 +162,11 @@ def words_for(name, option, world, server):
     elif flag in {"--config", "--secrets"} or "--target" not in has:
         words += ["--config", str(world.config)] * (flag != "--config" and "--config" in has)
     else:
-        words += ["--target", world.target.as_uri(), *["--cluster", "prod"] * ("--cluster" in has)]
+        words += [
+            "--target",
+            world.target.as_uri(),
+            *["--cluster", "prod"] * ("--cluster" in has and name != "init"),
+        ]
     if "--token-file" in has and (
         name == "secrets restore" or ("--config" not in words and flag != "--config")
     ):
@@ -175,7 +191,12 @@ def test_an_option_and_its_variable(leaks, world, server, flag):
     forms, found = list(SECRETS.values()), []
     commands = [(name, option) for name, option in TRIED if option.opts[0] == flag]
     for number, (name, option) in enumerate(commands):
-        words = words_for(name, option, world, server)
+        needs_production = name == "init" and flag in OF_PRODUCTION
+        words = (
+            production_words(flag, world, server)
+            if needs_production
+            else words_for(name, option, world, server)
+        )
         leaks.withheld = False
         for secret in forms if number == 0 else [forms[number % len(forms)]]:
             values = [secret, f"team={secret}"] if flag == "--namespace-keys" else [secret]

@@ -83,3 +83,11 @@ def test_what_contradicts_the_safe_is_refused(new, tmp_path):
     (new.safe / "identity.txt").unlink()
     new.init(code=1)
     assert not any(path.exists() for path in (new.folder, new.target, new.safe / "identity.txt"))
+
+
+def test_a_new_safe_takes_over_backups_only_with_consent(new, tmp_path):
+    """As when production's playbook runs without its safe: the default retention would delete six years."""
+    options = ("--safe", tmp_path / "second", "--cluster", "team/prod")
+    assert "--accept-existing-backups" in new.init(*options, code=1).stderr
+    assert (new.folder.exists(), len(new.secret_ids())) == (False, 1)
+    new.init(*options, "--accept-existing-backups")

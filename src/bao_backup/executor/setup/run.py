@@ -62,6 +62,11 @@ class Answers:
     users: Mapping[Purpose, Mapping[str, str]] = field(repr=False)
     receivers: Mapping[str, str] = field(repr=False)
 
+    @property
+    def takes_over_backups(self) -> bool:
+        """Whether a new set-up would apply its retention to the backups of an earlier one."""
+        return self.saved is None and self.existing is not None and self.existing.number > 0
+
 
 @dataclass(frozen=True)
 class Plan:

@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-import click
 from msgspec.structs import replace
 
 from bao_backup.adapters.notify.receivers import Receivers
@@ -90,7 +89,7 @@ def set_up_production(
     )
     plan = plan_setup(answers)
     print_plan(plan)
-    _confirm(prompter, plan, accepts_other_addresses=options.accept_other_addresses)
+    _confirm(prompter, plan, options)
     apply(plan)
     write_data(str(file))
     print_next_steps(plan)
@@ -234,9 +233,17 @@ def _ask_receivers(prompter: Prompter, file: Path | None, safe: Path) -> dict[st
     return receivers
 
 
-def _confirm(prompter: Prompter, plan: Plan, *, accepts_other_addresses: bool) -> None:
+def _confirm(prompter: Prompter, plan: Plan, options: ProductionOptions) -> None:
     """Ask once. A copy has production's cluster ID, so only its addresses give it away."""
-    if plan.other_addresses and not accepts_other_addresses:
+    is_unasked = not (prompter.interactive or options.accept_existing_backups)
+    if plan.answers.takes_over_backups and is_unasked:
+        why = "the safe is new, but the target already has backups under this name, so nothing was changed"
+        hint = (
+            "after the loss of a host, give its --safe; a copy needs its own --target;"
+            " to let the new retention delete them, add --accept-existing-backups"
+        )
+        raise ConfigurationError(SETUP_ACTION, why, hint=hint)
+    if plan.other_addresses and not options.accept_other_addresses:
         question = 'If these servers are production, and no copy of it, type "production" to continue'
         if prompter.read_optional(question) != "production":
             why = f"the safe does not name {', '.join(plan.other_addresses)}, so nothing was changed"
@@ -245,5 +252,5 @@ def _confirm(prompter: Prompter, plan: Plan, *, accepts_other_addresses: bool) -
                 " if production has moved, add --accept-other-addresses"
             )
             raise ConfigurationError(SETUP_ACTION, why, hint=hint)
-    elif prompter.interactive and not click.confirm("Continue?", err=True):
+    elif not prompter.confirm("Continue?"):
         raise ConfigurationError(SETUP_ACTION, "the plan was not confirmed", hint="nothing was changed")

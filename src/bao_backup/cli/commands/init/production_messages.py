@@ -107,7 +107,7 @@ def _warnings(plan: Plan) -> Iterator[str]:
         yield from service_warnings(answers.target.path)
     if not answers.receivers:
         yield "nobody is notified when backups fail: give a ping and a receiver, or --notify-file"
-    if answers.saved is None and answers.existing and answers.existing.number:
+    if answers.takes_over_backups:
         yield (
             "this retention will also delete the backups that are there, and a new safe cannot decrypt them;"
             " after the loss of a host, give its --safe; a copy of a cluster needs a target of its own"

@@ -70,6 +70,11 @@ _OPTIONS = (
         is_flag=True,
         help="With an existing safe: accept servers that it does not name as production.",
     ),
+    click.option(
+        "--accept-existing-backups",
+        is_flag=True,
+        help="With a new safe and --non-interactive: let the retention apply to earlier backups.",
+    ),
 )
 
 
@@ -84,6 +89,7 @@ class ProductionOptions(NamedTuple):
     notify_file: Path | None
     role_prefix: str
     accept_other_addresses: bool
+    accept_existing_backups: bool
 
 
 def production_options(command: Callable[..., Any]) -> Callable[..., Any]:

@@ -32,7 +32,8 @@ class StorePrompt:
 
     def __init__(self, prompter: Prompter, options: ProductionOptions, ca_file: str | Path | None) -> None:
         self._prompter = prompter
-        self._files = {Purpose.BACKUP: options.credentials, Purpose.PRUNE: options.prune_credentials}
+        files = {Purpose.BACKUP: options.credentials, Purpose.PRUNE: options.prune_credentials}
+        self._given = {purpose: _read_key_file(file) for purpose, file in files.items()}
         self._ca_file = ca_file
         self.reset()
 
@@ -61,16 +62,16 @@ class StorePrompt:
                 if not self._prompter.interactive:
                     raise
                 print_error(error)
-                self._files[purpose] = None
+                self._given[purpose] = {}
 
     def _read_keys(self, purpose: Purpose, target: Target) -> dict[str, str]:
-        if file := self._files[purpose]:
-            return find_credentials(require_credentials(str(file)))
+        if keys := self._given[purpose]:
+            return keys
         may_skip = purpose is Purpose.BACKUP and not _needs_keys(target)
         skip = " (Enter for this machine's cloud identity)" if may_skip else ""
         if target.provider is not Provider.S3:
             typed = self._prompter.read_optional(f"File with the credentials of {_USERS[purpose]}{skip}")
-            return find_credentials(require_credentials(os.path.expanduser(typed))) if typed else {}
+            return _read_key_file(os.path.expanduser(typed))
         access_key = self._prompter.read_optional(f"Access key ID of {_USERS[purpose]}{skip}", hidden=True)
         if not access_key:
             return {}
@@ -104,6 +105,10 @@ class StorePrompt:
             else:
                 self.users[purpose] = ca | keys
                 return existing
+
+
+def _read_key_file(file: str | Path | None) -> dict[str, str]:
+    return find_credentials(require_credentials(str(file))) if file else {}
 
 
 def _needs_keys(target: Target) -> bool:

@@ -29,6 +29,7 @@ from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.certificates import read_ca
+from bao_backup.host.file_names import absolute_unless_secret
 from bao_backup.terminal.output import print_error, print_message
 from bao_backup.wiring import connect
 
@@ -82,10 +83,14 @@ class Prompter:
             click.prompt(question, default="", show_default=False, hide_input=hidden, err=True)
         ).strip()
 
+    def confirm(self, question: str) -> bool:
+        """Ask for a yes or no. Choosing not to be prompted counts as a yes."""
+        return not self.interactive or click.confirm(question, err=True)
+
     def read_ca_file(self, question: str) -> str | None:
         """Prompt until the answer names a file of certificates, and return its path. None if skipped."""
         while answer := self.read_optional(f"{question} (Enter to go back)"):
-            file = os.path.abspath(os.path.expanduser(answer))
+            file = absolute_unless_secret(os.path.expanduser(answer))
             try:
                 read_ca(file)
             except ConfigurationError as error:
