@@ -17,7 +17,7 @@ from bao_backup.executor.secrets.restore import SecretsRestoreRequest
 WORK = re.compile(
     r"bao_backup\.(adapters\.openbao\.secrets"
     r"|flows\.secrets(?!\.(areas|diff|diff_structure|get|history|listing|spill)$)"
-    r"|core\.secrets\.(?!(api_paths|changes|gaps|kv|plan)$))"
+    r"|core\.secrets\.(?!(api_paths|changes|gaps|kv|plan|undo)$))"
 )
 
 

@@ -19,6 +19,7 @@ _OPTION_PATTERNS = (
 #: The options in a drill's hints, and their equivalents for a scheduled drill.
 _DRILL_REPLACEMENTS = {
     r"--server-binary": "spec.backup.restoreTest.server",
+    r"--identity FILE, or with identitySecretRef for a manager's restore": "identitySecretRef",
     r"--timeout \(for a scheduled drill, its deadlineSeconds\)": "spec.backup.restoreTest.deadlineSeconds",
     r"--unseal-keys, or the option of the backup's seal": "spec.backup.restoreTest.unseal",
     r"(?<=; )--verbose prints": "bao-backup drill --verbose prints",

@@ -237,11 +237,11 @@ def _variables(site: Site, prefix: str) -> list[str]:
     if "caCert" in site.credential_names:
         lines.append(f'export AWS_CA_BUNDLE="$PWD/{layout.STORE_CA_FILE}"')
     tls = {
-        "TLS_SERVER_NAME": connection.server_name,
-        "CLIENT_CERT": connection.client_cert_file,
-        "CLIENT_KEY": connection.client_key_file,
+        f"{prefix}_TLS_SERVER_NAME": connection.server_name,
+        f"{prefix}_CLIENT_CERT": connection.client_cert_file,
+        f"{prefix}_CLIENT_KEY": connection.client_key_file,
     }
-    return lines + [f"export {prefix}_{name}={shell.quote(value)}" for name, value in tls.items() if value]
+    return lines + [f"export {name}={shell.quote(value)}" for name, value in tls.items() if value]
 
 
 def _store_login(names: Collection[str]) -> str:
