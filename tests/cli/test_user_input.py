@@ -35,6 +35,7 @@ OWN = {
     "adapters/snapshot_file.py": "a snapshot, as a stream",
     "adapters/storage/s3/endpoints.py": "the package botocore",
     "cli/commands/convert.py": "what it wrote",
+    "cli/commands/init/": "what it wrote",
     "cli/commit.py": "this package",
     "pages/rendering.py": "this package",
     "terminal/errors.py": "this package",
