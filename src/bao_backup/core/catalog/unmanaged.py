@@ -82,7 +82,7 @@ def describe_mismatches(
     amount = f"{'at least ' if is_lower_bound else ''}{format_count(count, 'earlier backup')}"
     match kind:
         case MismatchKind.OTHER_CLUSTER:
-            filters = (word for each in cluster_ids for word in ("--cluster-id", each))
+            filters = (word for cluster_id in cluster_ids for word in ("--cluster-id", cluster_id))
             listed_ids = ", ".join(map(shell.quote, cluster_ids[:3]))  # an ID could pose as a command
             return UnmanagedBackups(
                 f"the folder has {amount} of another cluster ({listed_ids}), which retention "
