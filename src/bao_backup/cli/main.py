@@ -54,5 +54,9 @@ def run() -> None:
         with suppress(AttributeError, OSError, ValueError):  # a closed stream needs no flush
             sys.stdout.flush()
         os._exit(code)
+    try:
+        sys.stderr.flush()
+    except (AttributeError, OSError):
+        sys.stderr = None  # Python would fail to flush it too, and exit with 120 instead of our code
     gc.freeze()  # collecting all modules at the exit takes a sixth of a short command's time
     sys.exit(code)
