@@ -19,7 +19,8 @@ pytestmark = pytest.mark.thorough
 MENTION = re.compile(r"(?<![\w/.=-])bao-backup (?=[a-z])")
 OPTION = re.compile(r"(?<![\w-])--[a-z][a-z0-9-]*(?![\w*-])")
 OTHER_PROGRAM = re.compile(
-    r"(?<![\w/.-])(?:age|apprise|aws|az|bao|gcloud|gpg|helm|kubectl|pipx?|s3cmd|systemctl|uv|vault) [a-z-]"
+    r"(?<![\w/.-])"
+    r"(?:age|apprise|aws|az|bao|gcloud|gpg|helm|kubectl|pipx?|s3cmd|systemctl|useradd|uv|vault) [a-z-]"
 )
 END_OF_COMMAND = re.compile(rf"[;|,()]|\. |(?<!\\)\n|{MENTION.pattern}|{OTHER_PROGRAM.pattern}")
 #: The words that follow the program's name where it is the subject or the object of a sentence.
@@ -101,8 +102,11 @@ def test_every_option_that_a_message_names_exists():
 
 
 def test_no_message_cites_a_page_of_the_manual():
-    """A wheel and the image have no docs folder."""
-    assert [str(text) for text in source_texts() if re.search(r"\bdocs/|\w\.md\b", text.text)] == []
+    """A wheel and the image have no docs folder. The safe's page is one that the program writes."""
+    texts = (
+        text for text in source_texts() if (text.file, text.text) != ("core/setup/layout.py", "README.md")
+    )
+    assert [str(text) for text in texts if re.search(r"\bdocs/|\w\.md\b", text.text)] == []
 
 
 @pytest.mark.parametrize(

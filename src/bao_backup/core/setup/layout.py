@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from typing import NamedTuple
-
 SETUP_ACTION = "set up production"
 
 #: The names of the Secrets.
@@ -32,20 +29,3 @@ SAFE_CLUSTER_ID = "cluster-id"
 SAFE_DOCUMENT = "clusters.yaml"
 SAFE_RESTORE_DOCUMENT = "restore.yaml"
 SAFE_PAGE = "README.md"
-
-
-class Layout(NamedTuple):
-    """The absolute paths that the user chose."""
-
-    document: Path
-    safe: Path
-
-    @property
-    def folder(self) -> Path:
-        """The folder of the host's files."""
-        return self.document.parent
-
-    @property
-    def secrets(self) -> Path:
-        """The folder of the host's Secrets."""
-        return self.folder / SECRETS

@@ -21,7 +21,7 @@ from bao_backup.core.storage.providers import Provider
 
 _HEAD = """\
 #!/bin/sh
-# Grants bao-backup its permissions. Run it as the store's administrator; it can be run again.
+# Grants the permissions for backups. Run it as the store's administrator; it can be run again.
 set -e
 """
 _IN_TEMPORARY_FOLDER = """\

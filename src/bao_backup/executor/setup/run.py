@@ -10,6 +10,7 @@ import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -24,7 +25,7 @@ from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
 from bao_backup.core.setup.document import Fields, cron_jobs, production_document, restore_document
-from bao_backup.core.setup.layout import SETUP_ACTION, Layout
+from bao_backup.core.setup.layout import SETUP_ACTION
 from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX, AppRole, define_role
 from bao_backup.core.setup.safe_page import Site, safe_page
 from bao_backup.core.setup.scheduler import crontab, systemd_unit
@@ -40,6 +41,23 @@ from bao_backup.host.ownership import describe_os_error
 
 _PUBLIC = 0o644
 _STORE_SECRETS = {Purpose.BACKUP: layout.STORE, Purpose.PRUNE: layout.STORE_PRUNE}
+
+
+class Layout(NamedTuple):
+    """The absolute paths that the user chose."""
+
+    document: Path
+    safe: Path
+
+    @property
+    def folder(self) -> Path:
+        """The folder of the host's files."""
+        return self.document.parent
+
+    @property
+    def secrets(self) -> Path:
+        """The folder of the host's Secrets."""
+        return self.folder / layout.SECRETS
 
 
 @dataclass(frozen=True)

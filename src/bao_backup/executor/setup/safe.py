@@ -67,7 +67,7 @@ def check_cluster_of_safe(safe: Path, cluster_id: str) -> bool:
     if saved != cluster_id:
         why = f"the safe belongs to the cluster {saved}, but the server is the cluster {cluster_id}"
         hint = (
-            "check the server's address; restore a lost cluster first, as the safe's README.md says;"
+            "check the server's address; restore a lost cluster first, as the safe's README says;"
             " a second cluster needs its own --safe and --cluster"
         )
         raise ConfigurationError(SETUP_ACTION, why, hint=hint)

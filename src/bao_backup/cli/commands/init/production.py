@@ -29,12 +29,12 @@ from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.notify.receivers import PING_RECEIVER, RECEIVERS_SECRET, parse_receivers
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.document import Fields, new_document
-from bao_backup.core.setup.layout import SETUP_ACTION, Layout
+from bao_backup.core.setup.layout import SETUP_ACTION
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.cluster import Cluster, find_cluster, find_serving_node
 from bao_backup.executor.setup.host import installation_warnings
-from bao_backup.executor.setup.run import Answers, Plan, apply, plan_setup
+from bao_backup.executor.setup.run import Answers, Layout, Plan, apply, plan_setup
 from bao_backup.executor.setup.safe import SavedSetup, check_apart, check_cluster_of_safe, read_safe
 from bao_backup.terminal.output import print_error, print_message, print_warnings, write_data
 
