@@ -162,7 +162,7 @@ def init_command(  # noqa: PLR0913 - one for each option
     a crontab, and a safe. After a failure, the same command continues. Beside a finished set-up, it changes
     nothing, and prints nothing on standard output.
     """
-    if os.path.exists(file):
+    if file.exists():
         if production and is_finished(file):
             print_message(f"{file} is set up already, so nothing was changed; to change a setting, edit it")
             return
