@@ -100,7 +100,8 @@ def test_the_hint_leads_from_plain_init_to_production(host, tmp_path):
     host.run("backup")
     assert "--cluster" in host.init(code=1).stderr
     host.folder.rename(tmp_path / "former")
-    said = host.init("--cluster", "openbao").stderr
+    assert "--accept-existing-backups" in host.init("--cluster", "openbao", code=1).stderr
+    said = host.init("--cluster", "openbao", "--accept-existing-backups").stderr
     assert "1 backup," in said
     assert "keeping" not in said, "only the plan knows which retention applies"
 
