@@ -134,6 +134,12 @@ extraArgs: []
 # Further environment variables of the managers: a list of name and value.
 extraEnv: []
 
+# Further volumes of the managers' pods, such as a receiver's CA (docs/how-to/notifications.md). Runs do not get them.
+extraVolumes: []
+
+# Where the managers mount `extraVolumes`: a list of name and mountPath.
+extraVolumeMounts: []
+
 # The managers' container. The memory is enough for 10,000 clusters.
 resources:
   requests: {cpu: 50m, memory: 128Mi}

@@ -50,6 +50,8 @@ WRONG: dict[str, tuple[Mapping[str, Any], str]] = {
     "objects-for-names": ({"imagePullSecrets": [{"name": "pull"}]}, "imagePullSecrets"),
     "privileged-port": ({"metrics": {"port": 80}}, "port"),
     "variable-without-a-name": ({"extraEnv": [{"value": "x"}]}, "extraEnv"),
+    "volume-without-a-name": ({"extraVolumes": [{"emptyDir": {}}]}, "extraVolumes"),
+    "mount-without-a-path": ({"extraVolumeMounts": [{"name": "ca"}]}, "extraVolumeMounts"),
     "number-as-label": ({"podLabels": {"team": 1}}, "podLabels"),
     "replicas-without-lease": ({"lease": {"enabled": False}}, "replicas"),
     "interval-without-a-unit": ({"metrics": {"interval": "60"}}, "interval"),

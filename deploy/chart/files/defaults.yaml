@@ -61,6 +61,8 @@ notify:
 logFormat: json
 extraArgs: []
 extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 resources:
   requests:
     cpu: 50m

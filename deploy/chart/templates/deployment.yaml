@@ -145,6 +145,9 @@ spec:
           mountPath: /etc/bao-backup/notify
           readOnly: true
         {{- end }}
+        {{- with .Values.extraVolumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
       {{- with .Values.notify.secret }}
       # A missing Secret is a finding, and stops no backup.
@@ -153,6 +156,9 @@ spec:
       {{- end }}
       - name: tmp
         emptyDir: {sizeLimit: 16Mi}
+      {{- with .Values.extraVolumes }}
+      {{- toYaml . | nindent 6 }}
+      {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -60,6 +60,7 @@ LEFT_OUT = {
     (how_to("drills"), "On Kubernetes"): KUBERNETES,
     (how_to("before-an-upgrade"), "The hook"): KUBERNETES,
     (how_to("before-an-upgrade"), "Helm"): KUBERNETES,
+    (how_to("notifications"), "Trust a private CA"): KUBERNETES,
     "helm ": KUBERNETES,
     how_to("azure"): CLOUD,
     how_to("gcs"): CLOUD,
