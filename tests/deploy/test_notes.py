@@ -32,3 +32,5 @@ def test_the_example_has_an_installed_group(tmp_path, install, served, group):
     assert example["apiVersion"] == f"{group}/v1alpha1"
     assert set(example["spec"]) == ({"backup"} if group == "kubebao.org" else {"backup", "connection"})
     assert f" {group}/trigger-backup=" in notes
+    for verb in ("annotate", "get"):
+        assert f"kubectl -n {example['metadata']['namespace']} {verb} " in notes

@@ -34,7 +34,7 @@ _HEADERS = (
 )
 _NOT_LEADER_MESSAGE = (
     "It is starting, or another replica holds the Lease. Reload in a moment, or open the page of the replica "
-    "that `kubectl get lease` names as the holder."
+    "that `kubectl get lease -A` names as the holder."
 )
 
 

@@ -34,10 +34,10 @@ Examples:
     > daily.json
   bao-backup convert daily.json --address https://vault-0.example:8200
   bao-backup convert /etc/vault.d/snapshots.yaml --name production
-  helm get values openbao -o yaml | bao-backup convert -
+  helm get values openbao -n openbao -o yaml | bao-backup convert -
 Secrets are written to files in the folder `secrets`, which only you can read.
 On Kubernetes, create each Secret from its folder:
-  kubectl create secret generic NAME --from-file secrets/NAME
+  kubectl -n openbao create secret generic NAME --from-file secrets/NAME
 """
 _FILE_HEADER = (
     "# Created by `bao-backup convert` from {old}. Test it with `bao-backup check`.\n" + SCHEMA_COMMENT

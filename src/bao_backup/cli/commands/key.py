@@ -16,7 +16,7 @@ from bao_backup.terminal.output import output_option, print_message, print_resul
 EPILOG = """\b
 Examples:
   bao-backup key generate ./backup-key
-  kubectl create secret generic backup-signing \\
+  kubectl -n openbao create secret generic backup-signing \\
     --from-file=signing.key=backup-key.key
 Taking backups needs the private key. Listing, restoring and auditing need only
 the public key.

@@ -144,7 +144,7 @@ def _convert_addresses(conversion: Conversion, values: Settings, job: _CronJobSe
         host += "-active"
     scheme = "http" if global_values.flag("tlsDisable", default=True) else "https"
     if not (namespace and "fullnameOverride" in values):
-        why = "the Service's name and namespace depend on the Helm release: compare with kubectl get services"
+        why = "the Service's name and namespace depend on the Helm release: see kubectl get services -A"
         conversion.note(f"{ADDRESSES_FIELD}: {why}", ADDRESSES_FIELD)
     if namespace:
         host += f".{namespace}.svc"
