@@ -101,7 +101,7 @@ slow-tests: packages $(INSTALLED)
 	$(BIN)/pytest -q -m "not servers and not thorough" -n 2 --dist worksteal --write-slow-tests
 
 watch: $(INSTALLED)
-	@$(BIN)/python -m tests.project.watch
+	@$(BIN)/python -m tools.watch
 
 lint: $(INSTALLED)
 	$(BIN)/pip check --disable-pip-version-check
@@ -126,15 +126,16 @@ format: $(INSTALLED)
 
 manifests: $(INSTALLED)
 	$(BIN)/bao-backup crds --output-folder deploy/crds
-	$(BIN)/python -m tests.deploy.manifests
-	$(BIN)/python -m tests.deploy.chart_page
-	$(BIN)/python -m tests.project.commands
-	$(BIN)/python -m tests.project.fields
-	$(BIN)/python -m tests.project.findings
-	$(BIN)/python -m tests.project.metrics
+	$(BIN)/python -m tools.manifests
+	$(BIN)/python -m tools.pages.chart
+	$(BIN)/python -m tools.pages.commands
+	$(BIN)/python -m tools.pages.compatibility
+	$(BIN)/python -m tools.pages.fields
+	$(BIN)/python -m tools.pages.findings
+	$(BIN)/python -m tools.pages.metrics
 
 site: $(INSTALLED)
-	@$(BIN)/python -m tests.project.site
+	@$(BIN)/python -m tools.site
 
 picture: $(INSTALLED)
 	@$(BIN)/python -m demo.picture
@@ -201,7 +202,7 @@ $(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml
 	@echo "installing into $(VENV) (once)"
 	@$(PYTHON) -m venv $(VENV)
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/installer.lock
-	@$(BIN)/python -m tests.harness.installer requirements/dev.lock
+	@$(BIN)/python -m tools.installer requirements/dev.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .
 	@touch $@
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 import yaml
-from tests.deploy import manifests
 from tests.deploy.rendering import ROOT
+from tools import manifests
 
 #: What to do about it.
 STALE = "stale: run make manifests"

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from typing import Any
 
 import yaml
-from tests.deploy.chart_page import DEFAULTS, PAGE, defaults, page
 from tests.deploy.rendering import CHART, ROOT
+from tools.pages.chart import DEFAULTS, PAGE, defaults, page
 
 VALUES = CHART / "values.yaml"
 SCHEMA = json.loads((CHART / "values.schema.json").read_text(encoding="utf-8"))

@@ -16,10 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.harness import installer
 from tests.harness.errors import HarnessError
 from tests.harness.space import require_space
 from tests.harness.wheels import REQUIREMENTS, ROOT
+from tools import installer
 
 CHANNEL = "conda-forge"
 

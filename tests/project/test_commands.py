@@ -1,6 +1,6 @@
 """The page of all commands matches the program."""
 
-from tests.project.commands import PAGE, page
+from tools.pages.commands import PAGE, page
 
 
 def test_the_page_is_up_to_date():

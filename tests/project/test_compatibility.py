@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from tests.harness.openbao.server_program import PROGRAMS
-from tests.project.compatibility import table, written
+from tools.pages.compatibility import table, written
 
 
 def test_the_table_is_current() -> None:
-    """`python -m tests.project.compatibility` writes it."""
+    """`python -m tools.pages.compatibility` writes it."""
     assert written() == table()
     assert len(table().splitlines()) == 2 + len(PROGRAMS) + 3

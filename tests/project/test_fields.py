@@ -6,8 +6,8 @@ import re
 
 import pytest
 import yaml
-from tests.project.fields import PAGE, page
 from tests.project.tree import ROOT
+from tools.pages.fields import PAGE, page
 
 
 def test_the_page_is_up_to_date() -> None:

@@ -1,7 +1,7 @@
 """docs/README.md leads users to each of their pages, and CONTRIBUTING.md leads to the others."""
 
-from tests.project.site import FOR_CONTRIBUTORS, linked_files, pages_for_users
 from tests.project.tree import ROOT
+from tools.site import FOR_CONTRIBUTORS, linked_files, pages_for_users
 
 
 def linked_from(name):

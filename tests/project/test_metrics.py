@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from tests.project.metrics import PAGE, page
+from tools.pages.metrics import PAGE, page
 
 from bao_backup.managers.metrics import (
     COUNTERS,

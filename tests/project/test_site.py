@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 import pytest
 import yaml
-from tests.project.site import CONFIGURATION, PAGES, build_site, pages_for_users
+from tools.site import CONFIGURATION, PAGES, build_site, pages_for_users
 
 from bao_backup.cli.program import COMMANDS
 

@@ -8,7 +8,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 PACKAGE = ROOT / "src" / "bao_backup"
 #: What people write in, at the root and below.
-FOLDERS = ("src", "tests", "docs", "bench", "demo", "deploy", "changes", ".github", ".devcontainer")
+FOLDERS = ("src", "tests", "tools", "docs", "bench", "demo", "deploy", "changes", ".github", ".devcontainer")
 KINDS = {".md", ".py", ".toml", ".yaml", ".yml", ".json", "Makefile"}
 #: Recorded from servers and from tools, word for word.
 RECORDED = (ROOT / "tests" / "data", ROOT / "tests" / "harness" / "packages")

@@ -9,11 +9,11 @@ from copy import deepcopy
 from typing import Any, NamedTuple
 
 import pytest
-from tests.deploy import manifests
 from tests.deploy.installs import INSTALLS, LEASE, RIGHTS
 from tests.deploy.rendering import Object, Values, of_kind, pod_of, render, the_only
 from tests.harness.errors import HarnessError
 from tests.harness.kubernetes.control_plane import ControlPlane
+from tools import manifests
 
 pytestmark = pytest.mark.servers
 

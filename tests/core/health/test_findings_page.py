@@ -1,6 +1,6 @@
 """docs/reference/findings.md lists every code, as the program has it."""
 
-from tests.project.findings import PAGE, page
+from tools.pages.findings import PAGE, page
 
 
 def test_every_code_has_its_row():

@@ -1,6 +1,6 @@
 """Writes the generated files below `deploy`, except the CRDs: the chart's copies, and plain manifests.
 
-    python -m tests.deploy.manifests      (make manifests)
+    python -m tools.manifests      (make manifests)
 
 The CRDs in `deploy/crds` come first. Helm renders the plain manifests from the chart.
 """

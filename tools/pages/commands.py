@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import click
-from tests.project.tree import ROOT
 
 from bao_backup.cli.command_table import COMMANDS
 from bao_backup.cli.program import PROGRAM_NAME, program
+from tools import ROOT
 
 PAGE = ROOT / "docs/reference/commands.md"
 HEAD = """\

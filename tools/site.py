@@ -1,6 +1,6 @@
 """Builds the pages into a searchable site, with `mkdocs.yml`.
 
-    python -m tests.project.site      build it into build/site (make site)
+    python -m tools.site      build it into build/site (make site)
 
 The site has the project's own folders, so links to files that are not pages also work there.
 """
@@ -17,7 +17,8 @@ from pathlib import Path
 import yaml
 from tests.harness import build
 from tests.harness.errors import HarnessError
-from tests.project.tree import ROOT
+
+from tools import ROOT
 
 CONFIGURATION = ROOT / "mkdocs.yml"
 #: Pages at the root that the site has; each folder comes whole.

@@ -1,6 +1,6 @@
 """Writes the chart's README from its values, so that nobody has to read them in YAML.
 
-python -m tests.deploy.chart_page    rewrite deploy/chart/README.md and files/defaults.yaml (make manifests)
+python -m tools.pages.chart    rewrite deploy/chart/README.md and files/defaults.yaml (make manifests)
 """
 
 from __future__ import annotations

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 from bao_backup.core.health.finding import CODES, Code
+from tools import ROOT
 
-PAGE = Path(__file__).parents[2] / "docs/reference/findings.md"
+PAGE = ROOT / "docs/reference/findings.md"
 _TABLE = re.compile(r"^\| code \| severity .*\n(?:\|.*\n)+", re.MULTILINE)
 _ROW = re.compile(r"^\| `(\w+)` \| [^|]* \| ([^|]+) \|", re.MULTILINE)
 #: Commands, options and fields, which the page sets as code.

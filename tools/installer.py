@@ -1,6 +1,6 @@
 """Installs a lock: with uv, which takes seconds where pip takes a minute, or else with pip.
 
-python -m tests.harness.installer LOCK [FOLDER [PYTHON]]    without FOLDER, into this Python's environment
+python -m tools.installer LOCK [FOLDER [PYTHON]]    without FOLDER, into this Python's environment
 """
 
 import os

@@ -1,12 +1,11 @@
 """Writes the page of all metrics from the code that serves them.
 
-python -m tests.project.metrics    rewrite docs/reference/metrics.md (make manifests)
+python -m tools.pages.metrics    rewrite docs/reference/metrics.md (make manifests)
 """
 
 from __future__ import annotations
 
 import yaml
-from tests.project.tree import ROOT
 
 from bao_backup.managers.metrics import (
     COUNTERS,
@@ -17,6 +16,7 @@ from bao_backup.managers.metrics import (
     READY_METRIC,
     TARGET_GAUGES,
 )
+from tools import ROOT
 
 PAGE = ROOT / "docs/reference/metrics.md"
 ALERTS = ROOT / "deploy" / "chart" / "files" / "alerts.yaml"

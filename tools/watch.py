@@ -13,7 +13,7 @@ import time
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from tests.project.tree import ROOT
+from tools import ROOT
 
 #: Seconds between two looks at the files.
 PAUSE = 0.5

@@ -1,6 +1,6 @@
 """Writes the page of all fields from the structs that read documents, so that page, reader and CRD agree.
 
-python -m tests.project.fields    rewrite docs/reference/fields.md (make manifests)
+python -m tools.pages.fields    rewrite docs/reference/fields.md (make manifests)
 """
 
 from __future__ import annotations
@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator, Mapping
-from pathlib import Path
 from typing import Any
 
 from bao_backup.adapters.kubernetes.crds.schema import build_schema
@@ -16,8 +15,9 @@ from bao_backup.core.documents.cluster import ClusterSpec
 from bao_backup.core.documents.provider_options import Encryption
 from bao_backup.core.documents.restore import RestoreSpec
 from bao_backup.core.formatting import format_size
+from tools import ROOT
 
-PAGE = Path(__file__).parents[2] / "docs/reference/fields.md"
+PAGE = ROOT / "docs/reference/fields.md"
 HEAD = """\
 # Fields of the documents
 

@@ -1,6 +1,6 @@
 """The table of servers in the README, generated from the programs that the tests use.
 
-python -m tests.project.compatibility      writes it
+python -m tools.pages.compatibility      writes it
 """
 
 from __future__ import annotations
@@ -9,9 +9,11 @@ from pathlib import Path
 
 from tests.harness.openbao.server_program import OLDEST_VAULT, OPENBAO, PROGRAMS
 
-README = Path(__file__).resolve().parents[2] / "README.md"
-BEGIN, END = "<!-- servers: python -m tests.project.compatibility -->\n", "<!-- end of servers -->\n"
-RECORDED = Path(__file__).resolve().parents[1] / "data"
+from tools import ROOT
+
+README = ROOT / "README.md"
+BEGIN, END = "<!-- servers: python -m tools.pages.compatibility -->\n", "<!-- end of servers -->\n"
+RECORDED = ROOT / "tests/data"
 PRODUCTS = {"openbao": "OpenBao", "vault": "Vault"}
 
 

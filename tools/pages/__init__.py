@@ -1,0 +1,1 @@
+"""The generators of pages. `make manifests` runs them."""
