@@ -46,6 +46,7 @@ nav:
   - "Emergency: a secret is lost": docs/how-to/restore-secrets.md
   - Start:
       - The first backup: docs/start/first-backup.md
+      - A tour of the commands: docs/start/tour.md
       - Production in six commands: docs/start/production.md
       - On Kubernetes: docs/start/kubernetes.md
       - As a service: docs/start/embedded.md
