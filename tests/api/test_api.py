@@ -186,3 +186,13 @@ def test_everything_public_is_described() -> None:
     """By a docstring."""
     for name in api.__all__:
         assert getattr(api, name).__doc__, name
+
+
+def test_a_read_only_verification_writes_nothing(catalogue, server):
+    """An ordinary one is recorded."""
+    catalogue.back_up(server)
+    before = catalogue.backups()
+    assert catalogue.verify(read_only=True).sha256 == catalogue.receipt().sha256
+    assert catalogue.backups() == before
+    catalogue.verify()
+    assert catalogue.backups() != before

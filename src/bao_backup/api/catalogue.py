@@ -49,6 +49,8 @@ from bao_backup.executor.restore import RestorePorts
 from bao_backup.executor.targets.enclosing import check_not_cluster_folder
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.check import prepare_check
+from bao_backup.executor.tasks.verify import VerifyRequest
+from bao_backup.executor.tasks.verify import plan as plan_verification
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
 from bao_backup.flows.catalog.latest_checks import find_fork, find_replacement
 from bao_backup.flows.restore.initialize import CheckKeys
@@ -59,7 +61,7 @@ from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.targets.failover import FailoverCopies
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.flows.verify.scrub import ScrubOutcome
-from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow
+from bao_backup.flows.verify.verify import VerifiedBackup
 from bao_backup.host.file_names import absolute_unless_secret
 from bao_backup.ports import Reporter
 from bao_backup.wiring import load_identities, open_store_at, parse_trusted_keys, read_trusted_keys
@@ -132,19 +134,18 @@ class Catalogue:
 
     # --- reading a backup ----------------------------------------------------------------------
 
-    def verify(self, key: str = "latest", *, progress: OnProgress | None = None) -> VerifiedBackup:
-        """Read a backup back, and compare it with its checksums and receipt. Writes a missing receipt."""
+    def verify(
+        self, key: str = "latest", *, read_only: bool = False, progress: OnProgress | None = None
+    ) -> VerifiedBackup:
+        """Read a backup back, and compare it with its checksums and receipt.
+
+        Writes a missing receipt and records the result, unless `read_only` is set.
+        """
         with operation(progress) as context:
             selected = self._select_backups()
-            flow = VerifyFlow(
-                self._namespace,
-                self._name,
-                self._store,
-                self._with_identities(context),
-                recorder=selected.recorder,
-            )
             backup = selected.find_backup_or_foreign(key, context.reporter)
-            return flow.verify(backup.key, damaged=backup.damaged)
+            request = VerifyRequest(selected, [backup], self._identities, read_only=read_only)
+            return plan_verification(request, context).verify(backup.key, damaged=backup.damaged)
 
     def download(
         self, key: str, file: Path, *, overwrite: bool = False, progress: OnProgress | None = None

@@ -134,3 +134,11 @@ def test_which_backups_the_proven_keys_open(command: Command, world: World, keys
     assert states == ["Rekeyed", "Covered", "Covered"]
     assert "differ from those that opened" in command("list", "--keys").out
     assert "differ from those that opened" in command("show", "latest").out
+
+
+@pytest.mark.parametrize("proven", [True, False])
+def test_a_snapshot_without_a_receipt_may_be_the_operators(command, world, keys, proven):
+    """Its retention would count the attestation."""
+    key = world.add(0, proven=proven, body=GENUINE.read_bytes())
+    answer = command("prove", key, "--unseal-keys", str(keys))
+    assert (answer.code, "maxCount" in answer.err) == (0, not proven)

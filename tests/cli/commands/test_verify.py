@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -9,13 +10,17 @@ from tests.cli.conftest import Command
 from tests.cli.world import World
 from tests.fakes.store import Fault, FaultyStore, MemoryStore
 
+from bao_backup.adapters.storage.file.store import FolderStore
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.errors.drill import DrillFailedError
 from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.verify.damage import record_damage
+from bao_backup.flows.verify.source import open_source
 from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.terminal.progress import LogReporter
 
@@ -123,3 +128,70 @@ def test_a_signal_leaves_the_verdicts_until_then(world: World) -> None:
     )
     assert [verdict.key for verdict in verdicts] == [keys[2]]
     assert ended_by is interrupted
+
+
+def modification_times(folder):
+    """Of folders too, which show a file that was written and deleted again."""
+    return {path: path.stat().st_mtime_ns for path in folder.rglob("*")}
+
+
+@pytest.mark.parametrize("selection", ["--all", "KEY"])
+@pytest.mark.parametrize(
+    ("proven", "steps", "code"),
+    [
+        (True, "", 0),
+        (False, "", 0),
+        (True, "flip", 6),
+        (False, "flip", 6),
+        (True, "flip verify", 6),
+        (True, "flip verify flip", 0),
+        (True, "drill", 6),
+    ],
+)
+def test_read_only_changes_nothing(command, world, selection, proven, steps, code):
+    """Whether the backup is good, unproven, damaged, marked or repaired."""
+    key = world.add(0, proven=proven)
+    for step in steps.split():
+        if step == "flip":
+            flip(world.target / key, -20)
+        elif step == "verify":
+            command("verify", key)
+        else:
+            mark_failed_drill(world, key)
+    before = modification_times(world.target)
+    answer = command("verify", selection.replace("KEY", key), "--read-only", "--output", "json")
+    assert (answer.code, answer.json[0]["verdict"]) == (code, "Failed" if code else "Proven")
+    assert "maxCount" not in answer.err
+    assert modification_times(world.target) == before
+
+
+def mark_failed_drill(world, key):
+    """Record damage that reading cannot disprove."""
+    clock = SystemClock()
+    store = FolderStore(world.target)
+    source = open_source(store, store.head(key), RunContext(clock, Cancellation(clock), LogReporter()))
+    record_damage(source, DrillFailedError("drill", "the server does not start"))
+
+
+def test_read_only_covers_every_target(command, world, tmp_path):
+    """The copy is damaged, and the original is good."""
+    key = world.add(0)
+    far = shutil.copytree(world.target, tmp_path / "far")
+    flip(far / key, -20)
+    world.configure(
+        world.document(secondaryTargets=[{"name": "far", "target": {"provider": "file", "path": str(far)}}])
+    )
+    before = modification_times(world.target), modification_times(far)
+    assert command("verify", "--all", "--read-only").code == 6
+    assert (modification_times(world.target), modification_times(far)) == before
+
+
+def test_a_folder_without_receipts_may_be_the_operators(command, world):
+    """One warning precedes the first read. A folder with a receipt gets none."""
+    keys = [world.add(day, proven=False) for day in range(2)]
+    answer = command("verify", "--all")
+    assert (answer.code, answer.err.count("maxCount")) == (0, 1)
+    assert answer.err.index("maxCount") < answer.err.index("reading ")
+    assert set(map(receipt_key, keys)) <= world.files()
+    world.add(2, proven=False)
+    assert "maxCount" not in command("verify", "--unproven").err

@@ -52,7 +52,7 @@ COMMON_OPTIONS = {
     "trigger": "--state --kubernetes --wait --timeout --class",
     "serve": "--config --state --listen --max-runs --log-format --notify-file",
     "operator": "--image --namespace --listen --max-runs --log-format --notify-file",
-    "verify": "--config --cluster --target --all --since --identity --output",
+    "verify": "--config --cluster --target --all --since --read-only --identity --output",
     "scrub": "--config --cluster --target --every-days --max-bytes --dry-run",
     "prove": "--config --cluster --target --unseal-keys --static-key --kms",
     "drill": "--config --cluster --target --unseal-keys --canary --server-binary",

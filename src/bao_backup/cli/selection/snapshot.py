@@ -224,9 +224,7 @@ def require_store(name: str, source: ClusterSelection) -> None:
         raise ConfigurationError(f"find the snapshot {name}", why, hint=hint)
 
 
-def attest_snapshot(
-    snapshot: SelectedSnapshot, kind: AttestationKind, sha256: str, predicate: Predicate
-) -> None:
+def attest_snapshot(opened: OpenSnapshot, kind: AttestationKind, sha256: str, predicate: Predicate) -> None:
     """Write an attestation next to a stored backup. If the store rejects it, only print a warning."""
-    if snapshot.selected is not None:
-        print_warnings(record_attestation(snapshot.selected, snapshot.stored.key, kind, sha256, predicate))
+    if (selected := opened.snapshot.selected) is not None:
+        print_warnings(record_attestation(selected, opened.source, kind, sha256, predicate))

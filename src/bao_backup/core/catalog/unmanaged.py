@@ -13,6 +13,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from bao_backup.core import shell
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import ClusterBackups
 from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.formatting import format_count, format_time
@@ -21,6 +22,11 @@ from bao_backup.core.storage.objects import Stored
 
 _SNAPSHOT_NAME_PATTERN = re.compile(
     r"snap|raft|vault|bao|backup|\.(t?gz|tar|zst|xz|bz2|zip|gpg|age|enc)$", re.IGNORECASE
+)
+_OPERATOR_RETENTION_WARNING = (
+    "if a running OpenBao operator backs up into this folder, remove its spec.backup.retention.maxCount "
+    "before its next backup: up to about its release 0.5.0, it counts the files that this command writes "
+    "as backups, and drops real ones to make room; verify --read-only writes nothing"
 )
 
 
@@ -147,3 +153,13 @@ def foreign_key_candidates(text: str, *folders: str) -> tuple[str, ...]:
     """
     keys = dict.fromkeys(f"{folder}/{text}" if folder else text for folder in (*folders, ""))
     return tuple(key for key in keys if not is_backup_key(key))
+
+
+def operator_retention_warnings(listed: Iterable[StoredBackup]) -> list[str]:
+    """Return the warning for a write next to a snapshot, unless a listed backup has a receipt.
+
+    The OpenBao operator names its snapshots as we do, and writes no receipts.
+    """
+    if any(backup.proven or backup.damaged or backup.lost for backup in listed):
+        return []
+    return [_OPERATOR_RETENTION_WARNING]

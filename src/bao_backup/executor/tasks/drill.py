@@ -135,8 +135,7 @@ def _attest(
     """Record the drill's outcome next to a stored backup, and return any warnings."""
     if request.selected is None or drill.contents is None:
         return []
-    key = source.stored.key
     predicate = drill.build_attestation(outcome)
     return record_attestation(
-        request.selected, key, AttestationKind.DRILLED, drill.contents.sha256, predicate
+        request.selected, source, AttestationKind.DRILLED, drill.contents.sha256, predicate
     )

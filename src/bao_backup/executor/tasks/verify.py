@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.unmanaged import is_backup_key, operator_retention_warnings
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.run.outcome import Result
@@ -40,6 +41,8 @@ class VerifyRequest(NamedTuple):
     skipped_damaged: Sequence[str] = ()
     #: How many backups the cluster has in this target.
     stored: int = 0
+    #: Whether to leave the target unchanged.
+    read_only: bool = False
 
 
 class VerifyOutcome(NamedTuple):
@@ -54,8 +57,12 @@ class VerifyOutcome(NamedTuple):
 
 
 def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
-    """Build the flow. Nothing is read yet."""
+    """Build the flow. No backup is read yet, so a warning comes before the first write."""
     selected = request.selected
+    may_adopt = any(is_backup_key(backup.key) and not backup.proven for backup in request.backups)
+    if may_adopt and not request.read_only:
+        for warning in operator_retention_warnings(selected.backups()):
+            context.reporter.report(f"warning: {warning}")
     return VerifyFlow(
         selected.namespace,
         selected.name,
@@ -63,6 +70,7 @@ def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
         context._replace(identities=request.identities),
         selected.signing_key,
         selected.recorder,
+        read_only=request.read_only,
     )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from typing import TypeVar, cast
 
@@ -50,6 +50,9 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
     """
     if source.receipt is None:
         return error
+    if source.recorder and source.recorder.read_only:
+        hint = f"{error.hint}; a read-only verification does not mark the backup as damaged"
+        return type(error)(error.doing, error.why, hint=hint, details=error.details)
     damaged = DamagedBackup(
         time=source.stored.modified,
         found=source.context.clock.now(),
@@ -86,14 +89,16 @@ def read_damage_mark(source: SnapshotSource) -> DamagedBackup | None:
     return None
 
 
-def find_content_damage(source: SnapshotSource) -> DamagedBackup | None:
+def find_content_damage(
+    source: SnapshotSource, ruled_out: Collection[type[VerificationError]] = CORRUPTION_ERRORS
+) -> DamagedBackup | None:
     """Return the backup's `damaged` mark for content damage, or None if it has no such mark.
 
     Content damage shows only on decrypting or restoring the backup, although its checksums match. Marks for
-    corrupt bytes are ignored here.
+    the errors in `ruled_out` are ignored here.
     """
     marks = (damaged for _, damaged in _read_damage_marks(source) if damaged)
-    return next((damaged for damaged in marks if not _matches_reason(damaged, CORRUPTION_ERRORS)), None)
+    return next((damaged for damaged in marks if not _matches_reason(damaged, ruled_out)), None)
 
 
 def shares_damage(damaged: DamagedBackup, original: Receipt | None, copy: Receipt | None) -> bool:

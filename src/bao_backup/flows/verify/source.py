@@ -36,6 +36,8 @@ class DamageRecorder:
     credentials: str = ""
     #: The target's name in the document, for the same commands.
     target_name: str = PRIMARY
+    #: Whether damage is only reported, and no mark is written.
+    read_only: bool = False
 
 
 @dataclass(frozen=True)

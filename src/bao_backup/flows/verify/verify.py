@@ -40,7 +40,12 @@ from bao_backup.flows.storage.read import (
     read_fingerprint,
     read_receipt,
 )
-from bao_backup.flows.verify.damage import CORRUPTION_ERRORS, clear_damage, content_damage_error
+from bao_backup.flows.verify.damage import (
+    CORRUPTION_ERRORS,
+    clear_damage,
+    content_damage_error,
+    find_content_damage,
+)
 from bao_backup.flows.verify.reader import check_backup
 from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, find_object, find_receipt
 from bao_backup.ports import Store
@@ -113,14 +118,21 @@ class VerifyFlow:
         context: RunContext,
         signing_key: SigningKey | None = None,
         recorder: DamageRecorder | None = None,
+        *,
+        read_only: bool = False,
     ) -> None:
-        """`signing_key` signs the attestations. `recorder` supplies the hints for a damaged backup."""
+        """`signing_key` signs the attestations. `recorder` supplies the hints for a damaged backup.
+
+        With `read_only`, nothing in the store is written or deleted.
+        """
         self._namespace = namespace
         self._name = name
         self._store = store
         self._context = context
         self._signing_key = signing_key
-        self._recorder = replace(recorder or DamageRecorder(), signing_key=lambda: signing_key)
+        self._recorder = replace(
+            recorder or DamageRecorder(), signing_key=lambda: signing_key, read_only=read_only
+        )
 
     def verify_all(self, backups: Iterable[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Verify the backups, and yield a verdict for each. A failure does not stop the others."""
@@ -143,29 +155,48 @@ class VerifyFlow:
         contents = check_backup(source)
         if contents is not None and not is_backup_key(key):
             note = "intact; another tool stored it, so it gets no receipt and does not count as a backup"
-            return VerifiedBackup(
-                key=key,
-                verdict=VerifyVerdict.PROVEN,
-                size=contents.size,
-                sha256=contents.sha256,
-                message=note,
-                decrypted=needs_identity(store, key, self._context.identities) or None,
-            )
+            return self._verdict_without_receipt(key, contents, note)
         if contents is not None and receipt is None:
+            if self._recorder.read_only:
+                note = "its own checksums match; it has no receipt, and stays unproven"
+                return self._verdict_without_receipt(key, contents, note)
             source = replace(source, receipt=self._adopt(head, contents))
         assert source.receipt is not None  # noqa: S101 - without one, only the contents verify a backup
         decrypted = contents is not None and is_encrypted(key)
-        ruled_out = (*CORRUPTION_ERRORS, DecryptedDiffersError) if decrypted else CORRUPTION_ERRORS
-        if damaged and (remaining_damage := clear_damage(source, *ruled_out)):
-            raise content_damage_error(source, remaining_damage)
+        if damaged:
+            self._review_damage_marks(source, decrypted=decrypted)
+        if self._recorder.read_only:
+            message = "intact, but a read-only verification leaves it marked as damaged" if damaged else ""
+        else:
+            message = self._record_verification(head, source.receipt.sha256, decrypted=decrypted)
         return VerifiedBackup(
             key=key,
             verdict=VerifyVerdict.PROVEN if receipt is not None else VerifyVerdict.ADOPTED,
             size=source.receipt.size,
             sha256=source.receipt.sha256,
-            message=self._record_verification(head, source.receipt.sha256, decrypted=decrypted),
+            message=message,
             decrypted=decrypted if is_encrypted(key) else None,
         )
+
+    def _verdict_without_receipt(self, key: str, contents: Contents, note: str) -> VerifiedBackup:
+        return VerifiedBackup(
+            key=key,
+            verdict=VerifyVerdict.PROVEN,
+            size=contents.size,
+            sha256=contents.sha256,
+            message=note,
+            decrypted=needs_identity(self._store, key, self._context.identities) or None,
+        )
+
+    def _review_damage_marks(self, source: SnapshotSource, *, decrypted: bool) -> None:
+        """Clear the marks that a good read disproves, unless read-only. Raises for any other mark."""
+        ruled_out = (*CORRUPTION_ERRORS, DecryptedDiffersError) if decrypted else CORRUPTION_ERRORS
+        if self._recorder.read_only:
+            remaining = find_content_damage(source, ruled_out)
+        else:
+            remaining = clear_damage(source, *ruled_out)
+        if remaining:
+            raise content_damage_error(source, remaining)
 
     def _record_verification(self, stored: Stored, sha256: str, *, decrypted: bool) -> str:
         """Write the `verified` attestation. Returns a message if that fails, and "" otherwise."""

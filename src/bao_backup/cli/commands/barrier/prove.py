@@ -41,7 +41,7 @@ def prove_command(*, opening: SnapshotOpener, output: str, what: str) -> None:
         opened = _build_summary(snapshot, proven, SystemClock().now())
         with snapshot.reporter.hide_progress():
             try:
-                attest_snapshot(snapshot.snapshot, AttestationKind.OPENED, opened.sha256, opened)
+                attest_snapshot(snapshot, AttestationKind.OPENED, opened.sha256, opened)
                 if output == "json":
                     print_json(opened)
                 else:

@@ -54,6 +54,7 @@ Examples:
   bao-backup verify ./vault.snap
 An intact backup without a receipt is adopted: verify writes its receipt.
 A damaged backup no longer counts, neither as "latest" nor for retention.
+With --read-only, neither happens: use it in the folder of another tool.
 The exit code is that of the first backup that failed: 6 if it is damaged.
 With --all, it is 5 if the cluster has no backups.
 """
@@ -73,18 +74,22 @@ _RECEIVER_OPTIONS = {"notify", "notify_file", "ping"}
     help="Verify all backups of the cluster, newest first.",
 )
 @click.option("--unproven", is_flag=True, help="Verify all backups that have no receipt or are damaged.")
+@click.option(
+    "--read-only", is_flag=True, help="Write nothing to any target: no receipt, and no record of the result."
+)
 @time_options
 @click.option("--timeout", metavar="DURATION", help="Stop after this time. Default: no limit.")
 @quiet_option
 @with_notifications("verify")
 @for_each_target(lambda options, _: options["key"] is None and options["everything"] != options["unproven"])
-def verify_command(
+def verify_command(  # noqa: PLR0913 - one for each option
     *,
     source: ClusterSelection,
     output: str,
     key: str | None,
     everything: bool,
     unproven: bool,
+    read_only: bool,
     selection: Selection,
     timeout: str | None,
     quiet: bool,
@@ -102,8 +107,9 @@ def verify_command(
             require_store(key or "", source)
         selected = select_backups(source, key=key or "", failover=False)
         stored = selected.backups(reporter)
+        selected = replace(selected, listed=stored)
         if key is not None:
-            backups = [replace(selected, listed=stored).find_backup_or_foreign(key)]
+            backups = [selected.find_backup_or_foreign(key)]
         else:
             matching = selection.apply(with_real_times(selected.store, stored, selection))
             backups = [backup for backup in matching if everything or not backup.proven]
@@ -123,7 +129,8 @@ def verify_command(
             backup.key for backup in stored if backup.damaged and backup.key not in keys
         ]
         skipped = damaged if is_dynamic else ()
-        return VerifyRequest(selected, backups, load_identities(source.identity_files), skipped, len(stored))
+        identities = load_identities(source.identity_files)
+        return VerifyRequest(selected, backups, identities, skipped, len(stored), read_only)
 
     is_file = key is not None and _is_file(key, source)
     with create_reporter(quiet=quiet) as reporter:
