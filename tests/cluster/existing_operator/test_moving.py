@@ -21,7 +21,9 @@ from bao_backup.cli.main import main
 pytestmark = pytest.mark.servers
 
 PAGE = (ROOT / "docs/how-to/moving.md").read_text(encoding="utf-8")
-CHECK, STOP, INSTALL, GO_BACK = (block.text for block in blocks_of(PAGE))
+CHECK, STOP, INSTALL, RESTORE_ROLE, GO_BACK = (
+    block.text for block in blocks_of(PAGE) if block.heading in ("Switch over", "Go back")
+)
 CONTROLLER = "openbao-operator-controller"
 
 
@@ -58,6 +60,7 @@ def test_there_and_back(site, tmp_path) -> None:
             for there, here in {
                 "openbao-operator-system": own,
                 "--namespace bao-backup": f"--namespace {own}",
+                "-n openbao get openbaocluster": f"-n {own} get openbaocluster.kubebao.org",
                 "{openbao}": f"{{{own}}}",
                 "openbao/openbao": f"{own}/openbao",
                 "check --kubernetes": f"check --kubernetes --cluster {own}/openbao",
@@ -92,6 +95,10 @@ def test_there_and_back(site, tmp_path) -> None:
         with site.managed():
             try:
                 printed = paste(INSTALL)
+                paste(RESTORE_ROLE)
+                script = (tmp_path / "work/restore-role.sh").read_text()
+                assert f"serviceaccount:{own}:openbao-restore-serviceaccount" in script
+                assert 'path "sys/storage/raft/snapshot-force"' in script
                 # With the rights of the manager's account: what it cannot see is not called absent.
                 code, found = check(site, site.plane.service_account_kubeconfig(ACCOUNT, own))
                 assert (code, found.count("NotPermitted")) == (0, 3), found

@@ -1,0 +1,166 @@
+"""deploy/serve in a real pod, by the commands of docs/how-to/moving.md.
+
+The OpenBao operator does not run. The test creates its ServiceAccount, its CA's Secret and its role.
+"""
+
+import json
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+from tests.cli.world import NOT_ASKED
+from tests.cluster.node.before_upgrade import environment
+from tests.cluster.operator.site import SELDOM
+from tests.harness import age, client
+from tests.harness.kubernetes import account_logins
+from tests.harness.openbao.cluster import SERVER_NAME
+from tests.harness.page import Terminal, blocks_of, with_values
+from tests.project.tree import ROOT
+
+pytestmark = pytest.mark.servers
+
+PAGE = (ROOT / "docs/how-to/moving.md").read_text(encoding="utf-8")
+BLOCKS = {block.name: block.text for block in blocks_of(PAGE)}
+NAME, CLUSTER, ROLE = "bao-backup-serve", "prod-eu", "openbao-operator-backup"
+
+
+@pytest.fixture
+def beside(node_site, tmp_path):
+    """A namespace with what the operator creates for a cluster, one of its backups included."""
+    site, snapshot = node_site, tmp_path / "their.snap"
+    subject = site.plane.create_service_account(f"{CLUSTER}-backup-serviceaccount", site.namespace)
+    site.secret(f"{CLUSTER}-tls-ca", {"ca.crt": site.ca, "ca.key": "the private key of the CA"})
+    site.openbao.policy(ROLE, 'path "sys/storage/raft/snapshot" { capabilities = ["read"] }')
+    account_logins.trust_issuer(site.openbao, [ROLE], site.plane, subject=subject, role=ROLE)
+    site.openbao.command("operator", "raft", "snapshot", "save", str(snapshot))
+    key = f"{site.namespace}/{CLUSTER}/2026-01-29T02-00-00Z-9c566a0d.snap"
+    site.minio.root.put(site.bucket, key, snapshot.read_bytes())
+    return site
+
+
+@pytest.fixture
+def volume(beside, tmp_path):
+    """The folder behind the claim. It is world-writable, as some provisioners leave it."""
+    folder = tmp_path / "volume"
+    folder.mkdir()
+    folder.chmod(0o777)
+    spec = {
+        "accessModes": ["ReadWriteOnce"],
+        "capacity": {"storage": "1Gi"},
+        "claimRef": {"namespace": beside.namespace, "name": NAME},
+        "hostPath": {"path": str(folder)},
+    }
+    beside.plane.create("/api/v1/persistentvolumes", {"metadata": {"name": beside.namespace}, "spec": spec})
+    yield folder
+    beside.plane.kubectl("delete", "persistentvolume", beside.namespace, "--wait=false")
+
+
+@pytest.fixture
+def paste(beside, tmp_path):
+    """Pastes into the shell of an administrator who has logged in. Commands must neither fail nor warn."""
+    shell = environment(tmp_path, beside) | NOT_ASKED
+    shell |= {
+        "PATH": f"{shell['PATH']}:{Path(sys.executable).parent}",
+        "STATE_DIRECTORY": str(tmp_path / "state"),
+        "VAULT_TOKEN": beside.openbao.root_token,
+        "AWS_ACCESS_KEY_ID": beside.keys["accessKeyId"],
+        "AWS_SECRET_ACCESS_KEY": beside.keys["secretAccessKey"],
+        "AWS_CA_BUNDLE": str(beside.openbao.ca_file),
+    }
+    (tmp_path / "bin/bao").symlink_to(beside.openbao.binary)
+    (tmp_path / "deploy").symlink_to(ROOT / "deploy")
+    with Terminal(tmp_path, shell) as terminal:
+
+        def paste(text, answers=()):
+            done = terminal.paste(text, answers, seconds=180)
+            beside.witness.saw(text, done.printed)
+            assert done.failed == "", done.printed
+            assert "warning" not in done.printed.lower(), done.printed
+
+        paste('kubectl() { echo "$*" >> arguments; command kubectl "$@"; }')
+        yield paste
+
+
+def replace_in(file, values):
+    text = file.read_text()
+    for old, new in values.items():
+        assert old in text
+        text = text.replace(old, new)
+    file.write_text(text)
+
+
+def edit_kustomization(file, image, volume):
+    """Name the image, and mount a `cat` into it: unlike the real base image, the tests' has none."""
+    kustomization = yaml.safe_load(file.read_text())
+    repository, tag = image.split(":")
+    kustomization["images"][0] |= {"newName": repository, "newTag": tag}
+    shutil.copy(shutil.which("cat"), volume)
+    mount = {"name": "state", "subPath": "cat", "mountPath": "/usr/bin/cat"}
+    patch = [{"op": "add", "path": "/spec/template/spec/containers/0/volumeMounts/-", "value": mount}]
+    kustomization["patches"].append({"target": {"kind": "Deployment"}, "patch": json.dumps(patch)})
+    file.write_text(yaml.safe_dump(kustomization))
+
+
+def in_pod(site, script):
+    return site.plane.kubectl("-n", site.namespace, "exec", f"deployment/{NAME}", "--", "sh", "-c", script)
+
+
+def get(site, path):
+    """The body of the pod's response, which must be a success."""
+    [pod] = site.plane.pods(site.namespace)
+    response = client.request("GET", f"http://{pod['status']['podIP']}:9180{path}")
+    assert response.status == 200, path
+    return response.body.decode()
+
+
+def test_backup_new_pod_and_restore(beside, volume, paste, operator_image, tmp_path):
+    site, theirs = beside, beside.keys_of(CLUSTER)
+    owner = age.person(tmp_path / "identity.txt")
+    site.witness.secret("the identity", owner.identity.read_text().strip())
+    target = f"s3://{site.bucket}?endpoint={site.minio.url}"
+    values = {"NAMESPACE": site.namespace, "CLUSTER": CLUSTER, "THEIR_TARGET": target}
+    paste(with_values(BLOCKS["From the OpenBao operator", 1], values))
+
+    paste(BLOCKS["Run beside it", 1])
+    edit_kustomization(tmp_path / NAME / "kustomization.yaml", operator_image, volume)
+    edits = {
+        f"https://{CLUSTER}.{site.namespace}.svc:8200": site.openbao.addresses[0],
+        f"openbao-cluster-{CLUSTER}.local": SERVER_NAME,
+        "https://s3.example": site.minio.url,
+        "my-bucket": site.bucket,
+        "<FILL IN>": owner.recipient,
+        # No scheduled run may come between the steps.
+        "0 2 * * *": SELDOM,
+        "0 4 * * 0": SELDOM,
+    }
+    replace_in(tmp_path / NAME / "clusters.yaml", edits)
+    shutil.copytree(site.program.secrets / "store-keys", tmp_path / "store-keys")
+    site.openbao.write_secret(NAME, {"value": "good"})
+    paste(BLOCKS["Run beside it", 2])
+    assert sum(key.endswith(".snap.age") for key in site.minio.root.keys_in(site.bucket)) == 1
+    assert in_pod(site, "cd /etc/bao-backup/secrets/server-ca && echo *").split() == ["ca.crt"]
+
+    # A new pod could find the last backup in the bucket, but only the state remembers a failure.
+    site.openbao.ask("DELETE", f"auth/jwt-operator/role/{ROLE}")
+    assert in_pod(site, "bao-backup trigger --wait >&2; echo $?").strip() == "2"
+    paste(f'kubectl -n "$NAMESPACE" rollout restart deployment/{NAME}')
+    paste(f'kubectl -n "$NAMESPACE" rollout status deployment/{NAME}')
+    site.until("the old pod to be gone", lambda: len(site.plane.pods(site.namespace)) == 1)
+    site.until("the failure in the metrics", lambda: 'code="BackupFailing"' in get(site, "/metrics"))
+    [container] = site.plane.pods(site.namespace)[0]["spec"]["containers"]
+    for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
+        get(site, container[probe]["httpGet"]["path"])
+
+    site.openbao.write_secret(NAME, {"value": "bad"})
+    paste(BLOCKS["Restore in the pod", 1], [("anything else cancels", f"{site.namespace}/{CLUSTER}")])
+    assert site.openbao.read_secret(NAME) == {"value": "good"}
+    paste(BLOCKS["Restore in the pod", 2])
+    assert in_pod(site, "echo /restore/*").strip() == "/restore/*"
+    assert site.keys_of(CLUSTER) == theirs
+
+    arguments = (tmp_path / "arguments").read_text()
+    assert "--token-file" in arguments
+    site.witness.saw("the arguments of kubectl", arguments)
+    site.witness.saw("the log", site.plane.kubectl("-n", site.namespace, "logs", f"deployment/{NAME}"))
