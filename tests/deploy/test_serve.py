@@ -13,12 +13,14 @@ FOLDER = ROOT / "deploy/serve"
 
 
 def test_the_image_is_of_this_release():
+    """A release sets the tag by hand."""
     [image] = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())["images"]
     assert image["newTag"] == __version__
 
 
 @pytest.mark.servers
 def test_the_network_policy_and_the_service_select_the_right_pods():
+    """As the real kubectl renders them."""
     rendered = subprocess.check_output([build.binary("kubectl"), "kustomize", FOLDER], text=True)
     specs = {each["kind"]: each.get("spec") for each in yaml.safe_load_all(rendered)}
     # The ServiceAccounts and the OpenBaoCluster belong to the operator.

@@ -59,7 +59,7 @@ def volume(beside, tmp_path):
 
 @pytest.fixture
 def paste(beside, tmp_path):
-    """Pastes into the shell of an administrator who has logged in. Commands must neither fail nor warn."""
+    """Pastes into the shell of an administrator who has logged in. Returns the output."""
     shell = environment(tmp_path, beside) | NOT_ASKED
     shell |= {
         "PATH": f"{shell['PATH']}:{Path(sys.executable).parent}",
@@ -77,13 +77,14 @@ def paste(beside, tmp_path):
             done = terminal.paste(text, answers, seconds=180)
             beside.witness.saw(text, done.printed)
             assert done.failed == "", done.printed
-            assert "warning" not in done.printed.lower(), done.printed
+            return done.printed
 
         paste('kubectl() { echo "$*" >> arguments; command kubectl "$@"; }')
         yield paste
 
 
 def replace_in(file, values):
+    """Edit a file, which must have each of the old texts."""
     text = file.read_text()
     for old, new in values.items():
         assert old in text
@@ -104,6 +105,7 @@ def edit_kustomization(file, image, volume):
 
 
 def in_pod(site, script):
+    """The output of a shell script in the pod."""
     return site.plane.kubectl("-n", site.namespace, "exec", f"deployment/{NAME}", "--", "sh", "-c", script)
 
 
@@ -116,6 +118,7 @@ def get(site, path):
 
 
 def test_backup_new_pod_and_restore(beside, volume, paste, operator_image, tmp_path):
+    """The operator's folder stays as it was, and no output or argument has a secret."""
     site, theirs = beside, beside.keys_of(CLUSTER)
     owner = age.person(tmp_path / "identity.txt")
     site.witness.secret("the identity", owner.identity.read_text().strip())
@@ -138,7 +141,7 @@ def test_backup_new_pod_and_restore(beside, volume, paste, operator_image, tmp_p
     replace_in(tmp_path / NAME / "clusters.yaml", edits)
     shutil.copytree(site.program.secrets / "store-keys", tmp_path / "store-keys")
     site.openbao.write_secret(NAME, {"value": "good"})
-    paste(BLOCKS["Run beside it", 2])
+    assert "warning" not in paste(BLOCKS["Run beside it", 2]).lower()
     assert sum(key.endswith(".snap.age") for key in site.minio.root.keys_in(site.bucket)) == 1
     assert in_pod(site, "cd /etc/bao-backup/secrets/server-ca && echo *").split() == ["ca.crt"]
 

@@ -61,6 +61,8 @@ LEFT_OUT = {
     (how_to("before-an-upgrade"), "The hook"): KUBERNETES,
     (how_to("before-an-upgrade"), "Helm"): KUBERNETES,
     (how_to("notifications"), "Trust a private CA"): KUBERNETES,
+    (how_to("moving"), "From the OpenBao operator"): "needs its backups: cluster/node/test_serve pastes it",
+    (how_to("moving"), "Run beside it"): KUBERNETES,
     "helm ": KUBERNETES,
     how_to("azure"): CLOUD,
     how_to("gcs"): CLOUD,

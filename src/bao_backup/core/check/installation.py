@@ -93,7 +93,8 @@ def evaluate_operators(running: Sequence[str]) -> CheckLine:
             "operator", "the OpenBao operator is not running: none of its Deployments has replicas"
         )
     remedy = (
-        "a cluster that both manage is backed up twice: stop the operator, or assign each namespace to "
+        "a cluster that both manage is backed up twice: keep the operator, and run serve beside it "
+        "instead of this manager (the kustomization deploy/serve), or assign each namespace to "
         "only one of them"
     )
     return warning_line("operator", f"the OpenBao operator is running: {', '.join(running)}", remedy)
