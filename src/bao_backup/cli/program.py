@@ -17,6 +17,7 @@ from bao_backup.cli.command_table import COMMANDS
 from bao_backup.cli.help.screens import add_help, short_help
 from bao_backup.cli.ignored_variables import warn_of_ignored_variables
 from bao_backup.cli.invocation import Invocation, bind_click_context
+from bao_backup.cli.operator_job import is_operator_job, operator_job_error
 from bao_backup.cli.printed_commands import end_of_options
 from bao_backup.cli.selection.manager import import_with_operator_extra
 from bao_backup.cli.typed_secrets import find_typed_secrets
@@ -180,6 +181,8 @@ def run_command_line(arguments: list[str]) -> int:
             stack.enter_context(completing_hints(lambda text: hide_secrets(_complete_hints(arguments, text))))
             return _dispatch(arguments, Invocation(verbose, tuple(arguments)))
         except NoArgsIsHelpError as error:
+            if not arguments and is_operator_job(os.environ):
+                return print_error(operator_job_error())
             click.echo(short_help(error.ctx), err=True)
             return 1
         except BrokenPipeError:

@@ -1,0 +1,29 @@
+"""The OpenBao operator's Jobs are refused, and people still get the usage."""
+
+import pytest
+
+JOB = {"CLUSTER_NAMESPACE": "bao", "CLUSTER_NAME": "prod", "BACKUP_BUCKET": "backups"}
+
+
+@pytest.mark.parametrize(
+    ("variables", "arguments", "refused"),
+    [
+        (JOB | {"BACKUP_KEY": "bao/prod/2026-11-22T02-00-00Z-1a2b3c4d.snap"}, (), True),
+        (JOB | {"BACKUP_FILENAME_PREFIX": "pre-upgrade"}, (), True),
+        ({"EXECUTOR_MODE": "restore"}, (), True),
+        ({"EXECUTOR_MODE": "retention"}, (), True),
+        (JOB, ("secrets",), False),
+        ({"CLUSTER_NAME": "prod"}, (), False),
+        ({}, (), False),
+    ],
+)
+def test_a_start_without_a_command(command, monkeypatch, variables, arguments, refused):
+    """It never exits with 0, which the operator would report as backed up or restored."""
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    answer = command(*arguments, config=None)
+    assert (answer.code, "spec.backup.image" in answer.err, "Usage:" in answer.err) == (
+        1,
+        refused,
+        not refused,
+    )
