@@ -78,6 +78,17 @@ def test_a_dry_run_creates_nothing(site: Site) -> None:
     assert json.loads(answer.out)["document"]["spec"] == {"cluster": "bao", "source": {"latest": True}}
 
 
+def test_the_plan_warns_of_a_missing_identity(site):
+    """Before the document exists, and without changing the exit code."""
+    site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
+    add(site)
+    with site.managed():
+        for options in ("--dry-run", "--dry-run --init", "--dry-run --identity-secret keys", "--yes"):
+            answer = restore(site, "--key", f"{KEY}.age", *options.split())
+            plan = answer.err.partition("created the OpenBaoRestore")[0]
+            assert (answer.code, "--identity-secret" in plan) == (0, "keys" not in options), answer.err
+
+
 @pytest.mark.parametrize(
     ("fate", "code", "said"),
     [

@@ -47,6 +47,7 @@ from bao_backup.core.formatting import format_age, format_size
 from bao_backup.core.health.manager import ROLE_REMEDY
 from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.resolve.restore_job import restore_problems
+from bao_backup.core.restore.missing_identity import MISSING_IDENTITY_WARNING, lacks_identity
 from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP_WARNING
 from bao_backup.core.restore.rewording import fields_to_options
 from bao_backup.core.restore.standbys import RESTART_ALL_NODES_HINT, RESTART_ANY_STANDBYS_HINT
@@ -103,6 +104,7 @@ def restore(
     require_manager(manager, cluster.cached, f"restore {cluster.full_name}")
     for line in _format_proposal(cluster, document, now):
         print_message(line)
+    _warn_of_missing_identity(cluster, draft)
     if dry_run:
         _report_dry_run(document, output)
         return 0
@@ -250,6 +252,13 @@ def _format_proposal(cluster: _ClusterToRestore, document: Json, now: datetime) 
         # Only a forced restore is assumed to be of another cluster's backup.
         restart = RESTART_ALL_NODES_HINT if spec.get("force") else RESTART_ANY_STANDBYS_HINT
         yield f"warning: {restart}; without an automatic seal, each must then be unsealed"
+
+
+def _warn_of_missing_identity(cluster: _ClusterToRestore, document: Json) -> None:
+    last = cluster.cached.read_status().last_successful_backup
+    spec = parse_restore(document, strict=True).spec
+    if lacks_identity(spec, cluster.document.spec.backup, last.key if last else None):
+        print_message(f"warning: {MISSING_IDENTITY_WARNING}")
 
 
 def _report_dry_run(document: Json, output: str) -> None:
