@@ -64,3 +64,15 @@ def test_a_manager_that_is_killed(site: Site, where: str) -> None:
     with serving(site):
         site.until("the verdict", lambda: verdict(site) == "True")
         assert len(site.run_logs()) == 1
+
+
+def test_a_mended_login(site):
+    """The document stays as it is, so the next good backup starts the check."""
+    token = site.secrets / "token" / "token"
+    token.write_text("s.revoked")
+    site.configure(site.document(checkOnCreate=True))
+    with serving(site):
+        site.until("the failure", lambda: verdict(site) == "False")
+        token.write_text(site.token)
+        assert ask(site, "trigger", "bao", "--wait").returncode == 0
+        site.until("the verdict", lambda: verdict(site) == "True")

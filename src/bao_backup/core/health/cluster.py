@@ -260,7 +260,7 @@ def backup_findings(
             yield build_finding(Code.KEYS_NOT_PROVEN, since, message)
         elif condition.type in {PRIMARY_WORKS, TARGET_LISTED}:
             yield build_finding(Code.PRIMARY_TARGET_FAILING, since, message, reason=condition.reason)
-        # A later successful backup shows that the configuration works, but does not update the condition.
+        # A later successful backup ends the finding. The condition waits for the repeated check.
         elif condition.type == "ConfigurationProven" and (status.last_backup_time or since) <= since:
             yield build_finding(
                 Code.CHECK_FAILED, since, f"{condition.reason}: {message}", reason=condition.reason

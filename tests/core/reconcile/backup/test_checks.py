@@ -35,7 +35,11 @@ def holder(world: World) -> str:
 
 def end(world: World, reason: str = "", exit_code: int = 0, message: str = "all is proven") -> None:
     """The running check ends, and the manager observes its end."""
-    (name,) = (run.name for run in world.checks.values() if run.state is RunState.UNFINISHED)
+    (name,) = (
+        run.name
+        for run in world.checks.values()
+        if run.state is RunState.UNFINISHED and run.name.startswith("check-")
+    )
     result = Result(
         outcome=Outcome.FAILED if reason else Outcome.SUCCEEDED,
         reason=reason or "ConfigurationProven",
@@ -245,3 +249,44 @@ def test_each_target_is_checked_in_turn(reason, verdict):
     end(world, reason, 5 if reason else 0)
     assert (condition(world).status, "two: " in condition(world).message) == (verdict, True)
     assert world.status.check.settled
+
+
+def back_up(world, hour, **outcome):
+    """The backup of this hour runs to its end."""
+    world.until(at(f"{hour:02}:00:30"))
+    world.finish(**outcome)
+    world.settle()
+
+
+@pytest.mark.parametrize(("reason", "exit_code"), [("LoginFailed", 2), ("NoResult", 8)])
+def test_a_good_backup_repeats_a_check_that_did_not_pass(reason, exit_code):
+    """Only the check proves the configuration, and then the repeats end."""
+    world = checking()
+    end(world, reason, exit_code)
+    back_up(world, 1)
+    assert condition(world).status != "True"
+    end(world)
+    back_up(world, 2)
+    assert (condition(world).status, len(world.checks)) == ("True", 2)
+
+
+def test_a_failed_backup_repeats_no_check():
+    """Nothing suggests a repair."""
+    world = checking()
+    end(world, "LoginFailed", 2)
+    back_up(world, 1, reason="LoginFailed")
+    assert len(world.checks) == 1
+
+
+def test_a_fault_that_backups_do_not_meet_stays():
+    """Each backup repeats the check once. The condition does not flap, which would notify each time."""
+    world = checking(secondaryTargets=[{"name": "far", "target": {"bucket": "far"}}])
+    end(world)
+    end(world, "StorageDenied", 5)
+    failed = condition(world)
+    for hour in (1, 2):
+        back_up(world, hour)
+        for outcome in ((), ("StorageDenied", 5)):
+            assert condition(world) == failed
+            end(world, *outcome)
+        assert (condition(world), world.status.check.settled) == (failed, True)

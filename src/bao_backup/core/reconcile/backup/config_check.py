@@ -3,6 +3,9 @@
 If `checkOnCreate` is set, the manager starts one check for each new `spec.backup` and `spec.connection`. It
 checks the targets in order, each in a run with that target's Secrets, until one fails. A check blocks no
 backup and holds no lock. If runs are local processes, it counts against the concurrency limit.
+
+A check that did not pass is repeated after each good backup, since a login or a store can be repaired without
+a change of the document. The backup itself proves less than the check does.
 """
 
 from __future__ import annotations
@@ -44,18 +47,37 @@ def reconcile_config_check(context: ReconcileContext) -> None:
 
 
 def _start_or_track_check(context: ReconcileContext, document: OpenBaoCluster) -> None:
-    """Start a check if the configuration has changed since the last one, else track the unfinished check."""
+    """Start a check if the configuration has changed or a repeat is due, else track the unfinished check."""
     observed = context.observed
     check = context.status.check
     digest = _config_digest(document)
+    is_repeat = False
     if check is not None and check.digits == digest:
         if not check.settled:
             _track_check(context, check, document)
-        return
+            return
+        if not _is_repeat_due(context, check):
+            return
+        is_repeat = True
     if document.spec.paused or observed.stopping or not observed.has_capacity:
         return
-    _set_in_progress(context, _CHECK_RUNNING)
+    if not is_repeat:
+        _set_in_progress(context, _CHECK_RUNNING)
     _start_check(context, digest, "")
+
+
+def _is_repeat_due(context: ReconcileContext, check: CheckAttempt) -> bool:
+    """Whether the check did not pass, and a backup has succeeded since it started."""
+    backed_up = context.status.last_own_backup_time
+    if backed_up is None or _has_verdict(context, "True"):
+        return False
+    # A run's clock may be ahead. Its backup would then be newer than the repeat, too.
+    return check.accepted < backed_up <= context.now
+
+
+def _has_verdict(context: ReconcileContext, status: str) -> bool:
+    condition = context.status.condition(CONFIGURATION_PROVEN)
+    return condition is not None and condition.status == status
 
 
 def _set_in_progress(context: ReconcileContext, state: Blocked) -> None:
@@ -67,7 +89,8 @@ def _start_check(context: ReconcileContext, digest: str, target: str) -> None:
 
     `digest` identifies the configuration that is checked. An empty `target` means the primary target.
     """
-    name = _unique_run_name(context.observed, digest + target)
+    previous = context.status.check.name if context.status.check else ""  # a repeat needs a new name
+    name = _unique_run_name(context.observed, digest + target + previous)
     check = CheckAttempt(name=name, digits=digest, accepted=context.now, target=target)
     context.update_status(check=check)
     context.add_action(_build_start_action(context, check))
@@ -83,7 +106,8 @@ def _track_check(context: ReconcileContext, check: CheckAttempt, document: OpenB
     """Advance the active check: restart a missing run, go on to the next target, or record the result."""
     run = next((run for run in context.observed.task_runs if run.name == check.name), None)
     if run is not None and run.state is RunState.UNFINISHED:
-        _set_in_progress(context, run.cannot_start or _CHECK_RUNNING)
+        if not _has_verdict(context, "False"):  # a failure stands while the check is repeated
+            _set_in_progress(context, run.cannot_start or _CHECK_RUNNING)
         return
     if run is None and context.now < check.accepted + LOST_AFTER:
         context.add_action(_build_start_action(context, check))
@@ -100,7 +124,7 @@ def _track_check(context: ReconcileContext, check: CheckAttempt, document: OpenB
             return
     context.update_status(check=replace(check, settled=True))
     if run is None:
-        message = f"the check {check.name} was lost; change the document to start another one"
+        message = f"the check {check.name} was lost; it is repeated after the next successful backup"
         context.set_condition(CONFIGURATION_PROVEN, "Unknown", "RunLost", message)
     elif run.result is None:
         message = f"another manager has a run named {run.name}"
