@@ -15,7 +15,7 @@ The peer is a common tool that does the same work, or part of it. Both share the
 Their order alternates, and each output is deleted and the disk synced before the next start. A time is the
 median of the rounds, with their range in parentheses, and a ratio divides the row's two medians.
 Overlapping ranges show no clear difference. A time without a range comes from one run.
-`bench/figures.json` has the command, date and version of each figure."""
+`bench/figures.json` has the command and date of each figure."""
 
 
 def document(sections: Mapping[str, Section]) -> str:
@@ -57,16 +57,16 @@ def _for_users(section: Section) -> str:
 
 
 def _conditions(sections: Sequence[Section]) -> Iterator[str]:
-    """The machines that measured the sections."""
-    machines: dict[tuple[str, str], list[Section]] = defaultdict(list)
+    """The versions that were measured, each with its machine."""
+    machines: dict[tuple[str, str, str], list[Section]] = defaultdict(list)
     for each in sections:
-        machines[each.conditions.machine, each.conditions.programs].append(each)
-    for (machine, programs), own in machines.items():
+        machines[each.conditions.version, each.conditions.machine, each.conditions.programs].append(each)
+    for (version, machine, programs), own in machines.items():
         which = f" ({'; '.join(section.title for section in own)})" if len(machines) > 1 else ""
         # Counts, whose unit is blank, do not depend on the load.
         busy = max((each.busy for each in own if any(row.unit != " " for row in each.rows)), default=0)
         yield (
-            f"- Machine{which}: {machine}. {programs}. "
+            f"- bao-backup {version}{which} on {machine}. {programs}. "
             f"Other programs used at most {busy:.1f} cores before a timed case."
         )
 

@@ -18,7 +18,7 @@ from bench.cases import CASES
 from bench.comparison import timed
 from bench.document import document, verdict
 from bench.plan import in_turn
-from bench.report import Row, Section
+from bench.report import Conditions, Row, Section
 from bench.usage.figures import ContenderError, Pair, Usage
 
 pytestmark = pytest.mark.servers
@@ -141,6 +141,17 @@ def test_a_failed_case_loses_no_other(tmp_path: Path) -> None:
 def test_the_page_shows_the_stored_figures() -> None:
     """No figure is typed in."""
     assert (TREE / PAGE).read_text() == document(stored())
+
+
+def test_the_page_names_each_measured_version() -> None:
+    """An old figure must not pass for one of the newest release."""
+    sections = {
+        title: Section(title, "", [Row("time", "2 s", "1 s", 2.0)], conditions=Conditions(version=version))
+        for title, version in (("Backups", "0.3.0"), ("Restores", "0.6.0"))
+    }
+    page = document(sections)
+    assert "bao-backup 0.3.0 (Backups)" in page
+    assert "bao-backup 0.6.0 (Restores)" in page
 
 
 def test_the_order_alternates() -> None:
