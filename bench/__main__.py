@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from tests.harness import build
 from tests.harness.openbao.server_program import OPENBAO
 
+from bench.backup.speed import has_sha_extensions
 from bench.cases import CASES, HEADLINE
 from bench.document import document, section_text, verdict
 from bench.plan import FULL, GIB, QUICK, Load, Plan
@@ -161,7 +162,8 @@ def _machine() -> str:
     model = re.search(r"^model name\s*: (.+)$", Path("/proc/cpuinfo").read_text("utf-8"), re.MULTILINE)
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / GIB
     name, kernel = model[1] if model else platform.machine(), platform.release().partition("-")[0]
-    return f"{len(os.sched_getaffinity(0))} cores ({name}), {memory:.0f} GiB of memory, Linux {kernel}"
+    sha = f"{'with' if has_sha_extensions() else 'without'} SHA extensions"
+    return f"{len(os.sched_getaffinity(0))} cores ({name}, {sha}), {memory:.0f} GiB of memory, Linux {kernel}"
 
 
 def _versions() -> str:
