@@ -23,6 +23,8 @@ from demo.drawing import WIDTH
 from demo.recording import Command, Recording, record
 
 SECRET = {"user": "app", "password": "correct horse"}
+#: The program wraps its tables before a name replaces an address, so both are equally long with their ports.
+ADDRESSES = {"vault-0": "127.100.100.10", "new-0": "127.100.10.1", "stage-0": "127.100.100.11"}
 
 
 class Stage:
@@ -63,7 +65,7 @@ class Stage:
         self._describe()
 
     def _start(self, name: str, *, initialize: bool = True) -> RaftCluster:
-        cluster = RaftCluster(self._folder / name, self._program)
+        cluster = RaftCluster(self._folder / name, self._program, address=ADDRESSES[name])
         self._ends.callback(cluster.stop)
         if initialize:
             cluster.start()
@@ -88,9 +90,9 @@ class Stage:
         (secret / "token").write_text(
             create_token(self.cluster, [allow_snapshots(self.cluster)], period="720h")
         )
-        [gone] = free_ports(1)
-        self._names[f"https://127.0.0.1:{gone}"] = "https://staging-0.example:8200"
-        for name, address in (("vault", self.cluster.addresses[0]), ("staging", f"https://127.0.0.1:{gone}")):
+        gone = f"https://{ADDRESSES['stage-0']}:{free_ports(1)[0]}"
+        self._names[gone] = "https://stage-0.example:8200"
+        for name, address in (("vault", self.cluster.addresses[0]), ("staging", gone)):
             document = {
                 "apiVersion": "openbao.org/v1alpha1",
                 "kind": "OpenBaoCluster",
@@ -121,9 +123,11 @@ class Stage:
     def public(self, text: str) -> str:
         """The text without names of this machine; raises SystemExit if one is left."""
         for ours, theirs in self._names.items():
+            if len(theirs) > len(ours):
+                raise SystemExit(f"{theirs} is longer than {ours}, and would break the rows of a table")
             text = text.replace(ours, theirs)
         private = (str(self._folder), str(Path.home()), socket.gethostname(), self._root_token)
-        if re.search("|".join(map(re.escape, (*private, "127.0.0.1"))), text):
+        if re.search("|".join(map(re.escape, (*private, "127.0.0.1", *ADDRESSES.values()))), text):
             raise SystemExit(f"this is of this machine alone, and would be in a picture: {text}")
         return text
 
