@@ -23,7 +23,16 @@ from tests.harness.openbao.server_program import OPENBAO_BEFORE, program
 from tests.harness.process import wait_until
 from tests.harness.receivers import Hook
 from tests.project.tree import ROOT
-from tests.upgrades.releases import RELEASES, SECRET, SECRET_VERSIONS, several_targets
+from tests.servers.program import NOWHERE
+from tests.upgrades.releases import (
+    RELEASES,
+    SECRET,
+    SECRET_VERSIONS,
+    SITE_FOLDER,
+    SITE_SERVER,
+    replace_in_files,
+    several_targets,
+)
 
 from bao_backup.cli.main import main as todays_program
 
@@ -139,6 +148,8 @@ class Recording:
         shutil.copytree(world.target, self.out / "bucket")
         if self.has("discard"):
             self.use_several_targets(server)
+        if self.has("init") and "--production" in self.run("init", "--help"):
+            self.set_up_production(server)
         if (self.tree / "tests/core/run/test_releases.py").exists():
             (self.out / "settings.json").write_text(self.python("-c", PRINT_SETTINGS))
 
@@ -220,6 +231,23 @@ class Recording:
         for target in (primary, spare, offsite):
             listing = self.run("list", "--target", target.as_uri(), "--output", "json")
             (self.out / "targets" / f"{target.name}.json").write_text(listing)
+
+    def set_up_production(self, server):
+        """Keep what survives the loss of a site: the safe, and the target with one backup."""
+        site = self.world.folder / "site"
+        document, receivers = site / "host/clusters.yaml", self.world.folder / "receivers.txt"
+        with Hook() as hook:
+            receivers.write_text(f"ops={hook.address}\n")
+            self.run(
+                *("init", "--production", "--non-interactive", "--file", document, "--safe", site / "safe"),
+                *("--address", server.addresses[0], "--token-file", self.out / "root-token.txt"),
+                *("--target", site / "target", "--keep-monthly", "84", "--notify-file", receivers),
+            )
+            self.run("backup", "--config", document)
+        names = {str(site): SITE_FOLDER, server.addresses[0]: SITE_SERVER, hook.url: NOWHERE}
+        replace_in_files(site / "safe", names)
+        for kept in ("safe", "target"):
+            shutil.copytree(site / kept, self.out / "production" / kept)
 
     def package_chart(self):
         """Keep the chart as Helm packages it."""

@@ -11,6 +11,8 @@ RELEASES = ROOT / "tests" / "data" / "releases"
 #: A secret in every recorded backup, and its versions.
 SECRET = "kv/app/database"
 SECRET_VERSIONS = ({"password": "first"}, {"password": "zweites-Paßwort", "user": "app"})
+#: What a recorded safe names in place of the recording's folder and server.
+SITE_FOLDER, SITE_SERVER = "/srv/site", "http://vault-0.example:8200"
 
 
 def having(name):
@@ -33,6 +35,13 @@ def unpack(commit, world):
     if (RELEASES / commit / "state.db").exists():
         (world.folder / "state").mkdir()
         shutil.copy(RELEASES / commit / "state.db", world.folder / "state")
+
+
+def replace_in_files(folder, replacements):
+    """Replace texts in every file below the folder."""
+    for file in filter(os.path.isfile, folder.rglob("*")):
+        for old, new in replacements.items():
+            file.write_bytes(file.read_bytes().replace(old.encode(), new.encode()))
 
 
 def several_targets(world, folder, encryption):

@@ -1,0 +1,70 @@
+"""A safe lies in a drawer for years. The commands on its page must work with today's program."""
+
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+from tests.cli.world import plain_environment
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.page import Terminal, blocks_of
+from tests.servers.setup.host import contents
+from tests.upgrades.releases import (
+    RELEASES,
+    SECRET,
+    SECRET_VERSIONS,
+    SITE_FOLDER,
+    SITE_SERVER,
+    having,
+    replace_in_files,
+)
+
+pytestmark = pytest.mark.servers
+
+
+@pytest.fixture
+def empty_server(server_binary, tmp_path):
+    """A server that is not initialised."""
+    cluster = RaftCluster(tmp_path / "server", server_binary, tls=False)
+    cluster.nodes[0].start()
+    yield cluster
+    cluster.stop()
+
+
+@pytest.mark.parametrize("commit", having("production"))
+def test_a_safe_recovers_cluster_and_host(commit, empty_server, tmp_path):
+    """Its identity decrypts, its login may restore, and the new host gets its settings."""
+    recorded = RELEASES / commit
+    site = shutil.copytree(recorded / "production", tmp_path / "site")
+    safe, host = site / "safe", site / "host"
+    replace_in_files(safe, {SITE_FOLDER: str(site), SITE_SERVER: empty_server.addresses[0]})
+    before = contents(safe)
+    page = {block.name: block.text for block in blocks_of((safe / "README.md").read_text())}
+    unseal_key = (recorded / "unseal-keys.txt").read_text().strip()
+    empty_server.root_token = (recorded / "root-token.txt").read_text().strip()
+    questions = [("Unseal key 1", unseal_key), ("to continue", "default/vault"), ("Continue?", "y")]
+    variables = plain_environment(PATH=f"{Path(sys.executable).parent}:{os.defpath}")
+    with Terminal(site, variables) as terminal:
+        for block in (
+            "cd safe",
+            page["Start here", 1],
+            page["Start here", 2],
+            page["A lost cluster", 1],
+            page["Test the safe", 1],
+            f"export BAO_TOKEN={empty_server.root_token}",
+            page["A lost host", 1],
+        ):
+            pasted = terminal.paste(block, if_asked=questions)
+            assert pasted.failed == "", pasted.printed
+
+    assert empty_server.ask("GET", SECRET.replace("/", "/data/", 1))["data"]["data"] == SECRET_VERSIONS[-1]
+    assert contents(safe) == before
+    old, new = (
+        yaml.safe_load((each / "clusters.yaml").read_text())["spec"]["backup"] for each in (safe, host)
+    )
+    assert new["retention"] == old["retention"]
+    assert new["target"]["encryption"]["recipients"][0] == old["target"]["encryption"]["recipients"][0]
+    receiver = "secrets/bao-backup-notify/ops"
+    assert (host / receiver).read_text() == (safe / receiver).read_text()
