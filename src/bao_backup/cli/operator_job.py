@@ -18,5 +18,5 @@ def operator_job_error() -> ConfigurationError:
         "run as a Job of the OpenBao operator",
         "no command was given, and this image does not replace the operator's own",
         hint="remove spec.backup.image from the OpenBaoCluster, and spec.image from any OpenBaoRestore; "
-        'then run "serve" beside the operator, as docs/how-to/moving.md describes',
+        'then run "serve" beside the operator: see "From the OpenBao operator" in the manual',
     )

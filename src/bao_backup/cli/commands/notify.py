@@ -19,7 +19,7 @@ EPILOG = """\b
 Examples:
   bao-backup notify test --config clusters.yaml
   bao-backup notify test --notify-file /etc/bao-backup/receivers
-  kubectl -n bao-backup exec deployment/bao-backup -- bao-backup notify test
+  kubectl exec deployment/bao-backup -n bao-backup -- bao-backup notify test
 The exit code is 1 if no receiver is configured, or if one is invalid or
 rejects the message.
 """
