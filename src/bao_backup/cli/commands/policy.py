@@ -47,6 +47,12 @@ Examples:
     "--issuer-ca", metavar="FILE", default="", help="CA certificate of the issuer, if it is private."
 )
 @click.option(
+    "--in-cluster",
+    is_flag=True,
+    help="Let the method jwt trust the Kubernetes cluster that the server runs in, instead of an issuer."
+    " Needs OpenBao 2.6 or later.",
+)
+@click.option(
     "--subject",
     metavar="NAME",
     default="",

@@ -53,10 +53,6 @@ def login_steps(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
 
 def _jwt_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     mount = auth.mount
-    issuer = request.issuer or "<ISSUER>"
-    issuer_settings = [f"oidc_discovery_url={issuer}", f"bound_issuer={issuer}"]
-    if request.issuer_ca:
-        issuer_settings.append(f"oidc_discovery_ca_pem=@{request.issuer_ca}")
     role = shell_command(
         "bao",
         "write",
@@ -68,12 +64,24 @@ def _jwt_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyS
         *_token_parameters(request, policy),
     )
     return (
-        _enable_method_step(auth, *issuer_settings),
+        _trust_issuer_step(request, auth),
         PolicyStep(
             why="Create the role, restricted to tokens with this subject and audience.",
             commands=(role,),
         ),
     )
+
+
+def _trust_issuer_step(request: PolicyRequest, auth: Auth) -> PolicyStep:
+    if request.in_cluster:
+        # `bao write` takes a map only as JSON, and `bao read` prints it in Go's notation.
+        body = json.dumps({"provider_config": {"provider": "kubernetes"}})
+        return _enable_method_step(auth, "provider_config=map[provider:kubernetes]", body=body)
+    issuer = request.issuer or "<ISSUER>"
+    settings = [f"oidc_discovery_url={issuer}", f"bound_issuer={issuer}"]
+    if request.issuer_ca:
+        settings.append(f"oidc_discovery_ca_pem=@{request.issuer_ca}")
+    return _enable_method_step(auth, *settings)
 
 
 def _kubernetes_steps(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
@@ -274,15 +282,23 @@ def _describe_secret(request: PolicyRequest) -> str:
     return "the run's Secret"
 
 
-def _enable_method_step(auth: Auth, *settings: str, endpoint: str = "config") -> PolicyStep:
-    """Build the step that enables the auth method, and writes `settings` if it has no configuration."""
+def _enable_method_step(
+    auth: Auth, *settings: str, endpoint: str = "config", body: str | None = None
+) -> PolicyStep:
+    """Build the step that enables the auth method, and writes `settings` if it has no configuration.
+
+    With `body`, it writes that JSON instead, and only compares `settings` with an existing configuration.
+    """
     enable = shell_command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
     is_missing = f"! {shell_command('bao', 'read', f'sys/auth/{auth.mount}')} > /dev/null 2>&1"
     why = "Enable the auth method, unless it is already enabled."
     if not settings:
         return PolicyStep(why=why, commands=(shell_if(is_missing, enable),))
     path = f"auth/{auth.mount}/{endpoint}"
-    write = shell_command("bao", "write", path, *settings)
+    if body is None:
+        write = shell_command("bao", "write", path, *settings)
+    else:
+        write = f"{shell_command('printf', '%s', body)} | {shell_command('bao', 'write', path, '-')}"
     configure = "\n".join(("configure() {", textwrap.indent(write, "  "), "}"))
     comparisons = [_compare_setting(path, setting) for setting in settings]
     if auth.method is AuthMethod.LDAP:

@@ -125,6 +125,8 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
     issuer: str = ""
     #: The file with the issuer's CA. Empty: a public CA.
     issuer_ca: str = ""
+    #: Whether the server gets the issuer's keys from the Kubernetes cluster that it runs in.
+    in_cluster: bool = False
     #: Whether the store's own keys are configured, instead of a cloud identity.
     has_static_keys: bool = False
     #: `workloadIdentity.serviceAccountAnnotations`
