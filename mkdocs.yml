@@ -48,7 +48,8 @@ nav:
       - The first backup: docs/start/first-backup.md
       - A tour of the commands: docs/start/tour.md
       - Production in six commands: docs/start/production.md
-      - On Kubernetes: docs/start/kubernetes.md
+      - The first backup on Kubernetes: docs/start/kubernetes.md
+      - Production on Kubernetes: docs/start/production-on-kubernetes.md
       - As a service: docs/start/embedded.md
   - How to:
       - Everyday work: docs/how-to/everyday.md

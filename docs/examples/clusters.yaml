@@ -58,7 +58,7 @@ spec:
         seccompProfile: bao-backup-drill.json  # default bao-backup-drill.json: the nodes' profile; docs/how-to/drills.md
         resources: {limits: {memory: 4Gi}}  # default: 2 processors, 2 GiB
       unseal: {secretRef: {name: vault-unseal}}  # default: none; the drill ends when the backup is loaded
-      identitySecretRef: {name: backup-identity}  # default: none; its files decrypt encrypted backups
+      identitySecretRef: {name: drill-identity}  # default: none; its files decrypt encrypted backups
       canaries: [{path: secret/canary}]  # default: none
       deadlineSeconds: 3600       # default 3600
       validDays: 30               # default 30: after that the condition is false

@@ -31,7 +31,7 @@ spec:
     mountPath: kubernetes         # default: jwt-operator for jwt, else the name of the method
     role: restore                 # required with jwt and kubernetes
     audience: openbao-internal    # default: as for backups
-  identitySecretRef: {name: backup-identity}  # default: none; its files decrypt an encrypted backup
+  identitySecretRef: {name: drill-identity}  # default: none; its files decrypt an encrypted backup
   safetyBackup: true              # default true: back up first what is there, where the cluster is healthy
   force: false                    # default false: true also where seal keys differ, or the backup is newer
   acceptOtherKeys: false          # default false: true also where the cluster was rekeyed since the backup

@@ -22,6 +22,7 @@ PODS = ("openbao-0", "openbao-1", "openbao-2")
 INTERNAL = "openbao-internal"
 CA_IN_POD = "/openbao/config/ca.crt"
 LABELS = {"app.kubernetes.io/name": "openbao", "app.kubernetes.io/instance": "openbao", "component": "server"}
+_RBAC = "rbac.authorization.k8s.io"
 _CONFIGURATION = """
 listener "tcp" {
   address         = "0.0.0.0:8200"
@@ -33,6 +34,7 @@ storage "raft" {
   path = "/openbao/data"
   performance_multiplier = 2
 }
+service_registration "kubernetes" {}
 """
 
 
@@ -61,10 +63,21 @@ class PodServers:
             "podManagementPolicy": "OrderedReady",
             "updateStrategy": {"type": "OnDelete"},
             "selector": {"matchLabels": LABELS},
-            "template": {"metadata": {"labels": LABELS}, "spec": _pod()},
+            "template": {"metadata": {"labels": LABELS}, "spec": _pod(self._plane)},
+        }
+        # The servers label their own pods, by which this Service finds the leader.
+        active = {"selector": LABELS | {"openbao-active": "true"}, "ports": service["ports"]}
+        rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "update", "patch"]}]
+        binding = {
+            "roleRef": {"apiGroup": _RBAC, "kind": "Role", "name": "openbao"},
+            "subjects": [{"kind": "ServiceAccount", "name": "openbao", "namespace": self._namespace}],
         }
         self._plane.apply(
             [
+                self._object("v1", "ServiceAccount", "openbao"),
+                self._object(f"{_RBAC}/v1", "Role", "openbao", rules=rules),
+                self._object(f"{_RBAC}/v1", "RoleBinding", "openbao", **binding),
+                self._object("v1", "Service", "openbao-active", spec=active),
                 self._object("v1", "Secret", "openbao-config", stringData=files),
                 self._object("v1", "Service", INTERNAL, spec=service | {"publishNotReadyAddresses": True}),
                 self._object("apps/v1", "StatefulSet", "openbao", spec=servers),
@@ -107,8 +120,22 @@ class PodServers:
         return responses[0]
 
 
-def _pod() -> Json:
-    fields = {"POD_IP": "status.podIP", "HOSTNAME": "metadata.name", "BAO_RAFT_NODE_ID": "metadata.name"}
+def api_variables(plane: ControlPlane) -> list[Json]:
+    """Without kube-proxy, a pod needs the API server's own address."""
+    return [
+        {"name": "KUBERNETES_SERVICE_HOST", "value": plane.network.address},
+        {"name": "KUBERNETES_SERVICE_PORT", "value": str(plane.port)},
+    ]
+
+
+def _pod(plane: ControlPlane) -> Json:
+    fields = {
+        "POD_IP": "status.podIP",
+        "HOSTNAME": "metadata.name",
+        "BAO_RAFT_NODE_ID": "metadata.name",
+        "BAO_K8S_POD_NAME": "metadata.name",
+        "BAO_K8S_NAMESPACE": "metadata.namespace",
+    }
     variables = {
         "BAO_ADDR": "https://127.0.0.1:8200",
         "BAO_CACERT": CA_IN_POD,
@@ -128,6 +155,7 @@ def _pod() -> Json:
                 for name, path in fields.items()
             ),
             *({"name": name, "value": value} for name, value in variables.items()),
+            *api_variables(plane),
         ],
         # Ready means unsealed, as with the chart's `bao status`, which costs more CPU time.
         "readinessProbe": {
@@ -143,6 +171,7 @@ def _pod() -> Json:
     }
     user = {"runAsNonRoot": True, "runAsUser": 100, "runAsGroup": 1000, "fsGroup": 1000}
     return {
+        "serviceAccountName": "openbao",
         "terminationGracePeriodSeconds": 1,
         "securityContext": user | {"seccompProfile": {"type": "RuntimeDefault"}},
         "containers": [container],

@@ -1,233 +1,176 @@
-"""docs/how-to/disaster-on-kubernetes.md, pasted after the namespace was deleted.
+"""docs/start/production-on-kubernetes.md as pasted, and then the disaster page on a new Kubernetes."""
 
-The manager is a Helm release with a Role in that namespace, and the servers are pods. The primary target is
-lost, too: only an encrypted copy in a secondary target is left.
-"""
-
-import os
+import json
 import re
-import secrets
-import sys
-from pathlib import Path
-from typing import NamedTuple
 
 import pytest
-from tests.cli.world import NOT_ASKED
-from tests.cluster.crds.server import with_our_crds
-from tests.cluster.node import servers
-from tests.cluster.node.servers import CA_IN_POD, INTERNAL, PODS, PodServers
-from tests.cluster.node.site import RESTRICTED, RIGHTS
-from tests.deploy.rendering import CHART, call_helm
-from tests.harness import age, build
-from tests.harness.node import image
-from tests.harness.node.dns import ClusterDns
-from tests.harness.openbao.logins import SNAPSHOT_RULES
-from tests.harness.page import Terminal, blocks_of, not_printed, with_values
+from tests.cluster.node.production import BUCKET, NAMESPACE, ProductionSite
+from tests.cluster.node.restores import NEW, OLD
+from tests.cluster.node.servers import CA_IN_POD, PODS
+from tests.harness import client
+from tests.harness.page import blocks_of, not_printed, with_values
 from tests.harness.process import wait_until
 from tests.project.tree import ROOT
+from tests.servers.manual.pages import SHELL, YAML, steps_of
 from tests.servers.program import TOKENS
 
 pytestmark = pytest.mark.servers
 
-PAGE = (ROOT / "docs/how-to/disaster-on-kubernetes.md").read_text(encoding="utf-8")
-NAMESPACE, RELEASE = "disaster", "disaster-manager"
-PRIMARY, OFFSITE = "disaster-primary", "disaster-offsite"
-KNOWN = {"value": "of the backup"}
+STEPS = steps_of("docs/start/production-on-kubernetes.md")
+SECRETS, _VALUES, DOCUMENT = (step.text for step in STEPS if step.language == YAML)
+(_PRIVATE_CA,) = (step for step in steps_of("docs/how-to/notifications.md") if step.matches("extraVolumes"))
+VALUES = f"{_VALUES}\n{_PRIVATE_CA.text}"
+DISASTER = blocks_of((ROOT / "docs/how-to/disaster-on-kubernetes.md").read_text(encoding="utf-8"))
+SECRET, HIDDEN, JWKS = "secret/app/db", "will be hidden", "/openid/v1/jwks"
+CONFIRM = ("to continue", "openbao/openbao")
 
 
-class OldCluster(NamedTuple):
-    """What people keep outside the namespace."""
-
-    #: Two of three: the threshold.
-    unseal_keys: list[str]
-    root_token: str
-    identity: Path
-    #: The OpenBaoCluster and its Secrets.
-    objects: list[dict]
+def commands(*headings):
+    """The page's commands below the headings that begin like this."""
+    found = [step.text for step in STEPS if step.language == SHELL and step.heading.startswith(headings)]
+    assert found, headings
+    return found
 
 
-@pytest.fixture
-def pods(control_plane, real_node, authority, server_binary, tmp_path):
-    """The namespace, in which no server runs yet."""
-    tar = image.server_image(tmp_path / "server.tar", name=servers.IMAGE, program=server_binary)
-    real_node.image_import(tar)
-    control_plane.create_namespace(NAMESPACE, RESTRICTED)
-    with ClusterDns(control_plane, real_node.address):
-        yield PodServers(control_plane, NAMESPACE, authority, real_node.network.subnet)
-    control_plane.kubectl("delete", "namespace", NAMESPACE, "--wait=false", "--ignore-not-found")
+def test_the_set_up_has_twelve_commands():
+    """As its first sentence says."""
+    assert len(commands(*"123456789")) == 12
 
 
-@pytest.fixture
-def helm_release(control_plane, real_node, operator_image, pods):  # noqa: ARG001 - its Role needs the namespace
-    """One manager in a pod, for this namespace alone. Without kube-proxy, it needs the API's own address."""
-    with_our_crds(control_plane)
-    repository, tag = operator_image.split(":")
-    values = {
-        "image": {"repository": repository, "tag": tag, "pullPolicy": "Never"},
-        "replicas": 1,
-        "namespaces": [NAMESPACE],
-        "crds": {"install": False},
-        "allowed": {"endpoints": [real_node.address]},
-        "extraEnv": [
-            {"name": "KUBERNETES_SERVICE_HOST", "value": real_node.address},
-            {"name": "KUBERNETES_SERVICE_PORT", "value": str(control_plane.port)},
-        ],
-    }
-    where = ("--namespace", RELEASE, "--kubeconfig", control_plane.kubeconfig)
-    done = call_helm("install", RELEASE, CHART, *where, "--create-namespace", "--values", "-", values=values)
-    assert done.returncode == 0, done.stderr
-    yield
-    done = call_helm("uninstall", RELEASE, *where)
-    assert done.returncode == 0, done.stderr
+def test_from_the_set_up_to_a_new_kubernetes(tmp_path, authority, image_archive, server_binary):
+    """Every command succeeds, and those of the set-up give no warning. Each part needs the one before it."""
+    with ProductionSite(tmp_path, authority, image_archive, server_binary) as site:
+        site.pods.install(replicas=1)
+        site.initialise()
+        log_in(site)
+        set_up(site)
+        scrub_and_prune(site)
+        bring_one_secret_back(site)
+        roll_back(site)
+        assert_quiet(site)
+
+        old_keys = site.plane.request("GET", JWKS).json()["keys"]
+        site.replace_kubernetes()
+        assert site.plane.request("GET", JWKS).json()["keys"] != old_keys
+        site.pods.install(replicas=2)
+        recover(site, PODS[:2])
+        assert_no_secret_is_shown(site)
 
 
-@pytest.fixture
-def store(pod_minio):
-    """MinIO with the buckets of both targets."""
-    for bucket in (PRIMARY, OFFSITE):
-        pod_minio.root.make_bucket(bucket)
-    yield pod_minio
-    for bucket in (PRIMARY, OFFSITE):
-        pod_minio.root.remove_bucket(bucket)
+def log_in(site):
+    """Through the leader's Service."""
+    forward, *login = commands("Reach the servers")
+    wait_until("the leader's label", lambda: site.plane.pods(NAMESPACE, "openbao-active=true"), seconds=60)
+    site.paste(f"{forward} > forward.log 2>&1 &\nuntil grep -qs Forwarding forward.log; do sleep 0.1; done")
+    site.paste("\n".join(login), [(HIDDEN, site.root_token)])
 
 
-@pytest.fixture
-def terminal(control_plane, authority, tmp_path):
-    """An administrator's shell, with kubectl, helm and bao-backup."""
-    programs = (Path(sys.executable).parent, build.binary("kubectl").parent, build.binary("helm").parent)
-    variables = {
-        "PATH": os.pathsep.join((*map(str, programs), os.environ["PATH"])),
-        "KUBECONFIG": str(control_plane.kubeconfig),
-        "HOME": str(tmp_path),
-        "STATE_DIRECTORY": str(tmp_path / "state"),
-        "TERM": "dumb",
-        "AWS_CA_BUNDLE": str(authority.ca_file),
-        **NOT_ASKED,
-    }
-    with Terminal(tmp_path / "terminal", variables) as terminal:
-        yield terminal
+def set_up(site):
+    """The numbered steps end with an encrypted, drilled backup, although the issuer's keys are not public."""
+    anonymous = client.request("GET", site.plane.issuer + JWKS, context=site.plane.authority.client_context())
+    assert anonymous.status == 403
+    site.ask("POST", "sys/mounts/secret", {"type": "kv"})
+    site.ask("PUT", SECRET, OLD)
+    site.paste("\n".join(commands("1")))
+    site.save_files(SECRETS, VALUES, DOCUMENT)
+    with site.administrator.client() as mc:
+        site.paste("\n".join((f'PATH="{mc}:$PATH"', *commands("2"))))
+    for command in commands("3", "4", "5"):
+        site.paste(command)
+    key = site.status()["lastBackupName"]
+    assert site.store.root.get(BUCKET, key).startswith(b"age-encryption.org/")
+    assert site.store.root.keys_in(BUCKET, f"{key}.drilled-")
+    assert "/ops" in {request.target for request in site.receiver.requests}
 
 
-@pytest.fixture
-def old(control_plane, pods, helm_release, store, authority, tmp_path):  # noqa: ARG001 - the manager must run
-    """A cluster with a secret, a backup, and an encrypted copy of it."""
-    pods.install(replicas=1)
-    first = PODS[0]
-    pods.until_answers(first, "sys/seal-status")
-    made = pods.ask(first, "PUT", "sys/init", {"secret_shares": 3, "secret_threshold": 2})
-    keys, root = made["keys_base64"][:2], made["root_token"]
-    for key in keys:
-        pods.ask(first, "PUT", "sys/unseal", {"key": key})
-    pods.until_answers(first, "sys/health")
-    pods.ask(first, "POST", "sys/mounts/secret", {"type": "kv"}, token=root)
-    pods.ask(first, "PUT", "secret/known", KNOWN, token=root)
-    pods.ask(first, "PUT", "sys/policies/acl/backup", {"policy": SNAPSHOT_RULES}, token=root)
-    login = pods.ask(first, "POST", "auth/token/create-orphan", {"policies": ["backup"]}, token=root)
-    holder = age.person(tmp_path / "identity.txt")
-    objects = documents(store, authority.ca_file.read_text(), login["auth"]["client_token"], holder.recipient)
-    control_plane.apply(objects)
-    control_plane.kubectl("annotate", "baoc", "openbao", "-n", NAMESPACE, "openbao.org/trigger-backup=first")
-    wait_until("the copy", lambda: receipts(store, OFFSITE), seconds=180, every=0.2)
-    return OldCluster(keys, root, holder.identity, objects)
+def scrub_and_prune(site):
+    """The manager runs both, each with its own keys."""
+
+    def schedule(task, expression):
+        patch = json.dumps({"spec": {"backup": {task: {"schedule": expression}}}})
+        site.plane.kubectl("patch", "baoc/openbao", "-n", NAMESPACE, "--type=merge", "--patch", patch)
+
+    for task in ("scrub", "prune"):
+        schedule(task, "@every 1s")
+        wait_until(task, lambda task=task: site.status()[task].keys() & {"active", "last"}, seconds=120)
+        schedule(task, "@yearly")
+        wait_until(task, lambda task=task: "active" not in site.status()[task], seconds=120, every=0.2)
+        assert site.status()[task]["last"]["outcome"] == "Passed", site.status()[task]
+    assert site.store.root.keys_in(BUCKET, f"{site.status()['lastBackupName']}.verified-")
 
 
-def documents(store, ca, token, recipient):
-    """The cluster's document as in docs/start/kubernetes.md, with a secondary target, and its Secrets."""
-    contents = {"openbao-ca": {"ca.crt": ca}, "backup-token": {"token": token}}
-    targets = {}
-    for bucket in (PRIMARY, OFFSITE):
-        keys = store.add_user(secrets.token_hex(8), secrets.token_urlsafe(24), RIGHTS, [bucket]).keys
-        contents[bucket] = {"accessKeyId": keys.access_key, "secretAccessKey": keys.secret_key, "caCert": ca}
-        place = {"endpoint": store.url, "bucket": bucket, "usePathStyle": True}
-        targets[bucket] = place | {"credentialsSecretRef": {"name": bucket}}
-    encrypted = targets[OFFSITE] | {"encryption": {"recipients": [recipient]}}
-    spec = {
-        "connection": {"service": {"name": INTERNAL}, "caSecretRef": {"name": "openbao-ca"}},
-        "backup": {
-            "schedule": "0 0 29 2 *",
-            "tokenSecretRef": {"name": "backup-token"},
-            "target": targets[PRIMARY],
-            "secondaryTargets": [{"name": "offsite", "target": encrypted}],
-        },
-    }
-
-    def named(version, kind, name):
-        return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "namespace": NAMESPACE}}
-
-    return [
-        *(named("v1", "Secret", name) | {"stringData": content} for name, content in contents.items()),
-        named("openbao.org/v1alpha1", "OpenBaoCluster", "openbao") | {"spec": spec},
-    ]
+def bring_one_secret_back(site):
+    """From outside the cluster, with the safe's identity."""
+    site.ask("DELETE", SECRET)
+    keys = [(f"Unseal key {number} of", key) for number, key in enumerate(site.unseal_keys, 1)]
+    site.paste("\n".join(commands("Bring one secret")), [*keys, ("(yes/no)", "yes")])
+    assert site.ask("GET", SECRET)["data"] == OLD
+    assert "Unsealed" in site.paste(*commands("Other commands"), keys)
 
 
-def receipts(store, bucket):
-    """The keys of the receipts in a bucket."""
-    return [key for key in store.root.keys_in(bucket) if key.endswith((".snap.json", ".snap.age.json"))]
+def roll_back(site):
+    """By a Job, with the role for restores and the cluster's identity."""
+    site.ask("PUT", SECRET, NEW)
+    (step,) = (step for step in STEPS if step.matches("Roll the cluster back"))
+    printed = site.paste(step.text, [CONFIRM], step.prints)
+    assert not_printed(step.prints, printed) == [], printed
+    assert site.ask("GET", SECRET)["data"] == OLD
 
 
-def paste(terminal, text, answers=()):
-    """Paste commands that must succeed, and return their output."""
-    done = terminal.paste(text, answers, seconds=180)
-    assert done.failed == "", done.printed
-    return done.printed
+def assert_quiet(site):
+    """No finding, no warning of the manager, and no failed ping."""
+    site.paste("bao-backup health --kubernetes")
+    events = site.plane.objects("events", NAMESPACE)
+    ours = [event for event in events if event["involvedObject"]["kind"].startswith("OpenBao")]
+    assert {event["type"] for event in ours} == {"Normal"}, ours
+    wait_until("a ping", lambda: "/ping" in {each.target for each in site.receiver.requests}, seconds=120)
+    assert "/ping/fail" not in {request.target for request in site.receiver.requests}
 
 
-def test_a_deleted_namespace_comes_back(control_plane, pods, store, terminal, old):
-    """Three unsealed pods serve the old secret, and a new backup is made. No key is left in the cluster."""
-    (copy,) = receipts(store, OFFSITE)
-    assert copy.endswith(".snap.age.json")
-    control_plane.delete("namespace", NAMESPACE)
-    store.root.empty(PRIMARY)
-
-    control_plane.create_namespace(NAMESPACE, RESTRICTED)
-    pods.install(replicas=3)
-    control_plane.apply(old.objects)
-    assert control_plane.objects("roles", NAMESPACE) == []
-    # These backups log in with a token. tests/servers/policies pastes the step for the method jwt.
-    blocks = [block for block in blocks_of(PAGE) if "bound_issuer" not in block.text]
-    fill_in, upgrade, prepare, restore, store_keys, choose_pod, join, unseal, until_ready, back_up = blocks
-    values = {"NAMESPACE": NAMESPACE, "RELEASE": RELEASE, "RELEASE_NAMESPACE": RELEASE, "CHART": str(CHART)}
-    paste(
-        terminal,
-        with_values(fill_in.text, values | {"TARGET_NAME": "offsite", "IDENTITY": str(old.identity)}),
-    )
-    paste(terminal, upgrade.text)
-    paste(terminal, prepare.text)
-    printed = paste(terminal, restore.text, [("to continue", f"{NAMESPACE}/openbao")])
+def recover(site, pods):
+    """All pods serve the old secret, and the restored login makes a backup without any change."""
+    # The page says to skip the new issuer for this login. tests/servers/policies pastes that step.
+    fill_in, install, prepare, restore, store_keys, choose_pod, join, unseal, ready, _, back_up = DISASTER
+    site.save_values(VALUES)
+    for block in (fill_in, install, prepare):
+        site.paste(block.text)
+    printed = site.paste(restore.text, [CONFIRM], restore.prints)
     assert not_printed(restore.prints, printed) == [], printed
+    (document,) = site.plane.objects("openbaorestores", NAMESPACE)
+    assert (document["status"]["phase"], document["status"]["reason"]) == ("Completed", "RestoreAwaitingKeys")
+    restored = document["status"]["snapshotKey"]
 
-    (secret,) = (each["stringData"] for each in old.objects if each["metadata"]["name"] == OFFSITE)
-    keys = {"AWS_ACCESS_KEY_ID": secret["accessKeyId"], "AWS_SECRET_ACCESS_KEY": secret["secretAccessKey"]}
-    paste(terminal, with_values(store_keys.text, keys))
-    paste(terminal, "\n".join(re.findall(r"bao-backup pin .*", printed)))
-    assert any(key.startswith(f"{copy.removesuffix('.json')}.pinned") for key in store.root.keys_in(OFFSITE))
+    keys = {"AWS_ACCESS_KEY_ID": "<access key of backup>", "AWS_SECRET_ACCESS_KEY": "<secret key of backup>"}
+    site.paste(with_values(store_keys.text, keys))
+    site.paste("\n".join(re.findall(r"bao-backup pin .*", printed)))
+    assert site.store.root.keys_in(BUCKET, f"{restored}.pinned")
 
     # The first pod by the commands that the restore printed, the others by those of the page.
-    commands = "\n".join(re.findall(r"^    (.*kubectl .*)$", printed, re.MULTILINE))
-    first, *others = PODS
-    paste(terminal, commands, [("will be hidden", key) for key in old.unseal_keys])
-    leader = {"LEADER": f"https://{first}.{INTERNAL}:8200", "POD_CA": CA_IN_POD}
-    for pod in others:
-        paste(terminal, with_values(choose_pod.text, {"POD": pod}))
-        paste(terminal, with_values(join.text, leader))
-        for key in old.unseal_keys:
-            paste(terminal, unseal.text, [("will be hidden", key)])
-        paste(terminal, until_ready.text)
-    for pod in PODS:
-        assert pods.until_answers(pod, "secret/known", token=old.root_token)["data"] == KNOWN
-    raft = pods.ask(first, "GET", "sys/storage/raft/configuration", token=old.root_token)
-    assert sorted(server["node_id"] for server in raft["data"]["config"]["servers"]) == list(PODS)
+    answers = [(HIDDEN, key) for key in site.unseal_keys]
+    site.paste("\n".join(re.findall(r"^    (.*kubectl .*)$", printed, re.MULTILINE)), answers)
+    for pod in pods[1:]:
+        site.paste(with_values(choose_pod.text, {"POD": pod}))
+        site.paste(with_values(join.text, {"POD_CA": CA_IN_POD}))
+        for answer in answers:
+            site.paste(unseal.text, [answer])
+        site.paste(ready.text)
+    for pod in pods:
+        assert site.pods.until_answers(pod, SECRET, token=site.root_token)["data"] == OLD
+    raft = site.ask("GET", "sys/storage/raft/configuration")["data"]["config"]
+    assert sorted(server["node_id"] for server in raft["servers"]) == list(pods)
 
-    paste(terminal, back_up.text)
-    status = control_plane.get("openbaocluster", "openbao", NAMESPACE)["status"]["backup"]
-    assert f"{status['lastSuccessfulBackup']['key']}.json" in receipts(store, PRIMARY)
+    site.paste(back_up.text)
+    key = site.status()["lastBackupName"]
+    assert key != restored
+    assert f"{key}.json" in site.store.root.keys_in(BUCKET)
 
-    (document,) = control_plane.objects("openbaorestores", NAMESPACE)
-    assert (document["status"]["phase"], document["status"]["reason"]) == ("Completed", "RestoreAwaitingKeys")
-    assert f"{document['status']['snapshotKey']}.json" == copy
-    job = f"job/restore-{document['metadata']['name']}"
-    shown = printed + control_plane.kubectl("logs", job, "-n", NAMESPACE)
-    shown += control_plane.kubectl("get", "openbaorestores,jobs,events", "-n", NAMESPACE, "-o", "yaml")
+
+def assert_no_secret_is_shown(site):
+    """Nor is the safe's identity left in the cluster."""
+    (restore,) = site.plane.objects("openbaorestores", NAMESPACE)
+    log = site.plane.kubectl("logs", f"job/restore-{restore['metadata']['name']}", "-n", NAMESPACE)
+    objects = site.plane.kubectl("get", "baoc,obrestore,jobs,events", "-n", NAMESPACE, "-o", "yaml")
+    shown = site.printed + log + objects
     assert not TOKENS.search(shown)
-    assert [key for key in old.unseal_keys if key in shown] == []
-    assert control_plane.find("secret", "disaster-identity", NAMESPACE) is None
+    assert [key for key in (*site.unseal_keys, "AGE-SECRET-KEY") if key in shown] == []
+    assert site.plane.find("secret", "disaster-identity", NAMESPACE) is None

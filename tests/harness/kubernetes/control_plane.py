@@ -57,10 +57,12 @@ class ControlPlane(Running):
         parts: Sequence[Part] = tuple(Part),
         api_arguments: Sequence[str] = (),
         audit: bool = False,
+        private_issuer: bool = False,
     ) -> None:
         """With `network` it can have a node, which passes its pods' connections on to the API server.
 
         With `audit` every request except those of Kubernetes' own programs is recorded: `requests`.
+        With `private_issuer`, as with kubeadm, the issuer's keys are for pods, and only with a token.
         """
         self.folder = folder
         self.authority = authority or Authority(folder / "authority", "test cluster")
@@ -68,12 +70,14 @@ class ControlPlane(Running):
         self.port, etcd_port, etcd_peer_port = free_ports(3)
         self.url = f"https://127.0.0.1:{self.port}"
         #: What tokens name as their issuer, and where its keys are found.
-        self.issuer = self.url
+        self.issuer = f"https://{network.address}:{self.port}" if private_issuer else self.url
+        self._private_issuer = private_issuer
         self.audit_log = folder / "audit.log" if audit else None
         self._settings = Settings(
             folder=folder,
             authority=self.authority,
             port=self.port,
+            issuer=self.issuer,
             etcd_port=etcd_port,
             etcd_peer_port=etcd_peer_port,
             hosts=(*LOOPBACK, *SERVICE_NAMES, *((network.address,) if network else ())),
@@ -121,8 +125,9 @@ class ControlPlane(Running):
         # They end when the API server does not answer soon enough after their own start.
         for process in self.parts.values():
             process.start()
-        self.create("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", _READ_BY_ANYONE)
-        wait_until("OpenID Connect discovery", self._discoverable, seconds=30, log=self.api_server.log)
+        if not self._private_issuer:
+            self.create("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", _READ_BY_ANYONE)
+            wait_until("OpenID Connect discovery", self._discoverable, seconds=30, log=self.api_server.log)
         if Part.CONTROLLER_MANAGER in self.parts:
             self._wait_for_account("default")
 

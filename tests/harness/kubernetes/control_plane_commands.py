@@ -49,6 +49,7 @@ class Settings:
     folder: Path
     authority: Authority
     port: int
+    issuer: str
     etcd_port: int
     etcd_peer_port: int
     #: All names and addresses that the API server is reached by.
@@ -142,8 +143,8 @@ def scheduler(kubeconfig: Path) -> list[str]:
 def _tokens(settings: Settings) -> list[str]:
     private, public = _token_keys(settings.folder)
     return [
-        *("--service-account-issuer", settings.url),
-        *("--service-account-jwks-uri", f"{settings.url}/openid/v1/jwks"),
+        *("--service-account-issuer", settings.issuer),
+        *("--service-account-jwks-uri", f"{settings.issuer}/openid/v1/jwks"),
         *("--service-account-key-file", str(public), "--service-account-signing-key-file", str(private)),
         *("--api-audiences", f"{settings.url},https://kubernetes.default.svc"),
     ]

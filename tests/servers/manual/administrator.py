@@ -3,6 +3,7 @@
 import secrets
 import tempfile
 from collections import defaultdict
+from contextlib import contextmanager
 from pathlib import Path
 
 from tests.harness.storage.minio import ADMIN
@@ -33,17 +34,23 @@ class Administrator:
         keys = self.users[user].keys
         return {"accessKeyId": keys.access_key, "secretAccessKey": keys.secret_key}
 
-    def paste(self, script, user=""):
-        """Run a script with this user of the store filled in. Returns the files of the login that it made."""
+    @contextmanager
+    def client(self):
+        """A new folder with `mc`. Its calls take effect when the context ends."""
         folder = Path(tempfile.mkdtemp(prefix="policy-", dir=self._folder))
         calls = folder / "mc-calls"
         calls.touch()
         (folder / "mc").write_text(_MC)
         (folder / "mc").chmod(0o700)
-        script = f'PATH="{folder}:$PATH"\n{script}'
-        paste(self._cluster, script.replace("<USER>", user).replace("<ALIAS>", "store"), folder)
+        yield folder
         for call in calls.read_text().splitlines():
             self._call_minio(call.split(), folder)
+
+    def paste(self, script, user=""):
+        """Run a script with this user of the store filled in. Returns the files of the login that it made."""
+        with self.client() as folder:
+            script = f'PATH="{folder}:$PATH"\n{script}'
+            paste(self._cluster, script.replace("<USER>", user).replace("<ALIAS>", "store"), folder)
         return {
             name: (folder / name).read_text().strip() for name in _CREDENTIALS if (folder / name).exists()
         }

@@ -57,7 +57,6 @@ LEFT_OUT = {
     how_to("kubernetes-operate"): KUBERNETES,
     "kubectl ": KUBERNETES,
     " --kubernetes": KUBERNETES,
-    (how_to("drills"), "On Kubernetes"): KUBERNETES,
     (how_to("before-an-upgrade"), "The hook"): KUBERNETES,
     (how_to("before-an-upgrade"), "Helm"): KUBERNETES,
     (how_to("notifications"), "Trust a private CA"): KUBERNETES,

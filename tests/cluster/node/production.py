@@ -1,0 +1,175 @@
+"""What docs/start/production-on-kubernetes.md needs, on a Kubernetes that a test may lose, and its reader."""
+
+import os
+import re
+import sys
+from contextlib import ExitStack
+
+import yaml
+from tests.cli.world import NOT_ASKED
+from tests.cluster.node import servers
+from tests.cluster.node.servers import PODS, PodServers
+from tests.cluster.node.site import RESTRICTED
+from tests.harness import build
+from tests.harness.http_server import HttpResponse, HttpServer
+from tests.harness.kubernetes.control_plane import ControlPlane
+from tests.harness.node import image, network
+from tests.harness.node.dns import ClusterDns
+from tests.harness.node.node import Node
+from tests.harness.page import Terminal
+from tests.harness.ports import free_ports
+from tests.harness.running import Running
+from tests.harness.storage.minio import Minio
+from tests.project.tree import ROOT
+from tests.servers.manual.administrator import Administrator
+from tests.servers.manual.output import alarms
+
+NAMESPACE, BUCKET = "openbao", "openbao-backups"
+
+
+class ProductionSite(Running):
+    """A store, a receiver and an administrator's shell. They outlive each Kubernetes."""
+
+    def __init__(self, folder, authority, image_archive, server_binary):
+        self._folder, self._authority, self._binary = folder, authority, server_binary
+        server = image.server_image(folder / "server.tar", name=servers.IMAGE, program=server_binary)
+        self._images = (image_archive, server)
+        self._lasting, self._kubernetes = ExitStack(), ExitStack()
+        self.safe = folder / "safe"
+        #: All that the pasted commands printed.
+        self.printed = ""
+
+    def start(self):
+        """Start everything but OpenBao."""
+        keep = self._lasting.enter_context
+        self._network = keep(network.claimed())
+        keep(self._kubernetes)
+        self._start_kubernetes("first")
+        address = self._network.address
+        self.store = keep(
+            Minio(self._folder / "minio", build.binary("minio"), self._authority, address=address)
+        )
+        self.store.root.make_bucket(BUCKET)
+        self.administrator = Administrator(self._folder, None, self.store)
+        context = self._authority.server_context("receiver", (address,))
+        self.receiver = keep(HttpServer(lambda _: HttpResponse(), context=context, host=address))
+        self.terminal = keep(Terminal(self.safe, self._environment()))
+        (self.safe / "ca.crt").write_bytes(self._authority.ca_file.read_bytes())
+        self._own = self._own_words()
+
+    def stop(self):
+        """End everything."""
+        self._lasting.close()
+
+    def replace_kubernetes(self):
+        """Lose the cluster, and start one with another CA, issuer and signing key, and an empty node."""
+        self._kubernetes.close()
+        self._start_kubernetes("second")
+
+    def _start_kubernetes(self, name):
+        keep, folder = self._kubernetes.enter_context, self._folder / name
+        self.plane = keep(ControlPlane(folder / "plane", network=self._network, private_issuer=True))
+        node = keep(Node(self.plane, folder / "node"))
+        self._kubernetes.callback(node.kill_kubelet)  # so that nothing waits for pods to end
+        keep(ClusterDns(self.plane, node.address))
+        for tar in self._images:
+            node.image_import(tar)
+        self.plane.create_namespace(NAMESPACE, RESTRICTED)
+        self.pods = PodServers(self.plane, NAMESPACE, self._authority, self._network.subnet)
+        kubeconfig = self._folder / "kubeconfig"
+        kubeconfig.unlink(missing_ok=True)
+        kubeconfig.symlink_to(self.plane.kubeconfig)
+
+    def _environment(self):
+        (self._folder / "bao-backup").symlink_to(ROOT)
+        programs = self._folder / "bin"
+        programs.mkdir()
+        (programs / "bao").symlink_to(self._binary)
+        for name in ("kubectl", "helm"):
+            (programs / name).symlink_to(build.binary(name))
+        return {
+            "PATH": f"{programs}:{sys.prefix}/bin:{os.environ['PATH']}",
+            "KUBECONFIG": str(self._folder / "kubeconfig"),
+            "HOME": str(self._folder),
+            "STATE_DIRECTORY": str(self._folder / "state"),
+            "TERM": "dumb",
+            "AWS_CA_BUNDLE": str(self._authority.ca_file),
+            **NOT_ASKED,
+        }
+
+    def initialise(self):
+        """Initialise and unseal the first server. Two of its three keys are the threshold."""
+        self.pods.until_answers(PODS[0], "sys/seal-status")
+        made = self.pods.ask(PODS[0], "PUT", "sys/init", {"secret_shares": 3, "secret_threshold": 2})
+        self.unseal_keys, self.root_token = made["keys_base64"][:2], made["root_token"]
+        for key in self.unseal_keys:
+            self.ask("PUT", "sys/unseal", {"key": key})
+        self.pods.until_answers(PODS[0], "sys/health")
+
+    def ask(self, method, path, body=None):
+        """A request to the first server, as its administrator."""
+        return self.pods.ask(PODS[0], method, path, body, token=self.root_token)
+
+    def status(self):
+        """The cluster's `status.backup`."""
+        path = f"/apis/openbao.org/v1alpha1/namespaces/{NAMESPACE}/openbaoclusters/openbao"
+        return self.plane.request("GET", path).json()["status"]["backup"]
+
+    # --- the reader ----------------------------------------------------------------------------
+
+    def _own_words(self):
+        (port,) = free_ports(1)
+        words = {
+            "https://s3.example": self.store.url,
+            "endpoints: []": f"endpoints: [{self._network.address}]",
+            "quay.io/openbao/openbao:2.7.2": servers.IMAGE,
+            "quay.io/openbao/": "localhost/",
+            "registry.example/bao-backup": image.NAME.replace(":", "\n  tag: "),
+            "8200:8200": f"{port}:8200",
+            "127.0.0.1:8200": f"127.0.0.1:{port}",
+            "<URL of a dead man's switch>": f"{self.receiver.url}/ping",
+            "<URL of a webhook, a chat or mail>": f"{self.receiver.url}/ops",
+        }
+        for user in ("backup", "prune"):
+            keys = self.administrator.keys_of(user)
+            words[f"<access key of {user}>"] = keys["accessKeyId"]
+            words[f"<secret key of {user}>"] = keys["secretAccessKey"]
+        return words
+
+    def _fill_in(self, text):
+        for theirs, ours in self._own.items():
+            text = text.replace(theirs, ours)
+        return text
+
+    def paste(self, text, answers=(), shown=""):
+        """Paste commands that must succeed, with no warning but those that the page has `shown`."""
+        done = self.terminal.paste(self._fill_in(text), answers, seconds=330)
+        self.printed += done.printed
+        printed = done.printed.replace("Warning:", "warning:")  # as kubectl writes it
+        assert (done.failed, alarms(printed, shown)) == ("", []), done.printed
+        return done.printed
+
+    def save_files(self, secrets, values, document):
+        """Fill in the page's files. The store and the receiver have a private CA."""
+        for name in ("identity.txt", "drill-identity.txt"):
+            *_, public, private = (self.safe / name).read_text().split()
+            self._own |= {f"age1...  # of {name}": public, f"<last line of {name}>": private}
+        ca = self._authority.ca_file.read_text()
+        secrets = re.sub("<the servers' CA.*>", ca.replace("\n", "\n    "), self._fill_in(secrets))
+        objects = list(yaml.safe_load_all(secrets))
+        for each in objects:
+            if each["metadata"]["name"].endswith("-s3"):
+                each["stringData"]["caCert"] = ca
+        metadata = {"name": "receivers-ca", "namespace": "bao-backup"}
+        objects.append(
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"ca.crt": ca}}
+        )
+        (self.safe / "secrets.yaml").write_text(yaml.safe_dump_all(objects))
+        (self.safe / "openbao.yaml").write_text(self._fill_in(document))
+        self.save_values(values)
+
+    def save_values(self, text):
+        """Write the chart's values, with the address of the present API server."""
+        values = yaml.safe_load(self._fill_in(text))
+        values["extraEnv"] += servers.api_variables(self.plane)
+        (self.safe / "values.yaml").write_text(yaml.safe_dump(values))
