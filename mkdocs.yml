@@ -51,6 +51,7 @@ nav:
       - The first backup on Kubernetes: docs/start/kubernetes.md
       - Production on Kubernetes: docs/start/production-on-kubernetes.md
       - As a service: docs/start/embedded.md
+      - With Docker Compose: docs/start/compose.md
   - How to:
       - Everyday work: docs/how-to/everyday.md
       - The document: docs/how-to/document.md

@@ -168,6 +168,13 @@ def test_its_label_has_the_version_of_the_program() -> None:
     assert found["org.opencontainers.image.licenses"] == PROJECT["project"]["license"]
 
 
+def test_the_guides_name_the_image_of_this_version() -> None:
+    """A release that forgets a page would have its readers run the previous image."""
+    guides = [*ROOT.glob("docs/start/*.md"), *ROOT.glob("docs/how-to/*.md")]
+    text = "".join(page.read_text(encoding="utf-8") for page in guides)
+    assert set(re.findall(r"/bao-backup:(\d+(?:\.\d+)+)", text)) == {PROJECT["project"]["version"]}
+
+
 def test_nothing_runs_in_the_last_stage() -> None:
     """So that an image for another platform needs no emulation."""
     assert of("RUN", FINAL) == []
