@@ -161,7 +161,7 @@ def test_read_only_changes_nothing(command, world, selection, proven, steps, cod
     before = modification_times(world.target)
     answer = command("verify", selection.replace("KEY", key), "--read-only", "--output", "json")
     assert (answer.code, answer.json[0]["verdict"]) == (code, "Failed" if code else "Proven")
-    assert "maxCount" not in answer.err
+    assert ("maxCount" if steps else "warning: ") not in answer.err
     assert modification_times(world.target) == before
 
 

@@ -158,8 +158,7 @@ class VerifyFlow:
             return self._verdict_without_receipt(key, contents, note)
         if contents is not None and receipt is None:
             if self._recorder.read_only:
-                note = "its own checksums match; it has no receipt, and stays unproven"
-                return self._verdict_without_receipt(key, contents, note)
+                return self._verdict_without_receipt(key, contents)
             source = replace(source, receipt=self._adopt(head, contents))
         assert source.receipt is not None  # noqa: S101 - without one, only the contents verify a backup
         decrypted = contents is not None and is_encrypted(key)
@@ -178,7 +177,7 @@ class VerifyFlow:
             decrypted=decrypted if is_encrypted(key) else None,
         )
 
-    def _verdict_without_receipt(self, key: str, contents: Contents, note: str) -> VerifiedBackup:
+    def _verdict_without_receipt(self, key: str, contents: Contents, note: str = "") -> VerifiedBackup:
         return VerifiedBackup(
             key=key,
             verdict=VerifyVerdict.PROVEN,
