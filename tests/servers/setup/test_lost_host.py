@@ -24,8 +24,11 @@ def test_a_new_host_continues_the_backups(host, new, names_its_cluster):
     """It keeps the retention, or it would delete years. A safe that was made by hand has no cluster ID."""
     if not names_its_cluster:
         (host.safe / "cluster-id").unlink()
+        (host.safe / "README.md").unlink()
     safe = contents(host.safe)
-    assert "1 backup, the newest taken" in new.init().stderr
+    said = new.init().stderr
+    assert "1 backup, the newest taken" in said
+    assert ("README.md" in said) == names_its_cluster
     assert contents(host.safe) == safe
     assert [a == b for a, b in zip(host.recipients, new.recipients, strict=True)] == [True, False]
     assert new.spec["backup"]["retention"]["keepMonthly"] == 84

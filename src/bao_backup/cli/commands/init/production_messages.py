@@ -156,7 +156,9 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
         yield from _lost_host_steps(plan)
     if plan.other_addresses:
         yield (f"Copy the new document into the safe, and correct the addresses in its {layout.SAFE_PAGE}.",)
-    yield (f"Move the safe, {paths.safe}, off this machine. Its {layout.SAFE_PAGE} says how to recover.",)
+    has_page = (paths.safe / layout.SAFE_PAGE).exists()  # a safe that was made by hand has none
+    guide = f"Its {layout.SAFE_PAGE}" if has_page else "The manual"
+    yield (f"Move the safe, {paths.safe}, off this machine. {guide} says how to recover.",)
 
 
 def _store_step(plan: Plan) -> tuple[str, ...]:
