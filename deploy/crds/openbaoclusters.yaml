@@ -493,7 +493,7 @@ spec:
                                 region is used.
                             usePathStyle:
                               type: boolean
-                              description: Overrides the target's usePathStyle.
+                              description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                             roleArn:
                               type: string
                               maxLength: 2048
@@ -1470,7 +1470,7 @@ spec:
                                     region is used.
                                 usePathStyle:
                                   type: boolean
-                                  description: Overrides the target's usePathStyle.
+                                  description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                                 roleArn:
                                   type: string
                                   maxLength: 2048
@@ -1989,7 +1989,7 @@ spec:
                                       default region is used.
                                   usePathStyle:
                                     type: boolean
-                                    description: Overrides the target's usePathStyle.
+                                    description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                                   roleArn:
                                     type: string
                                     maxLength: 2048
@@ -2510,7 +2510,8 @@ spec:
                       properties:
                         maxAge:
                           type: string
-                          description: Maximum age of the last good backup, e.g. 26h.
+                          description: 'Maximum age of the last good backup, e.g. 26h. Default: by the
+                            schedule.'
                           maxLength: 100
                           x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2519,7 +2520,8 @@ spec:
                                 ms)
                         maxVerifyAge:
                           type: string
-                          description: Maximum time since a stored backup was last verified, e.g. 8d.
+                          description: 'Maximum time since a stored backup was last verified, e.g. 8d.
+                            Default: by the schedule.'
                           maxLength: 100
                           x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2528,7 +2530,8 @@ spec:
                                 ms)
                         maxDrillAge:
                           type: string
-                          description: Maximum time since the last successful drill, e.g. 35d.
+                          description: 'Maximum time since the last successful drill, e.g. 35d. Default:
+                            by the schedule.'
                           maxLength: 100
                           x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')

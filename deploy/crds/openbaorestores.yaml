@@ -443,7 +443,7 @@ spec:
                                 region is used.
                             usePathStyle:
                               type: boolean
-                              description: Overrides the target's usePathStyle.
+                              description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                             roleArn:
                               type: string
                               maxLength: 2048

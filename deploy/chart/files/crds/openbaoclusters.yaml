@@ -474,7 +474,7 @@ spec:
                               used.
                           usePathStyle:
                             type: boolean
-                            description: Overrides the target's usePathStyle.
+                            description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                           roleArn:
                             type: string
                             maxLength: 2048
@@ -1401,7 +1401,7 @@ spec:
                                   is used.
                               usePathStyle:
                                 type: boolean
-                                description: Overrides the target's usePathStyle.
+                                description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                               roleArn:
                                 type: string
                                 maxLength: 2048
@@ -1894,7 +1894,7 @@ spec:
                                     is used.
                                 usePathStyle:
                                   type: boolean
-                                  description: Overrides the target's usePathStyle.
+                                  description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                                 roleArn:
                                   type: string
                                   maxLength: 2048
@@ -2385,7 +2385,7 @@ spec:
                     properties:
                       maxAge:
                         type: string
-                        description: Maximum age of the last good backup, e.g. 26h.
+                        description: 'Maximum age of the last good backup, e.g. 26h. Default: by the schedule.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2393,7 +2393,8 @@ spec:
                           message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                       maxVerifyAge:
                         type: string
-                        description: Maximum time since a stored backup was last verified, e.g. 8d.
+                        description: 'Maximum time since a stored backup was last verified, e.g. 8d. Default: by
+                          the schedule.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2401,7 +2402,7 @@ spec:
                           message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                       maxDrillAge:
                         type: string
-                        description: Maximum time since the last successful drill, e.g. 35d.
+                        description: 'Maximum time since the last successful drill, e.g. 35d. Default: by the schedule.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')

@@ -61,12 +61,21 @@ check_time_zone = TextRule(
 class Objectives(DocumentPart, frozen=True, kw_only=True):
     """The maximum ages of the last successes. An empty field is derived from the schedule."""
 
-    max_age: Annotated[str, with_rule(check_age, "Maximum age of the last good backup, e.g. 26h.")] = ""
+    max_age: Annotated[
+        str, with_rule(check_age, "Maximum age of the last good backup, e.g. 26h. Default: by the schedule.")
+    ] = ""
     max_verify_age: Annotated[
-        str, with_rule(check_age, "Maximum time since a stored backup was last verified, e.g. 8d.")
+        str,
+        with_rule(
+            check_age,
+            "Maximum time since a stored backup was last verified, e.g. 8d. Default: by the schedule.",
+        ),
     ] = ""
     max_drill_age: Annotated[
-        str, with_rule(check_age, "Maximum time since the last successful drill, e.g. 35d.")
+        str,
+        with_rule(
+            check_age, "Maximum time since the last successful drill, e.g. 35d. Default: by the schedule."
+        ),
     ] = ""
 
 

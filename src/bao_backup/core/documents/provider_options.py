@@ -129,7 +129,9 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
         Annotated[str, Meta(max_length=64)] | None,
         Meta(description="Overrides the target's region. If both are empty, the default region is used."),
     ] = None
-    use_path_style: Annotated[bool | None, Meta(description="Overrides the target's usePathStyle.")] = None
+    use_path_style: Annotated[
+        bool | None, Meta(description="Overrides the target's usePathStyle. Default: the target's.")
+    ] = None
     role_arn: Annotated[
         Annotated[str, Meta(max_length=2048)] | None,
         Meta(description="Overrides the target's roleArn. If both are empty, no role is assumed."),
