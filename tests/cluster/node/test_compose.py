@@ -13,6 +13,7 @@ import pytest
 from tests.cluster.node import compose_engine
 from tests.harness import build, debian
 from tests.harness.node.image_layers import Layer, add_programs
+from tests.harness.node.sandbox import Sandbox
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.page import Terminal, blocks_of, not_printed, with_values
 from tests.harness.ports import free_ports
@@ -45,12 +46,21 @@ def project(tmp_path):
 
 
 @pytest.fixture
-def engine(image_archive, tmp_path):
-    """The folder of `compose_engine`."""
+def sandbox(image_archive, tmp_path):
+    """Keeps mounts away from the machine. Like the image, it needs root."""
+    assert image_archive.exists()
+    with Sandbox(tmp_path, []) as sandbox:
+        yield sandbox
+
+
+@pytest.fixture
+def docker(image_archive, sandbox, project, tmp_path):
+    """The command line of `compose_engine`. The image is in memory: a disk is slow to delete its files."""
     folder = tmp_path / "engine"
     (folder / "rootfs").mkdir(parents=True)
     (folder / "docker-compose").symlink_to(build.binary("docker-compose"))
-    settings = unpack(image_archive, folder / "rootfs")
+    subprocess.run(sandbox.inside(["mount", "-t", "tmpfs", "none", folder / "rootfs"]), check=True)
+    settings = unpack(image_archive, sandbox.path(folder / "rootfs"))
     # On the machine's network, containers need a port of their own, and must ask no cloud.
     settings["Env"] += [
         f"BAO_BACKUP_SERVE_LISTEN=127.0.0.1:{free_ports(1)[0]}",
@@ -59,11 +69,11 @@ def engine(image_archive, tmp_path):
         *("TERM=dumb", "COLUMNS=1000"),
     ]
     (folder / "image.json").write_text(json.dumps(settings))
-    yield folder
+    engine = [sys.executable, "-I", compose_engine.__file__, folder]
+    yield shlex.join(sandbox.inside(["env", "--chdir", project, *engine]))
     for container in folder.glob("containers/*"):
         runc = [debian.program("runc"), "--root", container.parent]
         subprocess.run([*runc, "delete", "--force", container.name], check=True)
-    shutil.rmtree(folder / "rootfs")
 
 
 def unpack(image_archive, rootfs):
@@ -112,7 +122,7 @@ class Reader:
 
 
 @pytest.fixture
-def reader(project, engine, server_binary, authority, pod_minio, tmp_path):
+def reader(project, docker, server_binary, authority, pod_minio, tmp_path):
     """The cluster is its own, because the page rolls it back."""
     pod_minio.root.make_bucket(BUCKET)
     with (
@@ -120,7 +130,6 @@ def reader(project, engine, server_binary, authority, pod_minio, tmp_path):
         Terminal(project, {"PATH": debian.PATH, "HOME": str(tmp_path)}) as terminal,
     ):
         reader = Reader(terminal, project, cluster, pod_minio)
-        docker = shlex.join([sys.executable, "-I", compose_engine.__file__, str(engine)])
         reader.run(f'docker() {{ {docker} "$@"; }}')
         yield reader
 
