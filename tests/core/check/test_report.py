@@ -358,11 +358,11 @@ def test_a_report_fails_with_its_first_line_that_did() -> None:
 
 
 def test_a_report_without_a_failure_proves_the_configuration() -> None:
-    """Skipped or forbidden checks are not failures."""
+    """Skipped or forbidden checks are not failures. The message names the skipped ones."""
     report = CheckReport(namespace="default", name="prod", lines=(LINES[0], LINES[2], LINES[3]))
     result = report_to_result(report, started=NOW, finished=NOW)
     assert (report.exit_code, result.outcome, result.reason) == (0, "Succeeded", "ConfigurationProven")
-    assert result.message == "the configuration passed the check: 1 passed, 1 not permitted"
+    assert result.message.endswith("passed the check: 1 passed, 1 not permitted; not checked: snapshot")
 
 
 def test_the_result_fits_a_termination_message() -> None:

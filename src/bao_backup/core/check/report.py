@@ -220,6 +220,8 @@ def report_to_result(report: CheckReport, *, started: datetime, finished: dateti
     }
     states = [line.state for line in report.lines]
     counts = ", ".join(f"{states.count(state)} {label}" for state, label in labels.items() if state in states)
+    if skipped := [line.name for line in report.lines if line.state is LineState.SKIPPED]:
+        counts += f"; not checked: {', '.join(skipped)}"
     return Result(
         outcome=Outcome.FAILED if failures else Outcome.SUCCEEDED,
         reason=failures[0].reason if failures else "ConfigurationProven",
