@@ -25,7 +25,7 @@ MESSAGE = Message(id="1", kind=MessageKind.TEST, time=datetime(2026, 11, 22, tzi
 def test_the_variable_names_the_file_of_the_config_map():
     """From the page's command, through volume and mount."""
     page = PAGE.read_text(encoding="utf-8")
-    name, key = re.search(r"create configmap (\S+) --from-file=(\S+)", page).groups()
+    name, key = re.search(r"create configmap (\S+) --from-file=(\S+)=.* >> secrets.yaml", page).groups()
     objects = render(yaml.safe_load(re.search(r"```yaml\n(extraVolumes.*?)```", page, re.DOTALL)[1]))
     container = container_of(objects)
     (volume,) = (each for each in pod_of(objects)["volumes"] if each.get("configMap") == {"name": name})
