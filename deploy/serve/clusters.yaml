@@ -29,5 +29,5 @@ spec:
       encryption:
         # Public keys, from age-keygen. Keep the private keys outside this cluster.
         recipients: ["<FILL IN>"]
-    retention: {keepDaily: 7, keepWeekly: 4, keepMonthly: 12}
+    retention: {keepDaily: 7, keepWeekly: 4, keepMonthly: 12, minKeep: 5}
     scrub: {schedule: "0 4 * * 0"}
