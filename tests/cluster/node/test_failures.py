@@ -1,6 +1,6 @@
 """Runs that fail on a real node: what the status says of each, and that the next one after a repair succeeds.
 
-All fail at the same time, since two of them take two minutes: their pods cannot start.
+All fail at the same time, since three of them take two minutes: their pods cannot start.
 """
 
 from __future__ import annotations
@@ -11,8 +11,10 @@ from contextlib import contextmanager
 from typing import Any
 
 import pytest
+from tests.cluster.node.restores import NEW, OLD, RestoreSite
 from tests.cluster.node.site import NodeSite
 from tests.cluster.operator.program import Operator
+from tests.cluster.restores.site import until_phase
 from tests.harness.kubernetes import jobs
 from tests.harness.node import lost_node
 from tests.harness.node.node import Node
@@ -23,6 +25,10 @@ NO_IMAGE = "localhost/none:1"
 LITTLE_MEMORY = "16Mi"
 #: As long as it takes until a pod that cannot start is given up, and some more for a busy machine.
 GIVEN_UP = 200.0
+CLAIM = {
+    "volumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "gone"}}],
+    "volumeMounts": [{"name": "backups", "mountPath": "/backups"}],
+}
 
 
 @pytest.fixture(scope="module")
@@ -38,9 +44,28 @@ def to(address: str) -> dict[str, Any]:
 
 
 @pytest.fixture(scope="module")
-def site(node_site: NodeSite, manager: Operator, silent_server: str) -> NodeSite:
+def restores(node_site: NodeSite, tmp_path_factory: pytest.TempPathFactory) -> Iterator[RestoreSite]:
+    """The login and the data for the restore of `unmounted`."""
+    folder = tmp_path_factory.mktemp("restores")
+    site = RestoreSite(node_site, folder)
+    site.allow_as_printed("unmounted", folder / "pasted")
+    site.openbao.write_secret("changed", OLD)
+    yield site
+    site.close()
+
+
+@pytest.fixture(scope="module")
+def site(node_site: NodeSite, manager: Operator, restores: RestoreSite, silent_server: str) -> NodeSite:
     """A cluster for each failure. All runs are requested at once."""
     assert manager.running
+    node_site.add(
+        "unmounted",
+        trigger="please",
+        target={"provider": "file", "path": "/backups"},
+        jobTemplate=CLAIM,
+        secondaryTargets=[{"name": "spare", "fallback": True, "target": node_site.with_keys()}],
+        spec=restores.role_of("unmounted"),
+    )
     node_site.add("no-image", trigger="please", image=NO_IMAGE)
     forgotten = node_site.target(credentialsSecretRef={"name": "forgotten"})
     node_site.add("no-secret", trigger="please", target=forgotten)
@@ -125,6 +150,21 @@ def test_no_such_secret(site: NodeSite) -> None:
     assert '"forgotten"' in dict(site.told("no-secret"))["PodCannotStart"]
     site.secret("forgotten", {**site.keys, "caCert": site.ca})
     succeeds(site, "no-secret")
+
+
+def test_no_such_volume(site: NodeSite, restores: RestoreSite) -> None:
+    """The fallback takes the backup in the same slot, and a restore from it does not wait for the claim."""
+    backup = site.until_over("unmounted", runs=2, seconds=GIVEN_UP)
+    assert (backup["lastSuccessfulBackup"]["target"], backup["consecutiveFailures"]) == ("spare", 0)
+    works = site.condition("unmounted", "PrimaryTargetWorks")
+    assert (works["status"], works["reason"]) == ("False", "Unschedulable"), works["message"]
+    assert len({job["metadata"]["annotations"]["openbao.org/slot"] for job in site.jobs("unmounted")}) == 1
+
+    site.openbao.write_secret("changed", NEW)
+    restores.restore("back", "unmounted", {"latest": True, "targetName": "spare"})
+    status = until_phase(restores, "back", "Completed", seconds=120)
+    assert (status["snapshotKey"], site.openbao.read_secret("changed")) == (backup["lastBackupName"], OLD)
+    assert status["safetyBackupKey"] in site.keys_of("unmounted")
 
 
 @contextmanager
