@@ -125,6 +125,7 @@ class ProductionSite(Running):
             "quay.io/openbao/openbao:2.7.2": servers.IMAGE,
             "quay.io/openbao/": "localhost/",
             "registry.example/bao-backup": image.NAME.replace(":", "\n  tag: "),
+            ' * * *"': ' 29 2 *"',  # no slot comes during the test
             "8200:8200": f"{port}:8200",
             "127.0.0.1:8200": f"127.0.0.1:{port}",
             "<URL of a dead man's switch>": f"{self.receiver.url}/ping",
@@ -144,7 +145,8 @@ class ProductionSite(Running):
     def paste(self, text, answers=(), shown=""):
         """Paste commands that must succeed, with no warning but those that the page has `shown`."""
         done = self.terminal.paste(self._fill_in(text), answers, seconds=330)
-        self.printed += done.printed
+        if "exec -ti" not in text:  # the pod's terminal may echo a key that is typed this fast
+            self.printed += done.printed
         printed = done.printed.replace("Warning:", "warning:")  # as kubectl writes it
         assert (done.failed, alarms(printed, shown)) == ("", []), done.printed
         return done.printed
@@ -171,5 +173,6 @@ class ProductionSite(Running):
     def save_values(self, text):
         """Write the chart's values, with the address of the present API server."""
         values = yaml.safe_load(self._fill_in(text))
+        values["replicas"] = 1  # test_manager_pod has two
         values["extraEnv"] += servers.api_variables(self.plane)
         (self.safe / "values.yaml").write_text(yaml.safe_dump(values))

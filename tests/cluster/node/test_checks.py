@@ -1,4 +1,4 @@
-"""Checks, scrubs, copies and hooks on a real node: real Jobs, with a JWT, OpenBao and MinIO."""
+"""Checks, copies and hooks on a real node: real Jobs, with a JWT, OpenBao and MinIO."""
 
 from __future__ import annotations
 
@@ -63,28 +63,6 @@ def test_a_wrong_one(site: NodeSite) -> None:
     assert "the store denied access" in found["message"]
     site.until("the event", lambda: "ConfigurationNotProven" in dict(site.told("wrong")))
     assert dict(site.told("wrong"))["ConfigurationNotProven"] == f"LoginFailed: {found['message']}"
-
-
-def test_a_backup_after_it(site: NodeSite) -> None:
-    """After a successful check, the first backup succeeds."""
-    verdict(site, "right")
-    site.ask("right")
-    site.until("the backup", lambda: site.backup("right").get("lastBackupName"), seconds=120)
-    site.proven("right")
-
-
-def test_backups_are_read_again(site: NodeSite) -> None:
-    """A separate Job reads them, and the condition has the result."""
-    site.add("read", scrub={"schedule": "@every 15s", "everyDays": 1})
-    site.ask("read")
-    # The first scrub may come before the backup.
-    site.until("a statement", lambda: any(".verified-" in key for key in site.keys_of("read")), seconds=180)
-    site.until(
-        "the scrub", lambda: site.condition("read", "BackupsVerified").get("status") == "True", seconds=180
-    )
-    scrub = site.cluster("read")["status"]["backup"]["scrub"]
-    assert scrub["last"]["outcome"] == "Passed"
-    site.plane.delete("openbaocluster", "read", site.namespace)
 
 
 def test_backups_are_copied(site: NodeSite) -> None:

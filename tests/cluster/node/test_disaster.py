@@ -80,6 +80,7 @@ def set_up(site):
     key = site.status()["lastBackupName"]
     assert site.store.root.get(BUCKET, key).startswith(b"age-encryption.org/")
     assert site.store.root.keys_in(BUCKET, f"{key}.drilled-")
+    assert ": Loaded on " in site.status()["restoreTest"]["last"]["message"]
     assert "/ops" in {request.target for request in site.receiver.requests}
 
 
@@ -97,6 +98,8 @@ def scrub_and_prune(site):
         wait_until(task, lambda task=task: "active" not in site.status()[task], seconds=120, every=0.2)
         assert site.status()[task]["last"]["outcome"] == "Passed", site.status()[task]
     assert site.store.root.keys_in(BUCKET, f"{site.status()['lastBackupName']}.verified-")
+    true = {each["type"] for each in site.status()["conditions"] if each["status"] == "True"}
+    assert {"BackupsVerified", "BackupsPruned", "RestoreProven"} <= true
 
 
 def bring_one_secret_back(site):

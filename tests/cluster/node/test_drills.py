@@ -20,7 +20,6 @@ OTHER_KEYS = {"secretRef": {"name": "other-keys"}}
 #: The drill of each cluster, and what the condition says after it.
 DRILLS: dict[str, tuple[dict[str, Any], str, str]] = {
     "answers": ({"unseal": KEYS, "canaries": [{"path": "secret/filling/0"}]}, "True", ": Answered on "),
-    "loads": ({}, "True", ": Loaded on "),
     "other-keys": ({"unseal": OTHER_KEYS}, "False", "open "),
     "forgets": ({"unseal": KEYS, "canaries": [{"path": "secret/gone"}]}, "False", "there is no such secret"),
 }

@@ -137,6 +137,7 @@ def test_a_method_is_configured_once(printed, tmp_path, issuer, authority):
 
     kept = {name: configured[name] for name in ("oidc_discovery_url", "oidc_discovery_ca_pem")}
     openbao.ask("POST", path, kept | {"bound_issuer": "lost"})
+    assert "does not have provider_config" in printed.paste(printed.script("--in-cluster"), folder)
     assert "does not have bound_issuer" in printed.paste(script, folder)
     rules = 'path "*" { capabilities = ["create", "read", "update", "sudo"] }\n'
     openbao.policy("blind", rules + f'path "{path}" {{ capabilities = ["create", "update"] }}')
