@@ -46,7 +46,7 @@ CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/bao-backup
 export PIP_CACHE_DIR ?= $(CACHE)/pip
 export UV_CACHE_DIR ?= $(CACHE)/uv
 
-.PHONY: demo test test-all test-rest packages slow-tests collect test-fast test-servers test-store test-cluster test-operator test-node test-install check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
+.PHONY: demo test test-all test-rest packages slow-tests test-fast test-servers test-store test-cluster test-operator test-node test-install check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
 
 demo: $(INSTALLED)
 	@$(BIN)/python -m demo
@@ -60,24 +60,19 @@ test-all: packages
 	@$(MAKE) --no-print-directory test-rest
 
 # Four parts at once, so that no core idles while tests wait. The fast ones begin while servers are installed.
-# The short fifth part takes the place of the first that ends.
+# The shorter parts take the places of those that end first.
 test-rest: packages $(INSTALLED)
-	@$(SIDE_BY_SIDE) lint collect
-	@$(SIDE_BY_SIDE) PART=--part=rest test-fast test-servers test-operator test-node test-install
+	@$(SIDE_BY_SIDE) PART=--part=rest lint test-fast test-servers test-node test-operator test-install
 
 packages:
 	@$(PYTHON) -m tests.harness.debian
-
-# Compiles the tests and the source once. Otherwise each of nine processes would.
-collect: $(INSTALLED)
-	@output=$$($(BIN)/pytest -qqq --collect-only) || { echo "$$output"; exit 1; }
 
 test-fast: $(INSTALLED)
 	$(PYTEST) -m "not servers" -n 2 --dist worksteal
 
 # More processes than cores, since these mostly wait. Each starts servers of its own, so a file stays in one.
 test-servers: servers
-	$(PYTEST) -m servers --ignore tests/cluster -n 5 --dist loadfile --no-loadscope-reorder
+	$(PYTEST) -m servers --ignore tests/cluster -n 6 --dist loadfile --no-loadscope-reorder
 
 test-store: $(INSTALLED)
 	$(BIN)/pytest -q tests/contracts/storage --store="$$STORE"
