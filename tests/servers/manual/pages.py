@@ -8,8 +8,8 @@ from tests.harness.page import COMMANDS, PRINTED
 from tests.project.tree import ROOT
 
 SHELL, YAML, PYTHON, CRONTAB = "sh", "yaml", "python", "crontab"
-#: One command: a here-document, or a line with its continuations.
-_COMMAND = re.compile(r"^.*<<'?(\w+)'?\n(?:.*\n)*?\1$|^(?:.*\\\n)*.+$", re.MULTILINE)
+#: One command: a here-document, or a line with its continuations after a backslash or a pipe.
+_COMMAND = re.compile(r"^.*<<'?(\w+)'?\n(?:.*\n)*?\1$|^(?:.*[\\|]\n)*.+$", re.MULTILINE)
 
 
 @dataclass(frozen=True)

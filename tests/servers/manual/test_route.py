@@ -44,14 +44,14 @@ def test_a_page_is_taken_apart():
     """Each command is a step, however its block is written."""
     page = (
         "# A\n```console\n$ a \\\n  b\nsaid\n$ c\n```\n"
-        "```sh\ncat <<END\nd\nEND\ne\n```\n```text\nshown\n```\n"
+        "```sh\ncat <<END\nd\nEND\ne |\n  e\n```\n```text\nshown\n```\n"
         "# B\n\n    f\n\nand\n\n    g: 1\n\n```python\nh\n```\n```python\ni\n```\n"
     )
     assert [(step.heading, step.language, step.text, step.prints) for step in steps_in(page, "page.md")] == [
         ("A", "sh", "a \\\n  b", "said\n"),
         ("A", "sh", "c", "said\n"),
         ("A", "sh", "cat <<END\nd\nEND", "shown\n"),
-        ("A", "sh", "e", "shown\n"),
+        ("A", "sh", "e |\n  e", "shown\n"),
         ("B", "sh", "f", ""),
         ("B", "yaml", "g: 1", ""),
         ("B", "python", "h\n\ni", ""),
