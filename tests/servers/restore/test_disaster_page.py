@@ -139,6 +139,7 @@ def test_a_static_seal(disaster: Disaster, tmp_path: Path) -> None:
     shown = person.run(blocks_below(CHOOSE)[0].text)
     assert not_printed("own seals 1", shown) == [], shown
     restart_as_told(person, restore_without_keys(person))
+    person.console.go_to(person.cluster.wait_for_leader(60))  # any voter may win the election
     make_root_token(person)
     finish(person)
     restart_a_standby(person)
