@@ -118,8 +118,8 @@ spec:
         stsEndpoint: https://sts.example.com  # default: the endpoint's own, else Amazon's; for roleArn
         objectLock: false         # default false: true if the bucket locks objects: a refused delete is expected
     retention:                    # default: everything is kept; retentionPolicy is the same
-      maxCount: 0                 # default 0: no limit; else keep this number of the newest backups
-      maxAge: 8760h               # default: none; delete backups that are older
+      maxCount: 0                 # default 0: off; else keep this number of the newest backups
+      maxAge: 8760h               # default: none; delete older backups, unless a rule below keeps them
       keepHourly: 24              # default 0: keep the newest backup of each of the last 24 hours,
       keepDaily: 14               # default 0: days,
       keepWeekly: 8               # default 0: ISO weeks,
@@ -187,7 +187,7 @@ spec:
       provider: gcs
       bucket: bao-backups
       gcs:
-        project: example          # accepted; nothing needs it. Identities: docs/how-to/gcs.md
+        project: example          # for the script of "policy". Identities: docs/how-to/gcs.md
         kmsKeyName: projects/example/locations/eu/keyRings/backups/cryptoKeys/bao  # default: the bucket's
       workloadIdentity:           # the cloud's identity for the run's pod
         serviceAccountAnnotations: {iam.gke.io/gcp-service-account: backup@example.iam.gserviceaccount.com}

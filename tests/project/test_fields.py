@@ -60,6 +60,8 @@ def test_the_page_has_exactly_the_fields_of_the_crd(file):
         ("retention.maxAge", "duration", "no limit"),
         ("retention.minKeep", "integer, 0 or more", "1"),
         ("secondaryTargets[].fallback", "boolean", "false"),
+        ("retention", "object", "forever"),
+        ("auth.mountPath", "string", "jwt-operator for jwt, else the method's name"),
         ("target.provider", "`s3`, `gcs`, `azure`, `file`", "s3"),
         ("target.s3.sse", "`AES256`, `aws:kms`, `aws:kms:dsse`", "none"),
     ],

@@ -367,7 +367,8 @@ spec:
                             maximum: 36500
                             description: Days to lock each object, from the start of its upload.
                       encryption:
-                        description: Encrypt backups before the upload, in the age format.
+                        description: 'Encrypt backups before the upload, in the age format. Default: none, and in
+                          a secondary target the primary''s.'
                         type: object
                         required:
                         - recipients
@@ -470,15 +471,14 @@ spec:
                           region:
                             type: string
                             maxLength: 64
-                            description: Overrides the target's region. If both are empty, the default region is
-                              used.
+                            description: 'Overrides the target''s region; empty means us-east-1. Default: the target''s.'
                           usePathStyle:
                             type: boolean
                             description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                           roleArn:
                             type: string
                             maxLength: 2048
-                            description: Overrides the target's roleArn. If both are empty, no role is assumed.
+                            description: 'Overrides the target''s roleArn; empty means no role. Default: the target''s.'
                           sse:
                             type: string
                             enum:
@@ -544,7 +544,7 @@ spec:
                           project:
                             type: string
                             maxLength: 128
-                            description: Google Cloud project.
+                            description: Project for the script that the policy command prints.
                           kmsKeyName:
                             type: string
                             maxLength: 2048
@@ -744,9 +744,11 @@ spec:
                     - HEAD
                     - full
                     - FULL
-                    description: 'How the stored object is checked after its upload. Default: Head.'
+                    description: 'After the upload, Head compares the stored size, and Full reads the backup back.
+                      Default: Head.'
                   retention:
-                    description: How long backups are kept.
+                    description: 'How long backups are kept: once a rule is set, those that no rule keeps are deleted.
+                      Default: forever.'
                     type: object
                     properties:
                       maxCount:
@@ -754,11 +756,11 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
-                          may stay.
+                        description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may stay.
                       maxAge:
                         type: string
-                        description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
+                        description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep keeps
+                          them. Default: no limit.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -769,31 +771,31 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many hours.
+                        description: Keep the newest backup of each of the last N hours that have one.
                       keepDaily:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many days.
+                        description: Keep the newest backup of each of the last N days that have one.
                       keepWeekly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many ISO weeks.
+                        description: Keep the newest backup of each of the last N ISO weeks that have one.
                       keepMonthly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many months.
+                        description: Keep the newest backup of each of the last N months that have one.
                       keepYearly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many years.
+                        description: Keep the newest backup of each of the last N years that have one.
                       minKeep:
                         type: integer
                         format: int32
@@ -802,7 +804,7 @@ spec:
                         description: 'Minimum number of good backups to keep. The newest is never deleted. Default:
                           1.'
                       preUpgrade:
-                        description: Rules for pre-upgrade backups. Without rules, they are kept forever.
+                        description: 'How long pre-upgrade backups are kept. Default: forever.'
                         type: object
                         properties:
                           maxCount:
@@ -810,11 +812,12 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
-                              may stay.
+                            description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may
+                              stay.
                           maxAge:
                             type: string
-                            description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
+                            description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep
+                              keeps them. Default: no limit.'
                             maxLength: 100
                             x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -825,31 +828,31 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many hours.
+                            description: Keep the newest backup of each of the last N hours that have one.
                           keepDaily:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many days.
+                            description: Keep the newest backup of each of the last N days that have one.
                           keepWeekly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many ISO weeks.
+                            description: Keep the newest backup of each of the last N ISO weeks that have one.
                           keepMonthly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many months.
+                            description: Keep the newest backup of each of the last N months that have one.
                           keepYearly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many years.
+                            description: Keep the newest backup of each of the last N years that have one.
                           minKeep:
                             type: integer
                             format: int32
@@ -877,11 +880,11 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
-                          may stay.
+                        description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may stay.
                       maxAge:
                         type: string
-                        description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
+                        description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep keeps
+                          them. Default: no limit.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -892,31 +895,31 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many hours.
+                        description: Keep the newest backup of each of the last N hours that have one.
                       keepDaily:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many days.
+                        description: Keep the newest backup of each of the last N days that have one.
                       keepWeekly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many ISO weeks.
+                        description: Keep the newest backup of each of the last N ISO weeks that have one.
                       keepMonthly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many months.
+                        description: Keep the newest backup of each of the last N months that have one.
                       keepYearly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each period, for this many years.
+                        description: Keep the newest backup of each of the last N years that have one.
                       minKeep:
                         type: integer
                         format: int32
@@ -925,7 +928,7 @@ spec:
                         description: 'Minimum number of good backups to keep. The newest is never deleted. Default:
                           1.'
                       preUpgrade:
-                        description: Rules for pre-upgrade backups. Without rules, they are kept forever.
+                        description: 'How long pre-upgrade backups are kept. Default: forever.'
                         type: object
                         properties:
                           maxCount:
@@ -933,11 +936,12 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
-                              may stay.
+                            description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may
+                              stay.
                           maxAge:
                             type: string
-                            description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
+                            description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep
+                              keeps them. Default: no limit.'
                             maxLength: 100
                             x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -948,31 +952,31 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many hours.
+                            description: Keep the newest backup of each of the last N hours that have one.
                           keepDaily:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many days.
+                            description: Keep the newest backup of each of the last N days that have one.
                           keepWeekly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many ISO weeks.
+                            description: Keep the newest backup of each of the last N ISO weeks that have one.
                           keepMonthly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many months.
+                            description: Keep the newest backup of each of the last N months that have one.
                           keepYearly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each period, for this many years.
+                            description: Keep the newest backup of each of the last N years that have one.
                           minKeep:
                             type: integer
                             format: int32
@@ -1293,7 +1297,8 @@ spec:
                                 maximum: 36500
                                 description: Days to lock each object, from the start of its upload.
                           encryption:
-                            description: Encrypt backups before the upload, in the age format.
+                            description: 'Encrypt backups before the upload, in the age format. Default: none, and
+                              in a secondary target the primary''s.'
                             type: object
                             required:
                             - recipients
@@ -1397,15 +1402,16 @@ spec:
                               region:
                                 type: string
                                 maxLength: 64
-                                description: Overrides the target's region. If both are empty, the default region
-                                  is used.
+                                description: 'Overrides the target''s region; empty means us-east-1. Default: the
+                                  target''s.'
                               usePathStyle:
                                 type: boolean
                                 description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                               roleArn:
                                 type: string
                                 maxLength: 2048
-                                description: Overrides the target's roleArn. If both are empty, no role is assumed.
+                                description: 'Overrides the target''s roleArn; empty means no role. Default: the
+                                  target''s.'
                               sse:
                                 type: string
                                 enum:
@@ -1471,7 +1477,7 @@ spec:
                               project:
                                 type: string
                                 maxLength: 128
-                                description: Google Cloud project.
+                                description: Project for the script that the policy command prints.
                               kmsKeyName:
                                 type: string
                                 maxLength: 2048
@@ -1785,7 +1791,8 @@ spec:
                                   maximum: 36500
                                   description: Days to lock each object, from the start of its upload.
                             encryption:
-                              description: Encrypt backups before the upload, in the age format.
+                              description: 'Encrypt backups before the upload, in the age format. Default: none,
+                                and in a secondary target the primary''s.'
                               type: object
                               required:
                               - recipients
@@ -1890,15 +1897,16 @@ spec:
                                 region:
                                   type: string
                                   maxLength: 64
-                                  description: Overrides the target's region. If both are empty, the default region
-                                    is used.
+                                  description: 'Overrides the target''s region; empty means us-east-1. Default:
+                                    the target''s.'
                                 usePathStyle:
                                   type: boolean
                                   description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                                 roleArn:
                                   type: string
                                   maxLength: 2048
-                                  description: Overrides the target's roleArn. If both are empty, no role is assumed.
+                                  description: 'Overrides the target''s roleArn; empty means no role. Default: the
+                                    target''s.'
                                 sse:
                                   type: string
                                   enum:
@@ -1964,7 +1972,7 @@ spec:
                                 project:
                                   type: string
                                   maxLength: 128
-                                  description: Google Cloud project.
+                                  description: Project for the script that the policy command prints.
                                 kmsKeyName:
                                   type: string
                                   maxLength: 2048
@@ -2044,11 +2052,12 @@ spec:
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Keep this many of the newest backups; 0 means no limit. Above 200, 2%
-                                more may stay.
+                              description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more
+                                may stay.
                             maxAge:
                               type: string
-                              description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
+                              description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep
+                                keeps them. Default: no limit.'
                               maxLength: 100
                               x-kubernetes-validations:
                               - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2059,31 +2068,31 @@ spec:
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each period, for this many hours.
+                              description: Keep the newest backup of each of the last N hours that have one.
                             keepDaily:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each period, for this many days.
+                              description: Keep the newest backup of each of the last N days that have one.
                             keepWeekly:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each period, for this many ISO weeks.
+                              description: Keep the newest backup of each of the last N ISO weeks that have one.
                             keepMonthly:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each period, for this many months.
+                              description: Keep the newest backup of each of the last N months that have one.
                             keepYearly:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each period, for this many years.
+                              description: Keep the newest backup of each of the last N years that have one.
                             minKeep:
                               type: integer
                               format: int32
@@ -2092,7 +2101,7 @@ spec:
                               description: 'Minimum number of good backups to keep. The newest is never deleted.
                                 Default: 1.'
                             preUpgrade:
-                              description: Rules for pre-upgrade backups. Without rules, they are kept forever.
+                              description: 'How long pre-upgrade backups are kept. Default: forever.'
                               type: object
                               properties:
                                 maxCount:
@@ -2100,11 +2109,12 @@ spec:
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Keep this many of the newest backups; 0 means no limit. Above 200,
-                                    2% more may stay.
+                                  description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more
+                                    may stay.
                                 maxAge:
                                   type: string
-                                  description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
+                                  description: 'Delete backups older than this, e.g. 30d, unless a keep rule or
+                                    minKeep keeps them. Default: no limit.'
                                   maxLength: 100
                                   x-kubernetes-validations:
                                   - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2115,31 +2125,32 @@ spec:
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each period, for this many hours.
+                                  description: Keep the newest backup of each of the last N hours that have one.
                                 keepDaily:
                                   type: integer
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each period, for this many days.
+                                  description: Keep the newest backup of each of the last N days that have one.
                                 keepWeekly:
                                   type: integer
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each period, for this many ISO weeks.
+                                  description: Keep the newest backup of each of the last N ISO weeks that have
+                                    one.
                                 keepMonthly:
                                   type: integer
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each period, for this many months.
+                                  description: Keep the newest backup of each of the last N months that have one.
                                 keepYearly:
                                   type: integer
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each period, for this many years.
+                                  description: Keep the newest backup of each of the last N years that have one.
                                 minKeep:
                                   type: integer
                                   format: int32
@@ -2292,7 +2303,7 @@ spec:
                         - OLDEST
                         - random
                         - RANDOM
-                        description: 'Which backup to restore. Default: Latest.'
+                        description: 'Which backup a manager''s drill restores. Default: Latest.'
                       server:
                         description: The server that loads backups. Without it, no drills run.
                         type: object
@@ -2315,7 +2326,8 @@ spec:
                           resources:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
-                            description: 'On Kubernetes: resources of the server''s container.'
+                            description: 'On Kubernetes: resources of the server''s container. Default: limits of
+                              2 CPUs and 2 GiB.'
                       unseal:
                         description: The seal's keys. Without them, a drill checks less.
                         type: object
@@ -2372,7 +2384,7 @@ spec:
                         format: int32
                         minimum: 60
                         maximum: 86400
-                        description: 'Timeout for a drill. Default: 3600.'
+                        description: 'Timeout for a manager''s drill. Default: 3600.'
                       validDays:
                         type: integer
                         format: int32
@@ -2557,7 +2569,8 @@ spec:
                       mountPath:
                         type: string
                         maxLength: 512
-                        description: 'Mount of the auth method, without auth/. Default: its standard path.'
+                        description: 'Mount of the auth method, without auth/. Default: jwt-operator for jwt, else
+                          the method''s name.'
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:[^/ ]+(?:/[^/ ]+)*/?)$') && !self.matches(r'^auth/'))
                           message: expected a mount such as "jwt" or "team/jwt", without the "auth/" prefix
@@ -2569,8 +2582,9 @@ spec:
                       audience:
                         type: string
                         maxLength: 512
-                        description: Audience of the token, for the methods jwt, kubernetes, aws and azure. For
-                          aws, the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it.
+                        description: 'Audience of the token, for the methods jwt, kubernetes, aws and azure. For
+                          aws, the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it. Default:
+                          for jwt and kubernetes, selfInit.oidc.audience.'
                       region:
                         type: string
                         maxLength: 64
@@ -2617,13 +2631,13 @@ spec:
                           message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                         default: ''
                   jobTemplate:
-                    description: Additional settings for the Jobs that run backups.
+                    description: Additional settings for the cluster's Jobs.
                     type: object
                     properties:
                       resources:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
-                        description: Resources of the container.
+                        description: 'Resources of the container. Default: limits of 1 CPU and at least 512 MiB.'
                       nodeSelector:
                         type: object
                         maxProperties: 64
@@ -2680,7 +2694,7 @@ spec:
                               type: string
                               minLength: 1
                           x-kubernetes-preserve-unknown-fields: true
-                        description: Additional environment variables.
+                        description: Additional environment variables, written as in a container's env.
                       volumes:
                         type: array
                         maxItems: 64
@@ -2775,7 +2789,7 @@ spec:
                     - rule: self == '' || self.matches(r'^(?:(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\]))$')
                       message: expected a host name, such as "bao.example.com"
                   caSecretRef:
-                    description: Secret with the CA to trust.
+                    description: 'Secret with the CA to trust. Default: the system''s CAs.'
                     type: object
                     required:
                     - name

@@ -322,7 +322,8 @@ spec:
                             maximum: 36500
                             description: Days to lock each object, from the start of its upload.
                       encryption:
-                        description: Encrypt backups before the upload, in the age format.
+                        description: 'Encrypt backups before the upload, in the age format. Default: none, and in
+                          a secondary target the primary''s.'
                         type: object
                         required:
                         - recipients
@@ -425,15 +426,14 @@ spec:
                           region:
                             type: string
                             maxLength: 64
-                            description: Overrides the target's region. If both are empty, the default region is
-                              used.
+                            description: 'Overrides the target''s region; empty means us-east-1. Default: the target''s.'
                           usePathStyle:
                             type: boolean
                             description: 'Overrides the target''s usePathStyle. Default: the target''s.'
                           roleArn:
                             type: string
                             maxLength: 2048
-                            description: Overrides the target's roleArn. If both are empty, no role is assumed.
+                            description: 'Overrides the target''s roleArn; empty means no role. Default: the target''s.'
                           sse:
                             type: string
                             enum:
@@ -499,7 +499,7 @@ spec:
                           project:
                             type: string
                             maxLength: 128
-                            description: Google Cloud project.
+                            description: Project for the script that the policy command prints.
                           kmsKeyName:
                             type: string
                             maxLength: 2048
@@ -619,7 +619,7 @@ spec:
                       message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                     default: ''
               auth:
-                description: How to log in.
+                description: 'How to log in. Default: the cluster''s spec.restore.jwtAuthRole.'
                 type: object
                 required:
                 - method
@@ -699,7 +699,8 @@ spec:
                   mountPath:
                     type: string
                     maxLength: 512
-                    description: 'Mount of the auth method, without auth/. Default: its standard path.'
+                    description: 'Mount of the auth method, without auth/. Default: jwt-operator for jwt, else the
+                      method''s name.'
                     x-kubernetes-validations:
                     - rule: self == '' || (self.matches(r'^(?:[^/ ]+(?:/[^/ ]+)*/?)$') && !self.matches(r'^auth/'))
                       message: expected a mount such as "jwt" or "team/jwt", without the "auth/" prefix
@@ -711,8 +712,9 @@ spec:
                   audience:
                     type: string
                     maxLength: 512
-                    description: Audience of the token, for the methods jwt, kubernetes, aws and azure. For aws,
-                      the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it.
+                    description: 'Audience of the token, for the methods jwt, kubernetes, aws and azure. For aws,
+                      the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it. Default: for
+                      jwt and kubernetes, selfInit.oidc.audience.'
                   region:
                     type: string
                     maxLength: 64
@@ -763,7 +765,7 @@ spec:
                 default: false
               acceptOtherKeys:
                 type: boolean
-                description: Restore even if the cluster will need different unseal keys afterwards.
+                description: Restore even if the cluster will need different unseal keys. Requires force.
               overrideOperationLock:
                 type: boolean
                 description: Take over the cluster's lock if another operation holds it. Requires force.
@@ -778,13 +780,14 @@ spec:
                 maximum: 604800
                 description: 'Timeout for the restore. Default: 14400.'
               jobTemplate:
-                description: Additional settings for the restore's Job.
+                description: 'Settings for the restore''s Job, in place of the cluster''s. Default: spec.backup.jobTemplate,
+                  without its serviceAccountName.'
                 type: object
                 properties:
                   resources:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
-                    description: Resources of the container.
+                    description: 'Resources of the container. Default: limits of 1 CPU and at least 512 MiB.'
                   nodeSelector:
                     type: object
                     maxProperties: 64
@@ -841,7 +844,7 @@ spec:
                           type: string
                           minLength: 1
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Additional environment variables.
+                    description: Additional environment variables, written as in a container's env.
                   volumes:
                     type: array
                     maxItems: 64

@@ -70,7 +70,11 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
     mount_path: Annotated[
         str,
         Meta(max_length=512),
-        with_rule(check_mount, "Mount of the auth method, without auth/. Default: its standard path."),
+        with_rule(
+            check_mount,
+            "Mount of the auth method, without auth/. "
+            f"Default: {AuthMethod.JWT.default_mount} for jwt, else the method's name.",
+        ),
     ] = ""
     role: Annotated[
         str,
@@ -90,7 +94,8 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
             description=(
                 "Audience of the token, for the methods "
                 f"{_format_methods(methods_with_field('audience'), 'and')}. For aws, "
-                "the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it."
+                "the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it. "
+                "Default: for jwt and kubernetes, selfInit.oidc.audience."
             ),
         ),
     ] = ""

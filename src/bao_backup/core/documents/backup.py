@@ -82,9 +82,10 @@ class Objectives(DocumentPart, frozen=True, kw_only=True):
 class JobTemplate(DocumentPart, frozen=True, kw_only=True):
     """Additions to the Jobs and pods of runs. Only on Kubernetes."""
 
-    resources: Annotated[dict[str, Any], Meta(description="Resources of the container.")] = msgspec.field(
-        default_factory=dict
-    )
+    resources: Annotated[
+        dict[str, Any],
+        Meta(description="Resources of the container. Default: limits of 1 CPU and at least 512 MiB."),
+    ] = msgspec.field(default_factory=dict)
     node_selector: Annotated[dict[str, str], Meta(max_length=64, description="Node selector.")] = (
         msgspec.field(default_factory=dict)
     )
@@ -101,7 +102,8 @@ class JobTemplate(DocumentPart, frozen=True, kw_only=True):
     ] = ""
     priority_class_name: Annotated[str, with_rule(check_object_name, "Priority class.")] = ""
     env: Annotated[
-        tuple[dict[str, Any], ...], Meta(max_length=64, description="Additional environment variables.")
+        tuple[dict[str, Any], ...],
+        Meta(max_length=64, description="Additional environment variables, written as in a container's env."),
     ] = ()
     volumes: Annotated[
         tuple[dict[str, Any], ...],
@@ -193,10 +195,17 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     active_deadline_seconds: Annotated[
         int, Meta(ge=10, le=7 * 24 * 3600, description="Timeout for one attempt.")
     ] = 4 * 3600
-    verify: Annotated[VerifyLevel, Meta(description="How the stored object is checked after its upload.")] = (
-        VerifyLevel.HEAD
-    )
-    retention: Annotated[RetentionSpec | None, Meta(description="How long backups are kept.")] = None
+    verify: Annotated[
+        VerifyLevel,
+        Meta(description="After the upload, Head compares the stored size, and Full reads the backup back."),
+    ] = VerifyLevel.HEAD
+    retention: Annotated[
+        RetentionSpec | None,
+        Meta(
+            description="How long backups are kept: once a rule is set, those that no rule keeps are "
+            "deleted. Default: forever."
+        ),
+    ] = None
     retention_policy: Annotated[RetentionSpec | None, Meta(description="Alias of retention.")] = None
     prune: Annotated[
         PruneSpec | None,
@@ -246,7 +255,7 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     jwt_auth_role: JwtAuthRole = ""
     token_secret_ref: TokenSecretRef = None
     job_template: Annotated[
-        JobTemplate | None, Meta(description="Additional settings for the Jobs that run backups.")
+        JobTemplate | None, Meta(description="Additional settings for the cluster's Jobs.")
     ] = None
     check_on_create: Annotated[
         bool,

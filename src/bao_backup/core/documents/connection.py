@@ -99,7 +99,9 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
             check_host, "Name to verify the server certificates against. Default: the host of the address."
         ),
     ] = ""
-    ca_secret_ref: Annotated[CaSecret | None, Meta(description="Secret with the CA to trust.")] = None
+    ca_secret_ref: Annotated[
+        CaSecret | None, Meta(description="Secret with the CA to trust. Default: the system's CAs.")
+    ] = None
     ca_file: Annotated[
         str,
         Meta(max_length=4096),

@@ -171,7 +171,11 @@ class DrillServer(DocumentPart, frozen=True, kw_only=True):
         ),
     ] = DRILL_SECCOMP_PROFILE
     resources: Annotated[
-        dict[str, Any], Meta(description="On Kubernetes: resources of the server's container.")
+        dict[str, Any],
+        Meta(
+            description="On Kubernetes: resources of the server's container. "
+            "Default: limits of 2 CPUs and 2 GiB."
+        ),
     ] = msgspec.field(default_factory=dict)
 
 
@@ -220,7 +224,9 @@ class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fi
             description="Run a drill after this many successful backups, instead of on a schedule.",
         ),
     ] = 0
-    select: Annotated[DrillChoice, Meta(description="Which backup to restore.")] = DrillChoice.LATEST
+    select: Annotated[DrillChoice, Meta(description="Which backup a manager's drill restores.")] = (
+        DrillChoice.LATEST
+    )
     server: Annotated[
         DrillServer | None,
         Meta(description="The server that loads backups. Without it, no drills run."),
@@ -235,7 +241,9 @@ class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fi
         tuple[Canary, ...],
         Meta(max_length=64, description="Secrets that the server must return; requires unseal."),
     ] = ()
-    deadline_seconds: Annotated[int, Meta(ge=60, le=24 * 3600, description="Timeout for a drill.")] = 3600
+    deadline_seconds: Annotated[
+        int, Meta(ge=60, le=24 * 3600, description="Timeout for a manager's drill.")
+    ] = 3600
     valid_days: Annotated[
         int, Meta(ge=1, le=3650, description="Days for which a successful drill remains valid.")
     ] = 30

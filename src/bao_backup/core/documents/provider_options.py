@@ -127,14 +127,14 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
 
     region: Annotated[
         Annotated[str, Meta(max_length=64)] | None,
-        Meta(description="Overrides the target's region. If both are empty, the default region is used."),
+        Meta(description="Overrides the target's region; empty means us-east-1. Default: the target's."),
     ] = None
     use_path_style: Annotated[
         bool | None, Meta(description="Overrides the target's usePathStyle. Default: the target's.")
     ] = None
     role_arn: Annotated[
         Annotated[str, Meta(max_length=2048)] | None,
-        Meta(description="Overrides the target's roleArn. If both are empty, no role is assumed."),
+        Meta(description="Overrides the target's roleArn; empty means no role. Default: the target's."),
     ] = None
     sse: Annotated[Encryption | None, Meta(description="Server-side encryption of the objects.")] = None
     kms_key_id: Annotated[
@@ -176,7 +176,9 @@ class S3Options(DocumentPart, frozen=True, kw_only=True):
 class GcsOptions(DocumentPart, frozen=True, kw_only=True):
     """Options that only Google Cloud Storage has."""
 
-    project: Annotated[str, Meta(max_length=128, description="Google Cloud project.")] = ""
+    project: Annotated[
+        str, Meta(max_length=128, description="Project for the script that the policy command prints.")
+    ] = ""
     kms_key_name: Annotated[
         str,
         Meta(

@@ -119,7 +119,9 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
     ] = False
     jwt_auth_role: JwtAuthRole = ""
     token_secret_ref: TokenSecretRef = None
-    auth: Annotated[Auth | None, Meta(description="How to log in.")] = None
+    auth: Annotated[
+        Auth | None, Meta(description="How to log in. Default: the cluster's spec.restore.jwtAuthRole.")
+    ] = None
     identity_secret_ref: Annotated[
         SecretName | None, Meta(description="Secret with the identities (private keys) that decrypt backups.")
     ] = None
@@ -133,7 +135,7 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
     ] = False
     accept_other_keys: Annotated[
         bool,
-        Meta(description="Restore even if the cluster will need different unseal keys afterwards."),
+        Meta(description="Restore even if the cluster will need different unseal keys. Requires force."),
     ] = False
     override_operation_lock: Annotated[
         bool,
@@ -147,7 +149,11 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
         int, Meta(ge=10, le=7 * 24 * 3600, description="Timeout for the restore.")
     ] = 4 * 3600
     job_template: Annotated[
-        JobTemplate | None, Meta(description="Additional settings for the restore's Job.")
+        JobTemplate | None,
+        Meta(
+            description="Settings for the restore's Job, in place of the cluster's. "
+            "Default: spec.backup.jobTemplate, without its serviceAccountName."
+        ),
     ] = None
     cluster_template: Annotated[
         Any, Meta(description="Field of a later version. Restoring into a separate cluster is not supported.")

@@ -16,7 +16,7 @@ _Count = Annotated[int, Meta(ge=0, le=_MAX_INT32)]
 
 
 def _keep_description(units: str) -> Meta:
-    return Meta(description=f"Also keep the newest backup of each period, for this many {units}.")
+    return Meta(description=f"Keep the newest backup of each of the last N {units} that have one.")
 
 
 class ClassRetention(DocumentPart, frozen=True, kw_only=True):
@@ -24,12 +24,15 @@ class ClassRetention(DocumentPart, frozen=True, kw_only=True):
 
     max_count: Annotated[
         _Count,
-        Meta(
-            description="Keep this many of the newest backups; 0 means no limit. Above 200, 2% more may stay."
-        ),
+        Meta(description="Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may stay."),
     ] = 0
     max_age: Annotated[
-        str, with_rule(check_age, "Delete backups older than this, e.g. 30d. Default: no limit.")
+        str,
+        with_rule(
+            check_age,
+            "Delete backups older than this, e.g. 30d, unless a keep rule or minKeep keeps them. "
+            "Default: no limit.",
+        ),
     ] = ""
     keep_hourly: Annotated[_Count, _keep_description("hours")] = 0
     keep_daily: Annotated[_Count, _keep_description("days")] = 0
@@ -51,7 +54,7 @@ class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
 
     pre_upgrade: Annotated[
         ClassRetention | None,
-        Meta(description="Rules for pre-upgrade backups. Without rules, they are kept forever."),
+        Meta(description="How long pre-upgrade backups are kept. Default: forever."),
     ] = None
     count_adopted: Annotated[
         bool,

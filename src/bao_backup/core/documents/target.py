@@ -192,7 +192,11 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         ObjectLock | None, Meta(description="Lock each object. The bucket must allow object locks.")
     ] = None
     encryption: Annotated[
-        EncryptionSpec | None, Meta(description="Encrypt backups before the upload, in the age format.")
+        EncryptionSpec | None,
+        Meta(
+            description="Encrypt backups before the upload, in the age format. "
+            "Default: none, and in a secondary target the primary's."
+        ),
     ] = None
     proxy: Annotated[
         str,
