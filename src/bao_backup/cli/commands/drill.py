@@ -1,4 +1,4 @@
-"""`bao-backup drill`: restores a backup into an isolated server, and verifies that it serves the data."""
+"""`bao-backup drill`: restores a backup into an isolated server."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def drill_command(
     output: str,
     quiet: bool,
 ) -> None:
-    """Restore a backup into a network-isolated server, and check that the server serves the data.
+    """Restore a backup into a network-isolated server, to check that it can be restored.
 
     FILE|BACKUP is a local file or a stored backup. It can also be "latest" (the default), "oldest" or
     "random". Without unseal keys, the drill only checks that a server loads the backup. With them, it also

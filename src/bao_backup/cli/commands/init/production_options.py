@@ -45,7 +45,7 @@ _OPTIONS = (
     click.option(
         "--prune-credentials",
         type=_PATH,
-        help="With --production: the same for the user that deletes old backups.",
+        help="With --production: file or folder with the keys of the store's user that deletes old backups.",
     ),
     click.option(
         "--store-ca",
