@@ -26,6 +26,7 @@ _FENCE = re.compile(r"^```(\w*)$(.*?)^```$", re.DOTALL | re.MULTILINE)
 _HEADING = re.compile(r"^#+ (.*)$", re.MULTILINE)
 #: What a line on the page stands for any other of: whatever has a digit in it.
 _VARIABLE = re.compile(r"\S*\d\S*")
+_AGE = r"(?:now|\S+(?: \d\S*)? ago)"
 #: Reads the names of files with commands from descriptor 3, runs each in this very shell, and answers on
 #: descriptor 4 with the commands that failed. What the commands start gets neither of the two.
 _LOOP = """
@@ -89,12 +90,14 @@ def not_printed(says: str, printed: str) -> list[str]:
     """The expected lines that were not printed.
 
     Words with a digit match any word, `...` matches anything, and spaces match any number of them.
+    An age, such as "12s ago", matches any other, and "now".
     """
     lines = [" ".join(line.split()) for line in printed.splitlines()]
     missing = []
     for line in filter(str.strip, says.splitlines()):
         words = [r"\S+" if _VARIABLE.fullmatch(word) else re.escape(word) for word in line.split()]
-        pattern = re.compile(" ".join(words).replace(r"\.\.\.", ".*"))
+        expression = " ".join(words).replace(r"\.\.\.", ".*").replace(r"\S+ ago", _AGE)
+        pattern = re.compile(expression)
         if not any(pattern.search(each) for each in lines):
             missing.append(line)
     return missing

@@ -357,6 +357,9 @@ def test_a_page_is_taken_apart() -> None:
         ("size 14 KiB", "size 9 MiB", ["size 14 KiB"]),
         ("it ... ends", "it always, always ends", []),
         ("Sealed true", "Sealed false", ["Sealed true"]),
+        ("opened 12s ago by", "opened now by", []),
+        ("opened 12s ago by", "opened 1m 5s ago by", []),
+        ("opened 12s ago", "opened never", ["opened 12s ago"]),
     ],
 )
 def test_what_a_page_says_is_compared(says: str, printed: str, missing: list[str]) -> None:
