@@ -25,10 +25,11 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.resolve.overrides import override_retention
 from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 
-RULES = (
-    "--max-count",
-    "--max-age",
-    *(f"--keep-{each}ly" for each in ("hour", "dai", "week", "month", "year")),
+#: From the policy's fields, so that a new rule fails until it has an option, which replaces the others.
+RULES = tuple(
+    f"--{name.replace('_', '-')}"
+    for name in ClassPolicy.__struct_fields__
+    if name.startswith(("max_", "keep_"))
 )
 SERVER = ("--to", "--ca-file", "--server-name", "--allow-insecure", "--token-file")
 #: Commands ("*": all) -> the options that the tests below set beside a document.

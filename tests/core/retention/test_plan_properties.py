@@ -12,7 +12,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.retention.plan import Plan, plan_retention
-from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
+from bao_backup.core.retention.policy import KEEP_FIELDS, ClassPolicy, RetentionPolicy
 from bao_backup.core.storage.objects import Stored
 
 NOW = datetime(2026, 11, 22, 12, 0, tzinfo=UTC)
@@ -48,11 +48,7 @@ backups_strategy = st.lists(
 rules = {
     "max_count": counts,
     "max_age": st.none() | st.integers(1, 1000).map(lambda each: timedelta(hours=each)),
-    "keep_hourly": counts,
-    "keep_daily": counts,
-    "keep_weekly": counts,
-    "keep_monthly": counts,
-    "keep_yearly": counts,
+    **dict.fromkeys(KEEP_FIELDS, counts),
     "min_keep": st.integers(0, 4),
 }
 policies = st.builds(RetentionPolicy, pre_upgrade=st.none() | st.builds(ClassPolicy, **rules), **rules)
