@@ -1,8 +1,8 @@
 """The fixtures of a real Kubernetes, for every folder of tests.
 
-The control plane needs only its binaries. A node needs root and five Debian packages, which are installed if
-possible; otherwise the tests that need a node are skipped, and the summary gives the reason. All fixtures
-last for the whole run; what a test breaks is repaired before the next one.
+The control plane needs only its binaries. Without root, the tests that need a node are skipped, and the
+summary gives the reason. A missing Debian package is an error. All fixtures last for the whole run; what a
+test breaks is repaired before the next one.
 """
 
 from __future__ import annotations
