@@ -14,7 +14,8 @@ METHOD = """\
 The peer is a common tool that does the same work, or part of it. Both share the processors with the servers.
 Their order alternates, and each output is deleted and the disk synced before the next start. A time is the
 median of the rounds, with their range in parentheses, and a ratio divides the row's two medians.
-Overlapping ranges show no clear difference. A time without a range comes from one run.
+Overlapping ranges show no clear difference. A time without a range comes from one run. The speed of a
+virtual machine varies from hour to hour, so compare ratios between tables, and not times.
 `bench/figures.json` has the command and date of each figure."""
 
 
