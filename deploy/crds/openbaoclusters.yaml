@@ -294,7 +294,7 @@ spec:
                                 !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
                               message: expected a path with no empty, "." or ".." segment
                         credentialsSecretRef:
-                          description: Secret with the storage credentials.
+                          description: Secret with the storage credentials, such as accessKeyId and secretAccessKey.
                           type: object
                           x-kubernetes-map-type: atomic
                           properties:
@@ -382,8 +382,9 @@ spec:
                               maximum: 36500
                               description: Days to lock each object, from the start of its upload.
                         encryption:
-                          description: 'Encrypt backups before the upload, in the age format. Default:
-                            none, and in a secondary target the primary''s.'
+                          description: 'Encrypt backups before the upload, in the age format. If the primary
+                            target does, the others must use its recipients. Default: none, and in a secondary
+                            target the primary''s.'
                           type: object
                           required:
                             - recipients
@@ -798,12 +799,12 @@ spec:
                           format: int32
                           minimum: 0
                           maximum: 2147483647
-                          description: Keep the newest N backups; 0 turns this rule off. Above 200, 2%
-                            more may stay.
+                          description: Keep the newest N backups, if they are also within maxAge; 0 sets
+                            no count. Above 200, 2% more may stay.
                         maxAge:
                           type: string
-                          description: 'Delete backups older than this, e.g. 30d, unless a keep rule or
-                            minKeep keeps them. Default: no limit.'
+                          description: 'Delete backups older than this, e.g. 30d, unless minKeep or a
+                            rule such as keepDaily keeps them. Default: no limit.'
                           maxLength: 100
                           x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -857,12 +858,12 @@ spec:
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Keep the newest N backups; 0 turns this rule off. Above 200,
-                                2% more may stay.
+                              description: Keep the newest N backups, if they are also within maxAge;
+                                0 sets no count. Above 200, 2% more may stay.
                             maxAge:
                               type: string
-                              description: 'Delete backups older than this, e.g. 30d, unless a keep rule
-                                or minKeep keeps them. Default: no limit.'
+                              description: 'Delete backups older than this, e.g. 30d, unless minKeep or
+                                a rule such as keepDaily keeps them. Default: no limit.'
                               maxLength: 100
                               x-kubernetes-validations:
                                 - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -931,12 +932,12 @@ spec:
                           format: int32
                           minimum: 0
                           maximum: 2147483647
-                          description: Keep the newest N backups; 0 turns this rule off. Above 200, 2%
-                            more may stay.
+                          description: Keep the newest N backups, if they are also within maxAge; 0 sets
+                            no count. Above 200, 2% more may stay.
                         maxAge:
                           type: string
-                          description: 'Delete backups older than this, e.g. 30d, unless a keep rule or
-                            minKeep keeps them. Default: no limit.'
+                          description: 'Delete backups older than this, e.g. 30d, unless minKeep or a
+                            rule such as keepDaily keeps them. Default: no limit.'
                           maxLength: 100
                           x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -990,12 +991,12 @@ spec:
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Keep the newest N backups; 0 turns this rule off. Above 200,
-                                2% more may stay.
+                              description: Keep the newest N backups, if they are also within maxAge;
+                                0 sets no count. Above 200, 2% more may stay.
                             maxAge:
                               type: string
-                              description: 'Delete backups older than this, e.g. 30d, unless a keep rule
-                                or minKeep keeps them. Default: no limit.'
+                              description: 'Delete backups older than this, e.g. 30d, unless minKeep or
+                                a rule such as keepDaily keeps them. Default: no limit.'
                               maxLength: 100
                               x-kubernetes-validations:
                                 - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -1284,7 +1285,8 @@ spec:
                                     && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
                                   message: expected a path with no empty, "." or ".." segment
                             credentialsSecretRef:
-                              description: Secret with the storage credentials.
+                              description: Secret with the storage credentials, such as accessKeyId and
+                                secretAccessKey.
                               type: object
                               x-kubernetes-map-type: atomic
                               properties:
@@ -1374,8 +1376,9 @@ spec:
                                   maximum: 36500
                                   description: Days to lock each object, from the start of its upload.
                             encryption:
-                              description: 'Encrypt backups before the upload, in the age format. Default:
-                                none, and in a secondary target the primary''s.'
+                              description: 'Encrypt backups before the upload, in the age format. If the
+                                primary target does, the others must use its recipients. Default: none,
+                                and in a secondary target the primary''s.'
                               type: object
                               required:
                                 - recipients
@@ -1802,7 +1805,8 @@ spec:
                                       && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
                                     message: expected a path with no empty, "." or ".." segment
                               credentialsSecretRef:
-                                description: Secret with the storage credentials.
+                                description: Secret with the storage credentials, such as accessKeyId
+                                  and secretAccessKey.
                                 type: object
                                 x-kubernetes-map-type: atomic
                                 properties:
@@ -1892,7 +1896,8 @@ spec:
                                     maximum: 36500
                                     description: Days to lock each object, from the start of its upload.
                               encryption:
-                                description: 'Encrypt backups before the upload, in the age format. Default:
+                                description: 'Encrypt backups before the upload, in the age format. If
+                                  the primary target does, the others must use its recipients. Default:
                                   none, and in a secondary target the primary''s.'
                                 type: object
                                 required:
@@ -2162,12 +2167,12 @@ spec:
                                 format: int32
                                 minimum: 0
                                 maximum: 2147483647
-                                description: Keep the newest N backups; 0 turns this rule off. Above 200,
-                                  2% more may stay.
+                                description: Keep the newest N backups, if they are also within maxAge;
+                                  0 sets no count. Above 200, 2% more may stay.
                               maxAge:
                                 type: string
-                                description: 'Delete backups older than this, e.g. 30d, unless a keep
-                                  rule or minKeep keeps them. Default: no limit.'
+                                description: 'Delete backups older than this, e.g. 30d, unless minKeep
+                                  or a rule such as keepDaily keeps them. Default: no limit.'
                                 maxLength: 100
                                 x-kubernetes-validations:
                                   - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2225,12 +2230,12 @@ spec:
                                     format: int32
                                     minimum: 0
                                     maximum: 2147483647
-                                    description: Keep the newest N backups; 0 turns this rule off. Above
-                                      200, 2% more may stay.
+                                    description: Keep the newest N backups, if they are also within maxAge;
+                                      0 sets no count. Above 200, 2% more may stay.
                                   maxAge:
                                     type: string
-                                    description: 'Delete backups older than this, e.g. 30d, unless a keep
-                                      rule or minKeep keeps them. Default: no limit.'
+                                    description: 'Delete backups older than this, e.g. 30d, unless minKeep
+                                      or a rule such as keepDaily keeps them. Default: no limit.'
                                     maxLength: 100
                                     x-kubernetes-validations:
                                       - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')

@@ -118,7 +118,7 @@ spec:
         stsEndpoint: https://sts.example.com  # default: the endpoint's own, else Amazon's; for roleArn
         objectLock: false         # default false: true if the bucket locks objects: a refused delete is expected
     retention:                    # default: everything is kept; retentionPolicy is the same
-      maxCount: 0                 # default 0: off; else keep this number of the newest backups
+      maxCount: 0                 # default 0: no count; else keep this number of the newest backups
       maxAge: 8760h               # default: none; delete older backups, unless a rule below keeps them
       keepHourly: 24              # default 0: keep the newest backup of each of the last 24 hours,
       keepDaily: 14               # default 0: days,

@@ -280,7 +280,7 @@ spec:
                         - rule: self == '' || (self.matches(r'^(?:/*(?:[^/]+(?:/[^/]+)*)?/*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
                           message: expected a path with no empty, "." or ".." segment
                       credentialsSecretRef:
-                        description: Secret with the storage credentials.
+                        description: Secret with the storage credentials, such as accessKeyId and secretAccessKey.
                         type: object
                         x-kubernetes-map-type: atomic
                         properties:
@@ -367,8 +367,9 @@ spec:
                             maximum: 36500
                             description: Days to lock each object, from the start of its upload.
                       encryption:
-                        description: 'Encrypt backups before the upload, in the age format. Default: none, and in
-                          a secondary target the primary''s.'
+                        description: 'Encrypt backups before the upload, in the age format. If the primary target
+                          does, the others must use its recipients. Default: none, and in a secondary target the
+                          primary''s.'
                         type: object
                         required:
                         - recipients
@@ -756,11 +757,12 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may stay.
+                        description: Keep the newest N backups, if they are also within maxAge; 0 sets no count.
+                          Above 200, 2% more may stay.
                       maxAge:
                         type: string
-                        description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep keeps
-                          them. Default: no limit.'
+                        description: 'Delete backups older than this, e.g. 30d, unless minKeep or a rule such as
+                          keepDaily keeps them. Default: no limit.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -812,12 +814,12 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may
-                              stay.
+                            description: Keep the newest N backups, if they are also within maxAge; 0 sets no count.
+                              Above 200, 2% more may stay.
                           maxAge:
                             type: string
-                            description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep
-                              keeps them. Default: no limit.'
+                            description: 'Delete backups older than this, e.g. 30d, unless minKeep or a rule such
+                              as keepDaily keeps them. Default: no limit.'
                             maxLength: 100
                             x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -880,11 +882,12 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may stay.
+                        description: Keep the newest N backups, if they are also within maxAge; 0 sets no count.
+                          Above 200, 2% more may stay.
                       maxAge:
                         type: string
-                        description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep keeps
-                          them. Default: no limit.'
+                        description: 'Delete backups older than this, e.g. 30d, unless minKeep or a rule such as
+                          keepDaily keeps them. Default: no limit.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -936,12 +939,12 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may
-                              stay.
+                            description: Keep the newest N backups, if they are also within maxAge; 0 sets no count.
+                              Above 200, 2% more may stay.
                           maxAge:
                             type: string
-                            description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep
-                              keeps them. Default: no limit.'
+                            description: 'Delete backups older than this, e.g. 30d, unless minKeep or a rule such
+                              as keepDaily keeps them. Default: no limit.'
                             maxLength: 100
                             x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -1210,7 +1213,7 @@ spec:
                             - rule: self == '' || (self.matches(r'^(?:/*(?:[^/]+(?:/[^/]+)*)?/*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
                               message: expected a path with no empty, "." or ".." segment
                           credentialsSecretRef:
-                            description: Secret with the storage credentials.
+                            description: Secret with the storage credentials, such as accessKeyId and secretAccessKey.
                             type: object
                             x-kubernetes-map-type: atomic
                             properties:
@@ -1297,8 +1300,9 @@ spec:
                                 maximum: 36500
                                 description: Days to lock each object, from the start of its upload.
                           encryption:
-                            description: 'Encrypt backups before the upload, in the age format. Default: none, and
-                              in a secondary target the primary''s.'
+                            description: 'Encrypt backups before the upload, in the age format. If the primary target
+                              does, the others must use its recipients. Default: none, and in a secondary target
+                              the primary''s.'
                             type: object
                             required:
                             - recipients
@@ -1704,7 +1708,7 @@ spec:
                               - rule: self == '' || (self.matches(r'^(?:/*(?:[^/]+(?:/[^/]+)*)?/*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
                                 message: expected a path with no empty, "." or ".." segment
                             credentialsSecretRef:
-                              description: Secret with the storage credentials.
+                              description: Secret with the storage credentials, such as accessKeyId and secretAccessKey.
                               type: object
                               x-kubernetes-map-type: atomic
                               properties:
@@ -1791,8 +1795,9 @@ spec:
                                   maximum: 36500
                                   description: Days to lock each object, from the start of its upload.
                             encryption:
-                              description: 'Encrypt backups before the upload, in the age format. Default: none,
-                                and in a secondary target the primary''s.'
+                              description: 'Encrypt backups before the upload, in the age format. If the primary
+                                target does, the others must use its recipients. Default: none, and in a secondary
+                                target the primary''s.'
                               type: object
                               required:
                               - recipients
@@ -2052,12 +2057,12 @@ spec:
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more
-                                may stay.
+                              description: Keep the newest N backups, if they are also within maxAge; 0 sets no
+                                count. Above 200, 2% more may stay.
                             maxAge:
                               type: string
-                              description: 'Delete backups older than this, e.g. 30d, unless a keep rule or minKeep
-                                keeps them. Default: no limit.'
+                              description: 'Delete backups older than this, e.g. 30d, unless minKeep or a rule such
+                                as keepDaily keeps them. Default: no limit.'
                               maxLength: 100
                               x-kubernetes-validations:
                               - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2109,12 +2114,12 @@ spec:
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Keep the newest N backups; 0 turns this rule off. Above 200, 2% more
-                                    may stay.
+                                  description: Keep the newest N backups, if they are also within maxAge; 0 sets
+                                    no count. Above 200, 2% more may stay.
                                 maxAge:
                                   type: string
-                                  description: 'Delete backups older than this, e.g. 30d, unless a keep rule or
-                                    minKeep keeps them. Default: no limit.'
+                                  description: 'Delete backups older than this, e.g. 30d, unless minKeep or a rule
+                                    such as keepDaily keeps them. Default: no limit.'
                                   maxLength: 100
                                   x-kubernetes-validations:
                                   - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')

@@ -235,7 +235,7 @@ spec:
                         - rule: self == '' || (self.matches(r'^(?:/*(?:[^/]+(?:/[^/]+)*)?/*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
                           message: expected a path with no empty, "." or ".." segment
                       credentialsSecretRef:
-                        description: Secret with the storage credentials.
+                        description: Secret with the storage credentials, such as accessKeyId and secretAccessKey.
                         type: object
                         x-kubernetes-map-type: atomic
                         properties:
@@ -322,8 +322,9 @@ spec:
                             maximum: 36500
                             description: Days to lock each object, from the start of its upload.
                       encryption:
-                        description: 'Encrypt backups before the upload, in the age format. Default: none, and in
-                          a secondary target the primary''s.'
+                        description: 'Encrypt backups before the upload, in the age format. If the primary target
+                          does, the others must use its recipients. Default: none, and in a secondary target the
+                          primary''s.'
                         type: object
                         required:
                         - recipients

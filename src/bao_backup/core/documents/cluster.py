@@ -339,7 +339,7 @@ def find_short_max_ages(backup: BackupSpec) -> Iterator[Problem]:
     retention = backup.retention or backup.retention_policy
     ages = []
     if retention:
-        ages.append((name, retention.max_age, backup.schedule, "no earlier backup is kept"))
+        ages.append((name, retention.max_age, backup.schedule, "it keeps no earlier backup"))
         pre_upgrade_age = retention.pre_upgrade.max_age if retention.pre_upgrade else ""
         if _is_minutes(pre_upgrade_age):
             ages.append(

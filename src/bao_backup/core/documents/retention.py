@@ -24,14 +24,17 @@ class ClassRetention(DocumentPart, frozen=True, kw_only=True):
 
     max_count: Annotated[
         _Count,
-        Meta(description="Keep the newest N backups; 0 turns this rule off. Above 200, 2% more may stay."),
+        Meta(
+            description="Keep the newest N backups, if they are also within maxAge; 0 sets no count. "
+            "Above 200, 2% more may stay."
+        ),
     ] = 0
     max_age: Annotated[
         str,
         with_rule(
             check_age,
-            "Delete backups older than this, e.g. 30d, unless a keep rule or minKeep keeps them. "
-            "Default: no limit.",
+            "Delete backups older than this, e.g. 30d, unless minKeep or a rule such as keepDaily keeps "
+            "them. Default: no limit.",
         ),
     ] = ""
     keep_hourly: Annotated[_Count, _keep_description("hours")] = 0

@@ -155,7 +155,8 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         str, Meta(max_length=1024), with_rule(check_path_prefix, "Prefix of each key, before the namespace.")
     ] = ""
     credentials_secret_ref: Annotated[
-        SecretName | None, Meta(description="Secret with the storage credentials.")
+        SecretName | None,
+        Meta(description="Secret with the storage credentials, such as accessKeyId and secretAccessKey."),
     ] = None
     part_size: Annotated[
         int,
@@ -194,8 +195,8 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     encryption: Annotated[
         EncryptionSpec | None,
         Meta(
-            description="Encrypt backups before the upload, in the age format. "
-            "Default: none, and in a secondary target the primary's."
+            description="Encrypt backups before the upload, in the age format. If the primary target does, "
+            "the others must use its recipients. Default: none, and in a secondary target the primary's."
         ),
     ] = None
     proxy: Annotated[
