@@ -110,7 +110,8 @@ class RaftNode:
         ]
         if self._authority is None:
             return [*address, "tls_disable = true"]
-        issued = self._authority.issue(self.name, hosts)
+        # Clusters share an authority and their nodes' names, and a node reads these files at each start.
+        issued = self._authority.issue(f"{self.name}-{self.place.port}", hosts, user=self.name)
         if self.place.demands_certificate:
             address += ["tls_require_and_verify_client_cert = true"]
             address += [f"tls_client_ca_file = {_text(self._authority.ca_file)}"]

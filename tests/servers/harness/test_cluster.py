@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import time
 from http.client import HTTPException
 from pathlib import Path
@@ -9,7 +10,8 @@ from pathlib import Path
 import pytest
 from tests.harness import client
 from tests.harness.fixtures import every_server
-from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.cluster import SERVER_NAME, RaftCluster
+from tests.harness.openbao.empty_servers import empty_servers
 from tests.harness.openbao.logins import (
     AUDIENCE,
     SUBJECT,
@@ -21,6 +23,7 @@ from tests.harness.openbao.logins import (
     enable_userpass,
 )
 from tests.harness.openbao.node import ACTIVE, SEALED, STANDBY
+from tests.harness.openbao.server_program import OPENBAO
 from tests.harness.process import wait_until
 from tests.harness.proxies.tcp_proxy import ByteFault, ByteFaultKind, TcpProxy, Way
 
@@ -179,3 +182,16 @@ def test_plain_http(server_binary: Path, tmp_path: Path) -> None:
         assert cluster.addresses[0].startswith("http://")
         assert cluster.ca_file is None
         assert cluster.leader().health() == ACTIVE
+
+
+def test_a_node_keeps_its_certificate_beside_another_cluster(openbao, authority, tmp_path):
+    """The other cluster has the same authority, and a node of the same name with fewer hosts."""
+    with empty_servers(tmp_path, OPENBAO, authority, retry_join=False):
+        openbao.rest()
+        openbao.heal()
+    [node] = openbao.nodes
+    with (
+        socket.create_connection((node.place.address, node.place.port)) as plain,
+        node.context.wrap_socket(plain, server_hostname=SERVER_NAME) as tls,
+    ):
+        assert ("DNS", SERVER_NAME) in tls.getpeercert()["subjectAltName"]
