@@ -238,10 +238,14 @@ def restart_as_told(person: Person, printed: str) -> None:
     """Restart the servers that the advice names, and no others, with the page's block."""
     restart, *others = next_steps(printed)
     assert restart.startswith("restart every unsealed server once"), printed
-    assert [step for step in others if not step.startswith("leave ") and "namespace" not in step] == []
+    # A node that unsealed itself just before the snapshot was applied fails until its restart.
+    named = [step for step in others if "is one of the servers to restart" in step]
+    unnamed = [step for step in others if step not in named]
+    assert [step for step in unnamed if not step.startswith("leave ") and "namespace" not in step] == []
     [last] = person.nodes_in(restart)
-    unsealed = [node for node in person.cluster.nodes if node.unsealed and node is not last]
-    for node in (*unsealed, last):
+    failing = person.nodes_in("\n".join(named))
+    due = [node for node in person.cluster.nodes if (node.unsealed or node in failing) and node is not last]
+    for node in (*due, last):
         person.console.go_to(node)
         person.paste(AUTOMATIC)
 
