@@ -8,6 +8,7 @@ import re
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -361,6 +362,8 @@ def test_a_person_gives_up(world: World, key: str) -> None:
         while b"Address of the server: " not in shown:
             shown += terminal.read(4096)
         if key == "Ctrl-C":
+            # input() drops an interrupt that comes while it flushes the streams, right after the prompt.
+            time.sleep(1)
             process.send_signal(signal.SIGINT)
             # Python sees a signal that comes between the prompt and its read only when the read ends.
             with suppress(OSError):  # it has exited already
