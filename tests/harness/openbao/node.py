@@ -151,6 +151,14 @@ class RaftNode:
         answer = self.request("GET", "sys/leader")
         return int(answer.json().get("raft_applied_index", 0)) if answer.status == 200 else 0
 
+    def serves(self, path: str, data: object, *, token: str) -> bool:
+        """Whether it answers a read with this data.
+
+        A standby that cannot forward to the leader yet answers with a redirect, which has no body.
+        """
+        answer = self.request("GET", path, token=token)
+        return answer.status == 200 and answer.json()["data"] == data
+
     def ask(self, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
         """One request that must succeed; see `content`."""
         return self.content(self.request(method, path, body, token=token), f"{method} {path}")

@@ -144,7 +144,7 @@ def wait_for_old_data(cluster: RaftCluster) -> None:
     def serves(node: RaftNode) -> bool:
         if not node.unsealed or node.applied_index() < index:
             return False
-        return node.request("GET", KNOWN, token=cluster.root_token).json().get("data") == OLD
+        return node.serves(KNOWN, OLD, token=cluster.root_token)
 
     for node in cluster.nodes:
         wait_until(f"the old data on {node.name}", partial(serves, node), seconds=60, log=node.process.log)

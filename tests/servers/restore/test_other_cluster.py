@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -56,11 +57,7 @@ def assert_healed(cluster: RaftCluster) -> None:
     assert cluster.read_secret("app") == {"value": "old"}
     cluster.write_secret("app", {"value": "new"})
     for node in cluster.nodes:
-
-        def reads_it(node=node) -> bool:
-            response = node.request("GET", "secret/app", token=cluster.root_token)
-            return response.status == 200 and response.json()["data"] == {"value": "new"}
-
+        reads_it = partial(node.serves, "secret/app", {"value": "new"}, token=cluster.root_token)
         wait_until(f"{node.name} to have the write", reads_it, seconds=20, log=node.process.log)
 
 

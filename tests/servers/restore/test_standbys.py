@@ -6,6 +6,7 @@ import json
 import re
 import shutil
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -126,11 +127,7 @@ def change_memory(cluster: RaftCluster) -> None:
     for path in ("sys/policies/acl/later", "transit/keys/k", "tenant/sys/policies/acl/own"):
         wanted = cluster.ask("GET", path)["data"]
         for node in cluster.standbys():
-
-            def has_it(node: RaftNode = node, path: str = path, wanted: object = wanted) -> bool:
-                return node.request("GET", path, token=cluster.root_token).json().get("data") == wanted
-
-            wait_until(path, has_it, seconds=30)
+            wait_until(path, partial(node.serves, path, wanted, token=cluster.root_token), seconds=30)
 
 
 def find_out(console: Console, command: str, *nodes: RaftNode) -> list[dict]:
