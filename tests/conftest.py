@@ -25,6 +25,9 @@ pytest_plugins = [
     "tests.cluster.node.fixtures",
 ]
 
+# The scenarios assert outside of test modules, where a failure would not show its values.
+pytest.register_assert_rewrite("tests.contracts.secrets")
+
 isolation.isolate()
 
 # A test that is about it names a stand-in; elsewhere nobody waits for a service that is not there.

@@ -1,5 +1,6 @@
 """Databases: a connection to PostgreSQL whose password only the server knows, and both kinds of roles."""
 
+import time
 import uuid
 
 from tests.contracts.secrets.scenario import Mount, Part, enable
@@ -28,9 +29,11 @@ def fill(site, services):
     site.put_data(f"{ENGINE}static-roles/fixed", db_name="pg", username=fixed, rotation_period="24h")
 
     def creates_users(site):
+        asked = time.monotonic()
         lease = site.ask("GET", f"{ENGINE}creds/app")
-        login = lease["data"]["username"], lease["data"]["password"]
-        assert (postgres.admits(*login), lease["lease_duration"]) == (True, 3600)
+        # The server reports what is left of the lease once it has stored it, rounded to seconds.
+        assert round(3600 - (time.monotonic() - asked)) <= lease["lease_duration"] <= 3600
+        assert postgres.admits(lease["data"]["username"], lease["data"]["password"])
         site.put_data("sys/leases/revoke", lease_id=lease["lease_id"], sync=True)
         assert site.status("GET", f"{ENGINE}creds/forbidden") >= 400
 
