@@ -104,11 +104,12 @@ def test_nothing_is_lost_unless_the_plan_names_it(accident: Accident, seed: int)
     for secret in secrets:
         live(accident, secret, dice, dice.randrange(1, 5))
     accident.ask("PUT", "two/config", {"max_versions": (1, 0, 2)[seed % 3]})
-    time.sleep(1)  # brief versions expire
 
     seen = set()
 
     def restore_folder(*options: str) -> None:
+        # Brief versions expire, restored ones too. An expiry between plan and write counts as a conflict.
+        time.sleep(1)
         before = {secret.name: versions(accident, secret) for secret in secrets}
         done = accident.restore("two/", "-r", "-o", "json", *options)
         assert done.code == 0, done.err
