@@ -21,6 +21,10 @@ STANDBY = 429
 NOT_INITIALISED = 501
 SEALED = 503
 
+#: A node that joined may vote sooner than after the default of 10 s. Where autopilot can hang, each round
+#: risks a deadlock with a restore, so those servers keep their defaults.
+_FAST_AUTOPILOT = ('autopilot_reconcile_interval = "500ms"', 'autopilot_update_interval = "250ms"')
+
 
 @dataclass(frozen=True)
 class Place:
@@ -94,9 +98,7 @@ class RaftNode:
             *([f'listener "unix" {{ address = {_text(self.place.socket)} }}'] if self.place.socket else []),
             *('storage "raft" {', f"path = {_text(self.folder / 'data')}", f"node_id = {_text(self.name)}"),
             f"performance_multiplier = {self.place.raft_multiplier}",
-            # How often a leader looks whether a node that joined may vote; the default is 10 s.
-            *(['autopilot_reconcile_interval = "500ms"'] if others else []),
-            *(['autopilot_update_interval = "250ms"'] if others else []),
+            *(_FAST_AUTOPILOT if others and not self._program.autopilot_can_hang else ()),
             *(line for other in others for line in self._join(other)),
             "}",
         ]
