@@ -137,7 +137,8 @@ class Running:
             code = self.process.wait(seconds * SLOWER)
         except subprocess.TimeoutExpired:
             self.kill()
-            raise HarnessError(f"it did not end within {seconds * SLOWER:g} s{tail(self._log)}") from None
+            said = tail(self._log.with_suffix(".err"))
+            raise HarnessError(f"it did not end within {seconds * SLOWER:g} s{said}") from None
         out = self._log.with_suffix(".out").read_text(encoding="utf-8", errors="replace")
         seconds = time.monotonic() - self._begun
         report = self._log.with_suffix(".result")
