@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -132,18 +133,27 @@ def test_a_request_ends_with_its_gate(site: Site) -> None:
     for name in ("late", "killed"):
         site.set_status({"operationLock": {"operation": "Upgrade", "holder": "somebody"}}, name)
 
+    @contextmanager
     def start(name):
         words = ("trigger", f"{site.namespace}/{name}", "--kubeconfig", site.plane.kubeconfig, *gate)
-        return subprocess.Popen(
+        with subprocess.Popen(
             [sys.executable, "-m", "bao_backup", *words], stderr=subprocess.PIPE, text=True
-        )
+        ) as process:
+            try:
+                yield process
+            finally:
+                process.kill()
 
     with site.managed(), start("killed") as killed, start("running") as running:
         assert any(" is waiting: OperationLocked" in line for line in killed.stderr)
         killed.kill()
         late = trigger(site, *gate, "--timeout", "2", name="late")
         assert (late.code, "the request was cancelled" in late.complaint) == (7, True)
-        assert TRIGGER_ANNOTATION not in site.cluster("late")["metadata"]["annotations"]
+        # If the gate's withdrawal conflicts with a write of the status, the manager removes the request.
+        site.until(
+            "the request to be removed",
+            lambda: TRIGGER_ANNOTATION not in site.cluster("late")["metadata"]["annotations"],
+        )
         for name in ("late", "killed"):
             site.set_status({"operationLock": None}, name)
         assert any(" is waiting for the run backup-running-" in line for line in running.stderr)
@@ -152,6 +162,14 @@ def test_a_request_ends_with_its_gate(site: Site) -> None:
         assert site.until_settled("running")["lastFailureReason"] == "GateEnded"
     assert site.jobs("late") == site.jobs("killed") == []
     assert "waiting" not in site.backup("killed")
+
+
+def test_a_gate_withdraws_its_request_without_a_manager(site: Site) -> None:
+    """Managers of earlier releases know no gates, and would run the request later."""
+    site.add()
+    answer = trigger(site, "--wait", "--class", "pre-upgrade", "--timeout", "2")
+    assert answer.code == 7
+    assert TRIGGER_ANNOTATION not in site.cluster()["metadata"]["annotations"]
 
 
 def test_a_request_that_nobody_takes_up(site: Site) -> None:
