@@ -78,6 +78,7 @@ MINIO = CondaPrograms("minio-server", REQUIREMENTS / "minio.lock", space=256 << 
 PROGRAMS = CondaPrograms("programs", REQUIREMENTS / "programs.lock", space=4 << 30)
 OLDEST_VAULT = CondaPrograms("vault-oldest", REQUIREMENTS / "vault-oldest.lock", space=1 << 30)
 COMPOSE = CondaPrograms("compose", REQUIREMENTS / "compose.lock", space=256 << 20)
+MC = CondaPrograms("minio-client", REQUIREMENTS / "mc.lock", space=256 << 20)
 NEWEST_PYTHON = NewestPython("newest-python", REQUIREMENTS / "dev.lock", PROGRAMS)
 OPENBAO = openbao("2.7.2")
 #: All that `make test` installs.
@@ -87,7 +88,7 @@ _IN_PROGRAMS = (
     *("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kubectl"),
 )
 #: The programs of conda-forge, and in whose folder `binary` finds each.
-PACKAGED = {"minio": MINIO, "docker-compose": COMPOSE} | dict.fromkeys(_IN_PROGRAMS, PROGRAMS)
+PACKAGED = {"minio": MINIO, "mc": MC, "docker-compose": COMPOSE} | dict.fromkeys(_IN_PROGRAMS, PROGRAMS)
 #: Whatever way its program comes.
 AnyTarget: TypeAlias = Target | Package | Wheel | Wheels | PythonProgram | CondaPrograms | NewestPython
 TARGETS: dict[str, AnyTarget] = {
@@ -98,6 +99,7 @@ TARGETS: dict[str, AnyTarget] = {
         openbao("2.6.2"),
         OLDEST_VAULT,
         COMPOSE,
+        MC,
         PythonProgram("moto", REQUIREMENTS / "moto.lock"),
         Target("versitygw", "versitygw", "github.com/versity/versitygw/cmd/versitygw"),
         Target("fake-gcs-server", "fake-gcs-server", "github.com/fsouza/fake-gcs-server"),

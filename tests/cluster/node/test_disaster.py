@@ -73,8 +73,7 @@ def set_up(site):
     site.ask("PUT", SECRET, OLD)
     site.paste("\n".join(commands("1")))
     site.save_files(SECRETS, VALUES, DOCUMENT)
-    with site.administrator.client() as mc:
-        site.paste("\n".join((f'PATH="{mc}:$PATH"', *commands("2"))))
+    site.paste("\n".join((f'PATH="{site.administrator.client()}:$PATH"', *commands("2"))))
     for command in commands("3", "4", "5"):
         site.paste(command)
     key = site.status()["lastBackupName"]

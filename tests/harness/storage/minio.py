@@ -6,6 +6,7 @@ import base64
 import hashlib
 import json
 import os
+import shlex
 import shutil
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.pbkdf2 import PBKDF2HMAC
+from tests.harness import build
 from tests.harness.certificates import LOOPBACK, Authority
 from tests.harness.errors import HarnessError
 from tests.harness.ports import free_ports
@@ -138,6 +140,20 @@ class Minio(Running):
             return all(self.root.request("GET", path).status == 200 for path in asked)
         except HarnessError:
             return False
+
+    def install_client(self, folder: Path) -> None:
+        """Put an `mc` into the folder, whose alias `store` is this server's administrator."""
+        scheme, _, host = self.url.partition("://")
+        variables = {
+            "MC_HOST_store": f"{scheme}://{ROOT.access_key}:{ROOT.secret_key}@{host}",
+            "MC_CONFIG_DIR": self.folder / "mc",
+            "MC_UPDATE": "off",
+            "SSL_CERT_FILE": self.ca_file or os.devnull,
+        }
+        exports = "".join(f"export {name}={shlex.quote(str(value))}\n" for name, value in variables.items())
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / "mc").write_text(f'#!/bin/sh\n{exports}exec {shlex.quote(str(build.binary("mc")))} "$@"\n')
+        (folder / "mc").chmod(0o700)
 
     def add_policy(self, name: str, actions: Sequence[str], buckets: Sequence[str]) -> None:
         """A policy that allows only `actions` ("s3:PutObject", ...) in `buckets` and below."""
