@@ -2,7 +2,7 @@
 
 Sources: Google Cloud CLI 528, `surface/iam/roles` and `command_lib/iam/iam_util.py`; Azure CLI 2.91,
 `command_modules/role/custom.py` and `identity`; the AWS CLI's models of IAM and EKS. mc is as before
-October 2024, when it refused to attach a policy twice.
+October 2024, when it refused to attach a policy twice. Tests on MinIO have a real, newer one.
 """
 
 import json
@@ -17,6 +17,10 @@ _TOOLS = """exec 3>&1 4<&0 > /dev/null
 ask() { printf '%s\\0' "$@" >&3; echo >&3; read -r code fd text <&4; echo "$text" >&"$fd"; return "$code"; }
 gcloud() { ask gcloud "$@"; }; az() { ask az "$@"; }; aws() { ask aws "$@"; }; mc() { ask mc "$@"; }
 """
+
+
+#: IAM User Guide, "IAM and STS character limits": for all inline policies of one identity.
+_INLINE_QUOTAS = {"user": 2048, "role": 10240}
 
 
 class RefusedError(Exception):
@@ -41,7 +45,9 @@ class Cloud:
         self.bindings = defaultdict(set)
         #: Azure's federated credentials, and the associations of EKS.
         self.identities = {}
-        #: What each call replaces as a whole: policies and lifecycle rules.
+        #: The inline policies of AWS's users and roles, by name.
+        self.inline = defaultdict(dict)
+        #: What each call replaces as a whole, such as lifecycle rules.
         self.documents = {}
         #: The number of calls that the last script made.
         self.calls = 0
@@ -74,12 +80,14 @@ class Cloud:
     def _call(self, arguments):
         words, options, rest = [], {}, iter(arguments[1:])
         for argument in rest:
-            if argument.startswith("--"):
+            if argument.startswith("--") and argument != "--json":
                 name, equals, value = argument[2:].partition("=")
                 options[name] = value if equals else next(rest)
             else:
                 words.append(argument)
         result = getattr(self, f"_{arguments[0]}")(words, options)
+        if arguments[0] == "mc":
+            return json.dumps(result, separators=(",", ":"), ensure_ascii=False)
         result = jmespath.search(options.get("query", "@"), result)
         if options.get("output", "json") == "json":
             return json.dumps(result)
@@ -172,13 +180,13 @@ class Cloud:
             self.roles[role] = json.loads(self._read(options["assume-role-policy-document"]))
             return None
         _require(role is None or role in self.roles, "An error occurred (NoSuchEntity)")
+        if "policy-name" in options:
+            return self._inline_policy(*words[1].split("-")[:2], options)
         match words[1]:
             case "get-role":
                 return {"Role": {"Arn": role, "AssumeRolePolicyDocument": self.roles[role]}}
             case "update-assume-role-policy":
                 self.roles[role] = json.loads(self._read(options["policy-document"]))
-            case "put-role-policy" | "put-user-policy":
-                self.documents[options["policy-name"]] = self._read(options["policy-document"])
             case "put-bucket-lifecycle-configuration":
                 self.documents[options["bucket"]] = self._read(options["lifecycle-configuration"])
             case "list-pod-identity-associations":
@@ -194,6 +202,19 @@ class Cloud:
                 raise NotImplementedError(words)
         return None
 
+    def _inline_policy(self, verb, kind, options):
+        policies, name = self.inline[options[f"{kind}-name"]], options["policy-name"]
+        if verb == "put":
+            policy = json.loads(self._read(options["policy-document"]))
+            size = sum(
+                len("".join(json.dumps(each).split())) for each in (policies | {name: policy}).values()
+            )
+            _require(size <= _INLINE_QUOTAS[kind], "An error occurred (LimitExceeded)")
+            policies[name] = policy
+            return None
+        _require(name in policies, "An error occurred (NoSuchEntity)")
+        return {"PolicyDocument": {"get": policies.get, "delete": policies.pop}[verb](name)}
+
     def _mc(self, words, options):
         match words:
             case ["admin", "policy", "create", _, name, file]:
@@ -203,9 +224,19 @@ class Cloud:
                 _require(name in self.roles, "The canned policy does not exist.")
                 _require(key not in self.bindings, "The specified policy change is already in effect.")
                 self.bindings[key].add(None)
+            case ["admin", "policy", "detach", alias, name]:
+                _require(self.bindings.pop((options["user"], name, alias), None), "already in effect")
+            case ["admin", "policy", "info", _, name, "--json"]:
+                _require(name in self.roles, "The canned policy does not exist.")
+                (policy,) = map(json.loads, self.roles[name])
+                policy["Statement"][0]["Resource"] = [policy["Statement"][0]["Resource"]]
+                return {"policyInfo": {"Policy": policy}}
+            case ["admin", "user", "info", _, user, "--json"]:
+                return {"policyName": ",".join(key[1] for key in self.bindings if key[0] == user)}
             case ["admin", "config", "set", alias, _, setting]:
                 self.documents[alias] = setting
             case ["ilm", "rule", "import", bucket]:
                 self.documents[bucket] = self._read("lifecycle.json")
             case _:
                 raise NotImplementedError(words)
+        return None

@@ -1,4 +1,6 @@
-"""The stores' scripts, run twice, after a failure, and after the scripts that 0.5.0 printed."""
+"""The stores' scripts, run twice, after a failure, and after the scripts that earlier releases printed."""
+
+from copy import deepcopy
 
 import pytest
 from msgspec.structs import replace
@@ -9,7 +11,7 @@ from bao_backup.core.policies.bundle import to_script
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Purpose
 
-OLD = {file.stem: file.read_text() for file in sorted(FOLDER.with_name("policies-0.5.0").iterdir())}
+OLD = {file.stem: file.read_text() for file in sorted(FOLDER.parent.glob("policies-0.*/*.sh"))}
 QUIET = (0, "")
 
 
@@ -27,7 +29,7 @@ def script(case, **changes):
 
 def state(cloud):
     """What takes effect, whatever the roles are called."""
-    return cloud.grants(), list(cloud.identities.values()), dict(cloud.documents)
+    return cloud.grants(), list(cloud.identities.values()), dict(cloud.documents), deepcopy(cloud.inline)
 
 
 def deleting(cloud):
@@ -43,7 +45,7 @@ def test_all_purposes_twice(cloud, case):
     states = []
     for _ in range(2):
         for purpose in Purpose:
-            assert cloud.run(script(case, purpose=purpose)) == QUIET
+            assert cloud.run(script(case, purpose=purpose).replace("<USER>", purpose)) == QUIET
         states.append(state(cloud))
     assert states[0] == states[1]
 
@@ -52,7 +54,7 @@ def test_all_purposes_twice(cloud, case):
     ("case", "upgraded"),
     [
         *((case, False) for case in ("gcs", "azure", "aws-pod-identity", "minio-keys")),
-        *((case, True) for case in OLD),
+        *((case, True) for case in OLD if case != "aws-keys"),  # that one keeps its former name
     ],
 )
 def test_a_failure_at_each_call(cloud, tmp_path, case, upgraded):
@@ -105,6 +107,43 @@ def test_other_accounts_and_prefixes_keep_the_old_role(cloud, case, account):
     assert cloud.run(script(case).replace(account, "another")) == QUIET
     assert cloud.run(script(case, prefix='it\'s `a` "$b"/openbao/prod')) == QUIET
     assert before < cloud.grants()
+
+
+def reach(cloud):
+    """The locations in the inline policies of the one user or role."""
+    (policies,) = cloud.inline.values()
+    return sorted(policy["Statement"][0]["Resource"].split(":")[-1] for policy in policies.values())
+
+
+@pytest.mark.parametrize("case", ["aws-role", "aws-copy"])
+def test_one_aws_identity_serves_two_sites(cloud, case):
+    """The first site keeps the policy of 0.6.0, until its own script replaces that."""
+    cloud.run(OLD[case])
+    (first,) = reach(cloud)
+    second = script(case, prefix="second/openbao/prod")
+    both = sorted((first, f"{CASES[case].target.bucket}/second/openbao/prod/*"))
+    code, err = cloud.run(second)
+    assert (code, f"--policy-name {CASES[case].label}\n" in err, reach(cloud)) == (0, True, both)
+    if case == "aws-role":  # a user has no room for three
+        assert (cloud.run(script(case)), cloud.run(second), reach(cloud)) == (QUIET, QUIET, both)
+
+
+def test_the_printed_command_ends_a_crossed_policy_on_aws(cloud):
+    """The site had moved, so nobody needs its former policy."""
+    cloud.run(OLD["aws-copy"])
+    _, err = cloud.run(script("aws-copy", prefix="moved"))
+    assert cloud.run(err.partition("run: ")[2].replace("<USER>", "'<USER>'")) == QUIET
+    assert reach(cloud) == ["elsewhere/moved/*"]
+
+
+def test_a_user_without_room_for_both_policies_keeps_the_former_name(cloud):
+    """The permission to delete still ends."""
+    prefix = "x" * 100
+    cloud.run(OLD["aws-keys"].replace(CASES["aws-keys"].prefix, prefix))
+    for _ in range(2):
+        assert cloud.run(script("aws-keys", prefix=prefix, has_prune_secret=True)) == QUIET
+    assert list(cloud.inline["<USER>"]) == [CASES["aws-keys"].label]
+    assert "DeleteObject" not in str(cloud.inline)
 
 
 def test_an_assignment_with_another_condition_is_reported(cloud):

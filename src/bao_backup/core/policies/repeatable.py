@@ -13,6 +13,8 @@ import msgspec
 from bao_backup.core.policies.bundle import shell_command
 
 _PRINT_ERROR = """printf '%s\\n' "$output" >&2"""
+#: Ends the subshell with the error message of an `attempt`.
+FAIL = f"{_PRINT_ERROR}; exit 1"
 
 
 def subshell(*commands: str) -> str:
@@ -25,15 +27,19 @@ def if_else(condition: str, then: Sequence[str], otherwise: Sequence[str]) -> st
     return f"if {condition}; then\n{_indent(*then)}\nelse\n{_indent(*otherwise)}\nfi"
 
 
+def if_contains(word: str, text: str, then: Sequence[str], otherwise: Sequence[str]) -> str:
+    """Branch on whether a word of the shell, such as `"$output"`, contains this text."""
+    return _case(word, _branch(f"*{shell_command(text)}*", then), _branch("*", otherwise))
+
+
 def attempt(command: str, errors: Mapping[str, Sequence[str]], then: Sequence[str]) -> str:
     """Run `command`, and `then` if it succeeds. For use in a `subshell`.
 
     `errors` maps a text in its error message to the commands that handle it. Any other error ends the
     subshell. The vendors' programs have one exit code for "missing" and "denied", so only the text tells.
     """
-    handlers = [f"*{shell_command(text)}*)\n{_indent(*commands)} ;;" for text, commands in errors.items()]
-    cases = _indent(*handlers, f"*) {_PRINT_ERROR}; exit 1 ;;")
-    return if_else(f"output=$({command} 2>&1)", then, (f"case $output in\n{cases}\nesac",))
+    handlers = [_branch(f"*{shell_command(text)}*", commands) for text, commands in errors.items()]
+    return if_else(f"output=$({command} 2>&1)", then, (_case("$output", *handlers, f"*) {FAIL} ;;"),))
 
 
 def tolerate(command: str, error: str, otherwise: str = "exit 1") -> str:
@@ -42,9 +48,10 @@ def tolerate(command: str, error: str, otherwise: str = "exit 1") -> str:
     return f"output=$({command} 2>&1) || case $output in\n{cases}\nesac"
 
 
-def warn(message: str) -> str:
-    """Print a warning."""
-    return shell_command("printf", "warning: %s\\n", message) + " >&2"
+def warn(message: str, *words: str) -> str:
+    """Print a warning. Each of the `words` after it is an argument, so it may be a placeholder."""
+    template = "warning: %s" + " %s" * len(words) + "\\n"
+    return shell_command("printf", template, message, *words) + " >&2"
 
 
 def warn_if_differs(command: str, expected: str, message: str) -> str:
@@ -63,6 +70,14 @@ def save_output(command: str, file: str) -> str:
 def query_literal(value: object) -> str:
     """Format a value as a JMESPath literal, for `--query` of aws and az."""
     return "`" + msgspec.json.encode(value).decode().replace("`", "\\`") + "`"
+
+
+def _case(word: str, *branches: str) -> str:
+    return f"case {word} in\n{_indent(*branches)}\nesac"
+
+
+def _branch(pattern: str, commands: Sequence[str]) -> str:
+    return "\n".join((f"{pattern})", *map(_indent, commands))) + " ;;"
 
 
 def _indent(*commands: str) -> str:

@@ -19,10 +19,10 @@ from bao_backup.core.policies.repeatable import (
     if_else,
     query_literal,
     subshell,
-    tolerate,
     warn_if_differs,
 )
 from bao_backup.core.policies.request import PolicyRequest, Purpose
+from bao_backup.core.policies.s3_grants import POLICY_FILE, aws_grant, minio_role_grant, minio_user_grant
 from bao_backup.core.policies.s3_policy import (
     POLICY_VERSION,
     arn_partition,
@@ -36,9 +36,10 @@ from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
 #: The audience of a pod's token for AWS.
 AUDIENCE = "sts.amazonaws.com"
-POLICY_FILE = "store-policy.json"
 TRUST_POLICY_FILE = "store-trust.json"
 _TRUST_STATEMENTS = "Role.AssumeRolePolicyDocument.Statement[]"
+_RETIRE = "Then take away the policy of bao-backup 0.6 and earlier, if it is for this location."
+_ATTACH_TO_USER = f"Attach the policy to the user who owns the access keys. {_RETIRE}"
 
 LIFECYCLE_XML_FILE = "lifecycle.xml"
 _SECONDS_PER_DAY = 24 * 3600
@@ -184,40 +185,12 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
     """Build the steps that attach the access policy to an IAM user, or to a role that runs assume."""
     policy = File(name=POLICY_FILE, content=aws_policy(request))
     if request.has_static_keys or request.purpose is Purpose.VERIFY:
-        attach = shell_command(
-            "aws",
-            "iam",
-            "put-user-policy",
-            "--user-name",
-            "<USER>",
-            "--policy-name",
-            request.label,
-            "--policy-document",
-            f"file://{POLICY_FILE}",
-        )
-        return (
-            PolicyStep(
-                why="Attach the policy to the user who owns the access keys.",
-                files=(policy,),
-                commands=(attach,),
-            ),
-        )
+        attach = aws_grant(request, policy.content, "user", "<USER>")
+        return (PolicyStep(why=_ATTACH_TO_USER, files=(policy,), commands=(attach,)),)
     role = role_arn(request).rpartition("/")[2] or "<ROLE>"
-    attach = shell_command(
-        "aws",
-        "iam",
-        "put-role-policy",
-        "--role-name",
-        role,
-        "--policy-name",
-        request.label,
-        "--policy-document",
-        f"file://{POLICY_FILE}",
-    )
-    return (
-        _role_step(request, role),
-        PolicyStep(why="Attach the policy to the role.", files=(policy,), commands=(attach,)),
-    )
+    attach = aws_grant(request, policy.content, "role", role)
+    why = f"Attach the policy to the role. {_RETIRE}"
+    return _role_step(request, role), PolicyStep(why=why, files=(policy,), commands=(attach,))
 
 
 def _role_step(request: PolicyRequest, role: str) -> PolicyStep:
@@ -301,29 +274,20 @@ def _associate_pods(request: PolicyRequest, role: str) -> str:
 
 def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
     policy = File(name=POLICY_FILE, content=minio_policy(request))
-    create = shell_command("mc", "admin", "policy", "create", "<ALIAS>", request.label, POLICY_FILE)
     if request.target.role_arn:
         why = (
             "Create the role's policy. In MinIO, a role's policies are a comma-separated list that is "
             f"configured with the issuer: MINIO_IDENTITY_OPENID_ROLE_POLICY={request.label}, "
             f"MINIO_IDENTITY_OPENID_CLIENT_ID={AUDIENCE}."
         )
-        return (PolicyStep(why=why, files=(policy,), commands=(create,)),)
-    attach = shell_command("mc", "admin", "policy", "attach", "<ALIAS>", request.label, "--user", "<USER>")
-    why = "Attach the policy to the user who owns the access keys."
-    # Until October 2024, mc failed if the user had the policy.
-    attach = subshell(tolerate(attach, "already in effect"))
-    return (PolicyStep(why=why, files=(policy,), commands=(create, attach)),)
+        return (PolicyStep(why=why, files=(policy,), commands=(minio_role_grant(request, policy.content),)),)
+    attach = minio_user_grant(request, policy.content)
+    return (PolicyStep(why=_ATTACH_TO_USER, files=(policy,), commands=(attach,)),)
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     """Return the explanatory notes that are printed with the S3 access policy."""
-    notes = [
-        (
-            f"This replaces the policy {request.label}. If another cluster with the same namespace and name "
-            "uses that policy, choose another policy name in the commands."
-        )
-    ]
+    notes = []
     if request.purpose is Purpose.BACKUP and not request.deletes_backups:
         why = (
             "The prune Secret applies the retention"

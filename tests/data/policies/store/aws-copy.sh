@@ -1,12 +1,11 @@
 # store: s3://elsewhere/raft/openbao/prod/ of openbao/prod, for copy
-# - This replaces the policy bao-copy-openbao-prod. If another cluster with the same namespace and
-#   name uses that policy, choose another policy name in the commands.
 # - If the bucket's default encryption uses a customer managed KMS key, you also need
 #   kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them in
 #   this policy.
 # fill in <USER>: the user whose access keys the runs use
 
-# 1. Attach the policy to the user who owns the access keys.
+# 1. Attach the policy to the user who owns the access keys. Then take away the policy of bao-backup
+#    0.6 and earlier, if it is for this location.
 cat > store-policy.json <<'END'
 {
   "Version": "2012-10-17",
@@ -71,5 +70,47 @@ cat > store-policy.json <<'END'
   ]
 }
 END
-aws iam put-user-policy --user-name '<USER>' --policy-name bao-copy-openbao-prod --policy-document \
-  file://store-policy.json
+(
+  set -e
+  former=none
+  if output=$(aws iam get-user-policy --user-name '<USER>' --policy-name bao-copy-openbao-prod --query \
+    'PolicyDocument.Statement[0].Resource == `"arn:aws:s3:::elsewhere/raft/openbao/prod/*"`' \
+    --output json 2>&1); then
+    case "$output" in
+      *true*)
+        former=ours ;;
+      *)
+        former=foreign ;;
+    esac
+  else
+    case $output in
+      *NoSuchEntity*) ;;
+      *AccessDenied*)
+        printf 'warning: %s\n' \
+          'you may not read policies. If bao-copy-openbao-prod is attached, too, it still grants access' >&2 ;;
+      *) printf '%s\n' "$output" >&2; exit 1 ;;
+    esac
+  fi
+  if output=$(aws iam put-user-policy --user-name '<USER>' --policy-name bao-copy-openbao-prod-6aa30bb7f1 \
+    --policy-document file://store-policy.json 2>&1); then
+    if [ "$former" = ours ]; then
+      aws iam delete-user-policy --user-name '<USER>' --policy-name bao-copy-openbao-prod
+    fi
+    if [ "$former" = foreign ]; then
+      printf 'warning: %s %s %s %s %s %s %s %s\n' \
+        'bao-copy-openbao-prod is still attached, and grants access to another location. When every site has its new policy, run:' \
+        aws iam delete-user-policy --user-name '<USER>' --policy-name bao-copy-openbao-prod >&2
+    fi
+  else
+    case $output in
+      *LimitExceeded*)
+        if [ "$former" = ours ]; then
+          aws iam put-user-policy --user-name '<USER>' --policy-name bao-copy-openbao-prod --policy-document \
+            file://store-policy.json
+          exit 0
+        fi
+        printf '%s\n' "$output" >&2; exit 1 ;;
+      *) printf '%s\n' "$output" >&2; exit 1 ;;
+    esac
+  fi
+)

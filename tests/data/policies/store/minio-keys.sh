@@ -1,13 +1,12 @@
 # store: s3://backups/bao/openbao/prod/ of openbao/prod, for backup
-# - This replaces the policy bao-backup-openbao-prod. If another cluster with the same namespace and
-#   name uses that policy, choose another policy name in the commands.
 # - The commands are for MinIO. Other stores with IAM policies accept the same policy document; see
 #   their documentation. If such a store denies access to missing objects, as Ceph did until 2026,
 #   remove the condition from the List statement.
 # fill in <USER>: the user whose access keys the runs use
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
 
-# 1. Attach the policy to the user who owns the access keys.
+# 1. Attach the policy to the user who owns the access keys. Then take away the policy of bao-backup
+#    0.6 and earlier, if it is for this location.
 cat > store-policy.json <<'END'
 {
   "Version": "2012-10-17",
@@ -63,13 +62,50 @@ cat > store-policy.json <<'END'
   ]
 }
 END
-mc admin policy create '<ALIAS>' bao-backup-openbao-prod store-policy.json
 (
   set -e
-  output=$(mc admin policy attach '<ALIAS>' bao-backup-openbao-prod --user '<USER>' 2>&1) || case $output in
+  mc admin policy create '<ALIAS>' bao-backup-openbao-prod-018c6e25f3 store-policy.json
+  output=$(mc admin policy attach '<ALIAS>' bao-backup-openbao-prod-018c6e25f3 --user '<USER>' 2>&1) || case $output in
     *'already in effect'*) ;;
     *)
       printf '%s\n' "$output" >&2
       exit 1 ;;
   esac
+  if output=$(mc admin user info '<ALIAS>' '<USER>' --json 2>&1); then
+    policies=${output#*'"policyName":"'}
+    case ,${policies%%'"'*}, in
+      *,bao-backup-openbao-prod,*)
+        if output=$(mc admin policy info '<ALIAS>' bao-backup-openbao-prod --json 2>&1); then
+          case "$output" in
+            *'["arn:aws:s3:::backups/bao/openbao/prod/*"]'*)
+              output=$(mc admin policy detach '<ALIAS>' bao-backup-openbao-prod --user '<USER>' 2>&1) || case $output in
+                *'already in effect'*) ;;
+                *)
+                  printf '%s\n' "$output" >&2
+                  exit 1 ;;
+              esac ;;
+            *)
+              printf 'warning: %s %s %s %s %s %s %s %s %s\n' \
+                'bao-backup-openbao-prod is still attached, and grants access to another location. When every site has its new policy, run:' \
+                mc admin policy detach '<ALIAS>' bao-backup-openbao-prod --user '<USER>' >&2 ;;
+          esac
+        else
+          case $output in
+            *'does not exist'*) ;;
+            *'Access Denied'*)
+              printf 'warning: %s\n' \
+                'you may not read policies. If bao-backup-openbao-prod is attached, too, it still grants access' >&2 ;;
+            *) printf '%s\n' "$output" >&2; exit 1 ;;
+          esac
+        fi ;;
+      *) ;;
+    esac
+  else
+    case $output in
+      *'Access Denied'*)
+        printf 'warning: %s\n' \
+          'you may not read policies. If bao-backup-openbao-prod is attached, too, it still grants access' >&2 ;;
+      *) printf '%s\n' "$output" >&2; exit 1 ;;
+    esac
+  fi
 )

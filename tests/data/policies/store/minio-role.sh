@@ -1,6 +1,4 @@
 # store: s3://backups/bao/openbao/prod/ of openbao/prod, for backup
-# - This replaces the policy bao-backup-openbao-prod. If another cluster with the same namespace and
-#   name uses that policy, choose another policy name in the commands.
 # - The commands are for MinIO. Other stores with IAM policies accept the same policy document; see
 #   their documentation. If such a store denies access to missing objects, as Ceph did until 2026,
 #   remove the condition from the List statement.
@@ -82,4 +80,22 @@ cat > store-policy.json <<'END'
   ]
 }
 END
-mc admin policy create '<ALIAS>' bao-backup-openbao-prod store-policy.json
+(
+  set -e
+  if output=$(mc admin policy info '<ALIAS>' bao-backup-openbao-prod --json 2>&1); then
+    case "$output" in
+      *'["arn:aws:s3:::backups/bao/openbao/prod/*"]'*)
+        mc admin policy create '<ALIAS>' bao-backup-openbao-prod store-policy.json ;;
+      *)
+        mc admin policy create '<ALIAS>' bao-backup-openbao-prod-018c6e25f3 store-policy.json
+        printf 'warning: %s\n' \
+          'the policy bao-backup-openbao-prod is for another location, and was left as it is. Name bao-backup-openbao-prod-018c6e25f3 in this role'"'"'s MINIO_IDENTITY_OPENID_ROLE_POLICY' >&2 ;;
+    esac
+  else
+    case $output in
+      *'does not exist'*)
+        mc admin policy create '<ALIAS>' bao-backup-openbao-prod store-policy.json ;;
+      *) printf '%s\n' "$output" >&2; exit 1 ;;
+    esac
+  fi
+)

@@ -1,0 +1,106 @@
+"""Two clusters of one name on one MinIO, with its real client, from the state that 0.6.0 leaves."""
+
+import os
+import subprocess
+
+import pytest
+from msgspec.structs import replace
+from tests.core.policies.cases import CASES, FOLDER
+from tests.harness import build
+from tests.harness.storage.minio import ADMIN, Minio
+
+from bao_backup.core.policies.bundle import to_script
+from bao_backup.core.policies.registry import store_bundle
+
+pytestmark = pytest.mark.servers
+
+#: The user of each site, and its folder in the bucket. MinIO escapes an ampersand.
+SITES = {"production": "bao/openbao/prod", "staging": "r&d/openbao/prod"}
+APART = {user: {user} for user in SITES}
+
+
+class Store:
+    """Each site has a user, without permissions at first."""
+
+    def __init__(self, minio, folder):
+        self.minio, self._folder = minio, folder
+        minio.root.make_bucket("backups")
+        minio.install_client(folder)
+        self.users = {user: minio.add_user(user, "a-password", ["s3:GetObject"], ["none"]) for user in SITES}
+
+    def run(self, script, user=""):
+        """Run a script as the administrator, and return its warnings."""
+        done = subprocess.run(
+            ["sh", "-eu"],
+            input=script.replace("<ALIAS>", "store").replace("<USER>", user),
+            cwd=self._folder,
+            env={"PATH": f"{self._folder}:{os.defpath}"},
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stderr
+
+    def grant(self, user, case="minio-keys", **changes):
+        """Run today's script of a site."""
+        return self.run(to_script((store_bundle(replace(CASES[case], prefix=SITES[user], **changes)),)), user)
+
+    def grant_as_before(self, user, case="minio-keys"):
+        """Run the script that 0.6.0 printed for a site."""
+        script = (FOLDER.with_name("policies-0.6.0") / f"{case}.sh").read_text()
+        self.run(script.replace(SITES["production"], SITES[user]), user)
+
+    def may(self, method):
+        """The sites in whose folders each user may do this."""
+        return {
+            user: {site for site in SITES if s3.request(method, f"/backups/{SITES[site]}/a").status < 300}
+            for user, s3 in self.users.items()
+        }
+
+    def policy(self, name):
+        """The text of a policy."""
+        return self.minio.root.request("GET", f"{ADMIN}/info-canned-policy", {"name": name}).body.decode()
+
+
+@pytest.fixture
+def store(tmp_path):
+    """A MinIO of its own, since policies belong to the whole server."""
+    with Minio(tmp_path / "minio", build.binary("minio")) as minio:
+        yield Store(minio, tmp_path)
+
+
+def test_a_new_site_leaves_an_earlier_one_alone(store):
+    """The earlier one's own script then ends its former policy, and with it the permission to delete."""
+    store.grant_as_before("production")
+    assert (store.grant("staging"), store.may("DELETE")) == ("", APART)
+    for _ in range(2):
+        assert store.grant("production", has_prune_secret=True) == ""
+    assert store.may("PUT") == APART
+    assert store.may("DELETE") == APART | {"production": set()}
+
+
+@pytest.mark.parametrize("order", [("production", "staging"), ("staging", "production")])
+def test_crossed_sites_come_apart(store, order):
+    """Only the site that lost its policy gets a warning."""
+    for user in SITES:
+        store.grant_as_before(user)
+    assert store.may("PUT") == {user: {"staging"} for user in SITES}
+    warnings = {user: store.grant(user) for user in order}
+    assert warnings["staging"] == ""
+    assert store.may("PUT") == APART | {"production": {*SITES}}
+    store.run(warnings["production"].partition("run: ")[2])
+    assert store.may("PUT") == store.may("DELETE") == APART
+    assert store.grant("production") == ""
+
+
+def test_an_openid_role_keeps_the_name_in_its_configuration(store):
+    """A second site does not take that policy, and is told the name of its own."""
+    name = CASES["minio-role"].label
+    store.grant_as_before("production", "minio-role")
+    assert store.grant("production", "minio-role", has_prune_secret=True) == ""
+    first = store.policy(name)
+    assert (SITES["production"] in first, "DeleteObject" in first) == (True, False)
+    (own,) = (word for word in store.grant("staging", "minio-role").split() if word.startswith(f"{name}-"))
+    assert "d/openbao/prod" in store.policy(own)
+    assert SITES["production"] in store.policy(name)
