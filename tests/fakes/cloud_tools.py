@@ -38,7 +38,8 @@ class Cloud:
     def __init__(self, folder):
         self._folder = folder
         (folder / "bin").mkdir(parents=True)
-        (folder / "bin" / "cat").symlink_to(shutil.which("cat"))
+        for tool in ("cat", "grep", "tr", "wc"):
+            (folder / "bin" / tool).symlink_to(shutil.which(tool))
         #: Name -> its permissions. On AWS: its trust policy.
         self.roles = {}
         #: (account, role, bucket) -> the conditions under which the role is bound.
@@ -96,6 +97,10 @@ class Cloud:
     def _read(self, file):
         return file and (self._folder / file.removeprefix("@").removeprefix("file://")).read_text().strip()
 
+    def _rules(self, owner, error):
+        _require(owner in self.documents, error)
+        return json.loads(self.documents[owner])
+
     def _gcloud(self, words, options):
         match words:
             case ["iam", "roles", "create", role]:
@@ -129,8 +134,11 @@ class Cloud:
                 self.documents[account, options["member"]] = options["role"]
             case ["storage", "buckets", "update", bucket]:
                 self.documents[bucket] = self._read(options["lifecycle-file"])
+            case ["storage", "buckets", "describe", bucket]:
+                return {"name": bucket, "lifecycle_config": json.loads(self.documents.get(bucket, "null"))}
             case _:
                 raise NotImplementedError(words)
+        return None
 
     def _az(self, words, options):
         match words:
@@ -167,6 +175,8 @@ class Cloud:
                 others = [each for name, each in self.identities.items() if name != options["name"]]
                 _require(new not in others, "Issuer and subject combination already exists")
                 self.identities[options["name"]] = new
+            case ["storage", "account", "management-policy", "show"]:
+                return {"policy": self._rules(options["account-name"], "(ManagementPolicyNotFound)")}
             case ["storage", "account", "management-policy", "create"]:
                 self.documents[options["account-name"]] = self._read(options["policy"])
             case _:
@@ -174,7 +184,10 @@ class Cloud:
         return None
 
     def _aws(self, words, options):
-        role, account = options.get("role-name"), options.get("service-account")
+        return {"iam": self._iam, "s3api": self._s3api, "eks": self._eks}[words[0]](words, options)
+
+    def _iam(self, words, options):
+        role = options.get("role-name")
         if words[1] == "create-role":
             _require(role not in self.roles, "An error occurred (EntityAlreadyExists)")
             self.roles[role] = json.loads(self._read(options["assume-role-policy-document"]))
@@ -187,8 +200,23 @@ class Cloud:
                 return {"Role": {"Arn": role, "AssumeRolePolicyDocument": self.roles[role]}}
             case "update-assume-role-policy":
                 self.roles[role] = json.loads(self._read(options["policy-document"]))
+            case _:
+                raise NotImplementedError(words)
+        return None
+
+    def _s3api(self, words, options):
+        match words[1]:
+            case "get-bucket-lifecycle-configuration":
+                return self._rules(options["bucket"], "An error occurred (NoSuchLifecycleConfiguration)")
             case "put-bucket-lifecycle-configuration":
                 self.documents[options["bucket"]] = self._read(options["lifecycle-configuration"])
+            case _:
+                raise NotImplementedError(words)
+        return None
+
+    def _eks(self, words, options):
+        account = options.get("service-account")
+        match words[1]:
             case "list-pod-identity-associations":
                 return {
                     "associations": [{"associationId": each} for each in self.identities if each == account]
@@ -233,8 +261,8 @@ class Cloud:
                 return {"policyInfo": {"Policy": policy}}
             case ["admin", "user", "info", _, user, "--json"]:
                 return {"policyName": ",".join(key[1] for key in self.bindings if key[0] == user)}
-            case ["admin", "config", "set", alias, _, setting]:
-                self.documents[alias] = setting
+            case ["ilm", "rule", "export", bucket]:
+                return self._rules(bucket, "The lifecycle configuration does not exist.")
             case ["ilm", "rule", "import", bucket]:
                 self.documents[bucket] = self._read("lifecycle.json")
             case _:

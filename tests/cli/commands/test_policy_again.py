@@ -1,6 +1,7 @@
 """The stores' scripts, run twice, after a failure, and after the scripts that earlier releases printed."""
 
 from copy import deepcopy
+from datetime import timedelta
 
 import pytest
 from msgspec.structs import replace
@@ -10,6 +11,7 @@ from tests.fakes.cloud_tools import Cloud
 from bao_backup.core.policies.bundle import to_script
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Purpose
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
 OLD = {file.stem: file.read_text() for file in sorted(FOLDER.parent.glob("policies-0.*/*.sh"))}
 QUIET = (0, "")
@@ -21,10 +23,10 @@ def cloud(tmp_path):
     return Cloud(tmp_path / "cloud")
 
 
-def script(case, **changes):
+def script(case, subjects=("store", "lifecycle"), **changes):
     """The permissions and lifecycle rules of a case."""
     request = replace(CASES[case], **changes)
-    return to_script((SUBJECTS["store"](request), SUBJECTS["lifecycle"](request)))
+    return to_script(tuple(SUBJECTS[subject](request) for subject in subjects))
 
 
 def state(cloud):
@@ -93,7 +95,7 @@ def test_namesakes_keep_their_roles(cloud, case, name):
     before = cloud.grants()
     elsewhere = {"target": replace(CASES[case].target, bucket="other"), "target_name": "far"}
     for changes in (elsewhere, {"prefix": "other/openbao/prod"}):
-        assert cloud.run(script(case, name=name, has_prune_secret=True, **changes)) == QUIET
+        assert cloud.run(script(case, ["store"], name=name, has_prune_secret=True, **changes)) == QUIET
         assert before <= cloud.grants()
 
 
@@ -105,7 +107,7 @@ def test_other_accounts_and_prefixes_keep_the_old_role(cloud, case, account):
     cloud.run(OLD[case])
     before = cloud.grants()
     assert cloud.run(script(case).replace(account, "another")) == QUIET
-    assert cloud.run(script(case, prefix='it\'s `a` "$b"/openbao/prod')) == QUIET
+    assert cloud.run(script(case, ["store"], prefix='it\'s `a` "$b"/openbao/prod')) == QUIET
     assert before < cloud.grants()
 
 
@@ -120,7 +122,7 @@ def test_one_aws_identity_serves_two_sites(cloud, case):
     """The first site keeps the policy of 0.6.0, until its own script replaces that."""
     cloud.run(OLD[case])
     (first,) = reach(cloud)
-    second = script(case, prefix="second/openbao/prod")
+    second = script(case, ["store"], prefix="second/openbao/prod")
     both = sorted((first, f"{CASES[case].target.bucket}/second/openbao/prod/*"))
     code, err = cloud.run(second)
     assert (code, f"--policy-name {CASES[case].label}\n" in err, reach(cloud)) == (0, True, both)
@@ -144,6 +146,24 @@ def test_a_user_without_room_for_both_policies_keeps_the_former_name(cloud):
         assert cloud.run(script("aws-keys", prefix=prefix, has_prune_secret=True)) == QUIET
     assert list(cloud.inline["<USER>"]) == [CASES["aws-keys"].label]
     assert "DeleteObject" not in str(cloud.inline)
+
+
+@pytest.mark.parametrize("case", ["aws-role", "minio-role", "gcs", "azure"])
+def test_only_a_clusters_own_lifecycle_rules_are_replaced(cloud, case):
+    """The stores replace all rules at once, so a namesake in the same bucket gets a warning."""
+
+    def rules(**changes):
+        tagged = replace(CASES[case].target, tags={EXPIRY_TAG: EXPIRY_TAG_EXPIRES})
+        return script(case, ["lifecycle"], target=tagged, **changes)
+
+    longer = replace(CASES[case].retention, max_age=timedelta(days=99))
+    assert (cloud.run(rules()), cloud.run(rules(retention=longer))) == (QUIET, QUIET)
+    before = dict(cloud.documents)
+    assert "99" in str(before)
+    code, err = cloud.run(rules(prefix="bao-backup-2/openbao/prod"))
+    assert (code, "lifecycle.json" in err, cloud.documents) == (0, True, before)
+    assert cloud.run(rules(), failing_call=1)[0]
+    assert cloud.documents == before
 
 
 def test_an_assignment_with_another_condition_is_reported(cloud):

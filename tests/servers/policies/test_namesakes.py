@@ -10,6 +10,7 @@ from tests.harness import build
 from tests.harness.storage.minio import ADMIN, Minio
 
 from bao_backup.core.policies.bundle import to_script
+from bao_backup.core.policies.lifecycle import lifecycle_bundle
 from bao_backup.core.policies.registry import store_bundle
 
 pytestmark = pytest.mark.servers
@@ -104,3 +105,16 @@ def test_an_openid_role_keeps_the_name_in_its_configuration(store):
     (own,) = (word for word in store.grant("staging", "minio-role").split() if word.startswith(f"{name}-"))
     assert "d/openbao/prod" in store.policy(own)
     assert SITES["production"] in store.policy(name)
+
+
+def test_lifecycle_rules_and_settings_of_others_stay(store):
+    """Also a rule on the cluster's own folder, such as the one that the manual recommends."""
+    script = to_script((lifecycle_bundle(CASES["minio-role"]),))
+    show = "mc ilm rule export store/backups >&2; mc admin config get store api >&2"
+    store.run("mc admin config set store api stale_uploads_expiry=168h")
+    assert [store.run(script) for _ in range(2)] == ["", ""]
+    store.run(f"mc ilm rule add --prefix {SITES['production']}/ --noncurrent-expire-days 7 store/backups")
+    before = store.run(show)
+    assert all(text in before for text in ("bao-backup-openbao-prod", "Noncurrent", "168h"))
+    assert "lifecycle.json" in store.run(script)
+    assert store.run(show) == before

@@ -11,7 +11,7 @@ import re
 from typing import Any
 
 from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command, shell_if
-from bao_backup.core.policies.repeatable import if_else, query_literal, subshell, warn_if_differs
+from bao_backup.core.policies.repeatable import if_else, query_literal, subshell, tolerate, warn_if_differs
 from bao_backup.core.policies.request import (
     Operation,
     Permissions,
@@ -19,7 +19,12 @@ from bao_backup.core.policies.request import (
     Purpose,
     required_permissions,
 )
-from bao_backup.core.policies.stores import LIFECYCLE_JSON_FILE, LifecycleExpiry, StorePolicies
+from bao_backup.core.policies.stores import (
+    LIFECYCLE_JSON_FILE,
+    LifecycleExpiry,
+    StorePolicies,
+    replace_own_rules,
+)
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
 ROLE_FILE = "store-role.json"
@@ -269,31 +274,18 @@ def azure_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...
     """Build the step that sets the account's lifecycle rules, if there are any."""
     if not expiries:
         return ()
-    account = _storage_account(request)
-    create = shell_command(
-        "az",
-        "storage",
-        "account",
-        "management-policy",
-        "create",
-        "--account-name",
-        account,
-        "--resource-group",
-        "<RESOURCE-GROUP>",
-        "--policy",
-        f"@{LIFECYCLE_JSON_FILE}",
-    )
-    why = (
-        "Set the account's lifecycle rules. This replaces all existing rules, so add any that you want to "
-        "keep."
-    )
-    return (
-        PolicyStep(
-            why=why,
-            files=(File(name=LIFECYCLE_JSON_FILE, content=azure_rules(request, expiries)),),
-            commands=(create,),
-        ),
-    )
+    az = ("az", "storage", "account", "management-policy")
+    account = ("--account-name", _storage_account(request), "--resource-group", "<RESOURCE-GROUP>")
+    show = shell_command(*az, "show", *account, "--query", "policy.rules", "--output", "json")
+    create = shell_command(*az, "create", *account, "--policy", f"@{LIFECYCLE_JSON_FILE}")
+    read = tolerate(show, "ManagementPolicyNotFound")
+    prefix = f"{request.target.bucket}/{request.prefix}"
+    # The namespace tells a rule's name from that of `EXPIRY_TAG`.
+    marks = ('"definition":', f'"name":"bao-backup-{request.namespace}-')
+    command = replace_own_rules(read, create, prefix, *marks)
+    file = File(name=LIFECYCLE_JSON_FILE, content=azure_rules(request, expiries))
+    why = "Set the account's lifecycle rules, unless it has others."
+    return (PolicyStep(why=why, files=(file,), commands=(command,)),)
 
 
 POLICIES = StorePolicies(azure_bundle, azure_lifecycle)

@@ -22,7 +22,12 @@ from bao_backup.core.policies.request import (
     Purpose,
     required_permissions,
 )
-from bao_backup.core.policies.stores import LIFECYCLE_JSON_FILE, LifecycleExpiry, StorePolicies
+from bao_backup.core.policies.stores import (
+    LIFECYCLE_JSON_FILE,
+    LifecycleExpiry,
+    StorePolicies,
+    replace_own_rules,
+)
 
 #: The annotation that links a Kubernetes ServiceAccount to a Google service account.
 GKE_ACCOUNT_ANNOTATION = "iam.gke.io/gcp-service-account"
@@ -283,15 +288,14 @@ def gcs_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...])
         f"gs://{request.target.bucket}",
         f"--lifecycle-file={LIFECYCLE_JSON_FILE}",
     )
-    why = (
-        "Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want to "
-        "keep."
+    describe = shell_command(
+        "gcloud", "storage", "buckets", "describe", f"gs://{request.target.bucket}", "--format=json"
     )
-    return (
-        PolicyStep(
-            why=why, files=(File(name=LIFECYCLE_JSON_FILE, content=gcs_rules(expiries)),), commands=(update,)
-        ),
-    )
+    marks = ('"action":', '"type":"Delete"', '"age":')
+    command = replace_own_rules(f"output=$({describe})", update, request.prefix, *marks)
+    file = File(name=LIFECYCLE_JSON_FILE, content=gcs_rules(expiries))
+    why = "Set the bucket's lifecycle rules, unless it has others."
+    return (PolicyStep(why=why, files=(file,), commands=(command,)),)
 
 
 POLICIES = StorePolicies(gcs_bundle, gcs_lifecycle)

@@ -19,6 +19,7 @@ from bao_backup.core.policies.repeatable import (
     if_else,
     query_literal,
     subshell,
+    tolerate,
     warn_if_differs,
 )
 from bao_backup.core.policies.request import PolicyRequest, Purpose
@@ -31,7 +32,12 @@ from bao_backup.core.policies.s3_policy import (
     minio_policy,
     role_arn,
 )
-from bao_backup.core.policies.stores import LIFECYCLE_JSON_FILE, LifecycleExpiry, StorePolicies
+from bao_backup.core.policies.stores import (
+    LIFECYCLE_JSON_FILE,
+    LifecycleExpiry,
+    StorePolicies,
+    replace_own_rules,
+)
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
 #: The audience of a pod's token for AWS.
@@ -99,7 +105,13 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) 
     """Build the steps that set the bucket's lifecycle rules."""
     rules = s3_rules(request, expiries)
     bucket = request.target.bucket
+    files: tuple[File, ...] = (File(name=LIFECYCLE_JSON_FILE, content={"Rules": rules}),)
+    why = "Set the bucket's lifecycle rules, unless it has others."
     if is_amazon(request):
+        get = shell_command(
+            "aws", "s3api", "get-bucket-lifecycle-configuration", "--bucket", bucket, "--output", "json"
+        )
+        read = tolerate(get, "NoSuchLifecycleConfiguration")
         put = shell_command(
             "aws",
             "s3api",
@@ -109,34 +121,27 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) 
             "--lifecycle-configuration",
             f"file://{LIFECYCLE_JSON_FILE}",
         )
-        why = (
-            "Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want "
-            "to keep."
-        )
-        return (
-            PolicyStep(
-                why=why, files=(File(name=LIFECYCLE_JSON_FILE, content={"Rules": rules}),), commands=(put,)
-            ),
-        )
-    expiry = f"stale_uploads_expiry={24 * abandoned_after_days(request)}h"
-    set_stale_expiry = shell_command("mc", "admin", "config", "set", "<ALIAS>", "api", expiry)
-    steps = []
-    if rules:
-        files = (
-            File(name=LIFECYCLE_JSON_FILE, content={"Rules": rules}),
-            File(name=LIFECYCLE_XML_FILE, content=format_lifecycle_xml(rules)),
-        )
+    elif rules:
+        export = shell_command("mc", "ilm", "rule", "export", f"<ALIAS>/{bucket}")
+        read = tolerate(export, "lifecycle configuration does not exist")
         put = shell_command("mc", "ilm", "rule", "import", f"<ALIAS>/{bucket}") + f" < {LIFECYCLE_JSON_FILE}"
-        why = (
-            "Set the bucket's lifecycle rules with the MinIO client; the XML file has the same rules for "
-            "other stores. This replaces all existing rules, so add any that you want to keep."
-        )
-        steps.append(PolicyStep(why=why, files=files, commands=(put,)))
+        files += (File(name=LIFECYCLE_XML_FILE, content=format_lifecycle_xml(rules)),)
+        why += " The command is for MinIO; the XML file has the same rules for other stores."
+    else:
+        return (_stale_uploads_step(request),)
+    command = replace_own_rules(read, put, request.prefix, '"Status":', '"ID":"bao-backup-')
+    step = PolicyStep(why=why, files=files, commands=(command,))
+    return (step,) if is_amazon(request) else (step, _stale_uploads_step(request))
+
+
+def _stale_uploads_step(request: PolicyRequest) -> PolicyStep:
+    """Describe MinIO's setting for abandoned uploads. It applies to all users, so no command changes it."""
+    hours = 24 * abandoned_after_days(request)
     why = (
-        "MinIO has no lifecycle rule for abandoned uploads. It removes them automatically, after one day "
-        "by default."
+        "MinIO has no lifecycle rule for abandoned uploads. It removes them automatically, after one day by "
+        f"default. Its setting api stale_uploads_expiry must be {hours}h or more."
     )
-    return (*steps, PolicyStep(why=why, commands=(set_stale_expiry,)))
+    return PolicyStep(why=why)
 
 
 def _format_xml_element(name: str, value: Any) -> str:

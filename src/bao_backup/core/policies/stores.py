@@ -5,11 +5,13 @@ Each provider has a module of the same name in this package, which defines `POLI
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from importlib import import_module
 from typing import NamedTuple
 
-from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep
+from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep, shell_command
+from bao_backup.core.policies.repeatable import if_else, subshell, warn
 from bao_backup.core.policies.request import PolicyRequest
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.values import Value
@@ -41,3 +43,17 @@ class LifecycleExpiry(Value, frozen=True, kw_only=True):
     days: int
     #: Only objects with `EXPIRY_TAG`, so that pinned backups stay.
     tagged: bool = False
+
+
+def replace_own_rules(read: str, put: str, prefix: str, *marks: str) -> str:
+    """Run `put`, which replaces all lifecycle rules, only if all of them are this cluster's.
+
+    `read` leaves the rules in $output, as JSON. Every rule has the first of the `marks` once, if spaces are
+    removed. A rule of this cluster also has the others, and a filter below `prefix`.
+    """
+    count = """count() { printf '%s\\n' "$output" | tr -d ' ' | grep -oF -e "$1" | wc -l; }"""
+    below_prefix = json.dumps(f"{prefix}/", ensure_ascii=False).removesuffix('"').replace(" ", "")
+    rules, *own = (f"$({shell_command('count', mark)})" for mark in (*marks, below_prefix))
+    are_all_own = " &&\n  ".join(f"[ {number} -eq $rules ]" for number in own)
+    message = f"other lifecycle rules exist, so none were changed. Add those of {LIFECYCLE_JSON_FILE} to them"
+    return subshell(read, count, f"rules={rules}", if_else(are_all_own, (put,), (warn(message),)))

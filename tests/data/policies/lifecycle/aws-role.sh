@@ -8,8 +8,7 @@
 #   deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
 #   ExpiredObjectDeleteMarker).
 
-# 1. Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want to
-#    keep.
+# 1. Set the bucket's lifecycle rules, unless it has others.
 cat > lifecycle.json <<'END'
 {
   "Rules": [
@@ -36,5 +35,22 @@ cat > lifecycle.json <<'END'
   ]
 }
 END
-aws s3api put-bucket-lifecycle-configuration --bucket backups --lifecycle-configuration \
-  file://lifecycle.json
+(
+  set -e
+  output=$(aws s3api get-bucket-lifecycle-configuration --bucket backups --output json 2>&1) || case $output in
+    *NoSuchLifecycleConfiguration*) ;;
+    *)
+      printf '%s\n' "$output" >&2
+      exit 1 ;;
+  esac
+  count() { printf '%s\n' "$output" | tr -d ' ' | grep -oF -e "$1" | wc -l; }
+  rules=$(count '"Status":')
+  if [ $(count '"ID":"bao-backup-') -eq $rules ] &&
+    [ $(count '"openbao/prod/') -eq $rules ]; then
+    aws s3api put-bucket-lifecycle-configuration --bucket backups --lifecycle-configuration \
+      file://lifecycle.json
+  else
+    printf 'warning: %s\n' \
+      'other lifecycle rules exist, so none were changed. Add those of lifecycle.json to them' >&2
+  fi
+)

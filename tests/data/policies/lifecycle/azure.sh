@@ -10,8 +10,7 @@
 # - Unfinished uploads from killed runs are not visible, and the store removes them after a week.
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
 
-# 1. Set the account's lifecycle rules. This replaces all existing rules, so add any that you want
-#    to keep.
+# 1. Set the account's lifecycle rules, unless it has others.
 cat > lifecycle.json <<'END'
 {
   "rules": [
@@ -40,5 +39,23 @@ cat > lifecycle.json <<'END'
   ]
 }
 END
-az storage account management-policy create --account-name acme --resource-group \
-  '<RESOURCE-GROUP>' --policy @lifecycle.json
+(
+  set -e
+  output=$(az storage account management-policy show --account-name acme --resource-group '<RESOURCE-GROUP>' \
+    --query policy.rules --output json 2>&1) || case $output in
+    *ManagementPolicyNotFound*) ;;
+    *)
+      printf '%s\n' "$output" >&2
+      exit 1 ;;
+  esac
+  count() { printf '%s\n' "$output" | tr -d ' ' | grep -oF -e "$1" | wc -l; }
+  rules=$(count '"definition":')
+  if [ $(count '"name":"bao-backup-openbao-') -eq $rules ] &&
+    [ $(count '"backups/openbao/prod/') -eq $rules ]; then
+    az storage account management-policy create --account-name acme --resource-group \
+      '<RESOURCE-GROUP>' --policy @lifecycle.json
+  else
+    printf 'warning: %s\n' \
+      'other lifecycle rules exist, so none were changed. Add those of lifecycle.json to them' >&2
+  fi
+)

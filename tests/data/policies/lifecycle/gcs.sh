@@ -10,8 +10,7 @@
 #   ExpiredObjectDeleteMarker).
 # - Unfinished uploads from killed runs are not visible, and the store removes them after a week.
 
-# 1. Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want to
-#    keep.
+# 1. Set the bucket's lifecycle rules, unless it has others.
 cat > lifecycle.json <<'END'
 {
   "rule": [
@@ -29,4 +28,17 @@ cat > lifecycle.json <<'END'
   ]
 }
 END
-gcloud storage buckets update gs://backups --lifecycle-file=lifecycle.json
+(
+  set -e
+  output=$(gcloud storage buckets describe gs://backups --format=json)
+  count() { printf '%s\n' "$output" | tr -d ' ' | grep -oF -e "$1" | wc -l; }
+  rules=$(count '"action":')
+  if [ $(count '"type":"Delete"') -eq $rules ] &&
+    [ $(count '"age":') -eq $rules ] &&
+    [ $(count '"openbao/prod/') -eq $rules ]; then
+    gcloud storage buckets update gs://backups --lifecycle-file=lifecycle.json
+  else
+    printf 'warning: %s\n' \
+      'other lifecycle rules exist, so none were changed. Add those of lifecycle.json to them' >&2
+  fi
+)

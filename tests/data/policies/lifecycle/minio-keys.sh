@@ -6,8 +6,6 @@
 # - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a rule that
 #   deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
 #   ExpiredObjectDeleteMarker).
-# fill in <ALIAS>: the alias of the server in mc (mc alias list)
 
 # 1. MinIO has no lifecycle rule for abandoned uploads. It removes them automatically, after one day
-#    by default.
-mc admin config set '<ALIAS>' api stale_uploads_expiry=24h
+#    by default. Its setting api stale_uploads_expiry must be 24h or more.

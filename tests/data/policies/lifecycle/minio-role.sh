@@ -9,8 +9,8 @@
 #   ExpiredObjectDeleteMarker).
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
 
-# 1. Set the bucket's lifecycle rules with the MinIO client; the XML file has the same rules for
-#    other stores. This replaces all existing rules, so add any that you want to keep.
+# 1. Set the bucket's lifecycle rules, unless it has others. The command is for MinIO; the XML file
+#    has the same rules for other stores.
 cat > lifecycle.json <<'END'
 {
   "Rules": [
@@ -53,8 +53,24 @@ cat > lifecycle.xml <<'END'
   </Rule>
 </LifecycleConfiguration>
 END
-mc ilm rule import '<ALIAS>/backups' < lifecycle.json
+(
+  set -e
+  output=$(mc ilm rule export '<ALIAS>/backups' 2>&1) || case $output in
+    *'lifecycle configuration does not exist'*) ;;
+    *)
+      printf '%s\n' "$output" >&2
+      exit 1 ;;
+  esac
+  count() { printf '%s\n' "$output" | tr -d ' ' | grep -oF -e "$1" | wc -l; }
+  rules=$(count '"Status":')
+  if [ $(count '"ID":"bao-backup-') -eq $rules ] &&
+    [ $(count '"bao/openbao/prod/') -eq $rules ]; then
+    mc ilm rule import '<ALIAS>/backups' < lifecycle.json
+  else
+    printf 'warning: %s\n' \
+      'other lifecycle rules exist, so none were changed. Add those of lifecycle.json to them' >&2
+  fi
+)
 
 # 2. MinIO has no lifecycle rule for abandoned uploads. It removes them automatically, after one day
-#    by default.
-mc admin config set '<ALIAS>' api stale_uploads_expiry=24h
+#    by default. Its setting api stale_uploads_expiry must be 24h or more.
