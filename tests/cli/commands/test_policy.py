@@ -15,7 +15,7 @@ from tests.cli.world import World, plain_environment
 from bao_backup.core.policies.registry import SUBJECTS
 
 #: What a person would run; here each writes down how it was called.
-TOOLS = ("aws", "az", "bao", "gcloud", "install", "mc", "mkdir")
+TOOLS = ("aws", "az", "bao", "gcloud", "id", "mc", "mkdir")
 NOTE = '#!/bin/sh\nprintf "%s\\0" "$(basename "$0")" "$@" "" >> "$CALLS"\n'
 #: The server has no auth method yet.
 NOTE += '[ "$1" != read ]\n'

@@ -6,9 +6,27 @@
 #   volume (fsGroup), if the volume type supports it.
 
 # 1. Create the folder, writable only by the user who takes backups. When run as root, this makes
-#    the service user, bao-backup, the owner, if that user exists. Otherwise an existing folder
-#    keeps its owner and mode.
+#    the service user, bao-backup, the owner, if that user exists. Of a folder that others use, it
+#    gets only the cluster's subfolder.
 mkdir -p -m 0750 /srv/backups
 if [ "$(id -u)" = 0 ] && id bao-backup > /dev/null 2>&1; then
-  install -d -o bao-backup -g bao-backup -m 0750 /srv/backups
+  (
+    set -e
+    cd -P /srv/backups
+    users=$(find . -prune '!' -user bao-backup '(' '!' -user root -o -perm -020 ')')
+    content=$(find . -path ./openbao/prod -prune -o -path ./lost+found -prune -o '!' -path . '!' -path ./openbao \
+      -print | head -n 1)
+    if [ -n "$users$content" ]; then
+      (umask 022; mkdir -p ./openbao/prod)
+      expected=${PWD%/}/openbao/prod
+      cd -P ./openbao/prod
+      if [ "$PWD" != "$expected" ]; then
+        printf 'warning: %s\n' './openbao/prod leads through a link, so it keeps its owner' >&2
+        exit 0
+      fi
+    fi
+    install -d -o bao-backup -g bao-backup -m 0750 .
+    setpriv --reuid bao-backup --regid bao-backup --init-groups test -w "$PWD" || printf 'warning: %s\n' \
+      'the user bao-backup cannot reach its folder, so the service'"'"'s backups will fail. Let it enter /srv/backups and the folders above and below, or choose another target' >&2
+  )
 fi
