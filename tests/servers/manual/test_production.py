@@ -84,7 +84,7 @@ def test_the_safe_recovers_cluster_and_host(reader, witness):
         page.paste(heading)
     assert site.password("db") == PASSWORD
     walk(reader, production_steps()[1:])
-    page.paste("Afterwards")
+    revoke_the_root_token(reader, page)
     reader.interrupt("serve")
 
     page.paste("Test the safe")
@@ -93,6 +93,8 @@ def test_the_safe_recovers_cluster_and_host(reader, witness):
     reader.run(find_out)
     reader.answers["Token (will be hidden): "] = site.cluster.root_token
     follow(reader, undo_a_mistake(reader, page, "A lost secret"))
+    page.paste("Afterwards")
+    assert is_valid(site, site.cluster.root_token), "this shell made no token, so its login must stay"
     assert page.not_pasted == set()
     replace_the_host_by_the_manual(reader)
     assert set(wanted) <= set(site.backups())
@@ -144,6 +146,24 @@ def use_cron(reader):
     pings = len(site.pings.accepted)
     assert run_crontab(reader, crontab) == ""
     assert len(site.pings.accepted) > pings
+
+
+def is_valid(site, token):
+    """Whether the cluster knows the token."""
+    return site.cluster.leader().request("GET", "auth/token/lookup-self", token=token).status == 200
+
+
+def revoke_the_root_token(reader, page):
+    """An application got its token from that one. Meanwhile, somebody else has logged in."""
+    site = reader.site
+    reader.run('(umask 077; printf %s "$BAO_TOKEN" > ~/made)')
+    made = (site.home / "made").read_text()
+    application = site.cluster.ask("POST", "auth/token/create", {}, token=made)["auth"]["client_token"]
+    reader.export(BAO_TOKEN=site.cluster.root_token)
+    page.paste("Afterwards")
+    reader.run("unset BAO_TOKEN")
+    tokens = (made, application, site.cluster.root_token)
+    assert [is_valid(site, token) for token in tokens] == [False, True, True]
 
 
 def undo_a_mistake(reader, page, heading):

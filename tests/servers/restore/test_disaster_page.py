@@ -255,7 +255,9 @@ def make_root_token(person: Person) -> None:
     person.run("until bao status | grep 'HA Mode *active'; do sleep 0.2; done")
     person.paste(NO_LOGIN, 1, person.keys)
     person.paste(NO_LOGIN, 2)
-    assert OLD["whose"] in person.run('bao kv get "$KNOWN" && bao token revoke -self')
+    assert OLD["whose"] in person.run('bao kv get "$KNOWN" && child=$(bao token create -field=token)')
+    person.paste(NO_LOGIN, 3)
+    person.run('! bao token lookup && printf %s "$child" | bao login -no-print -')
 
 
 def finish(person: Person) -> None:
@@ -325,7 +327,7 @@ def change_keys(person: Person, command: str) -> None:
 def test_no_block_is_left_out() -> None:
     """These are the blocks that the tests paste. A new block needs a place in one of them."""
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
-    pasted |= {NO_LOGIN: 2, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 2}
+    pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 2}
     pasted |= {"A lost host": 1}  # by `servers/manual`
     assert Counter(block.heading for block in BLOCKS if block.heading != SURVIVOR) == pasted
 

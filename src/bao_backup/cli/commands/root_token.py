@@ -25,6 +25,7 @@ Examples:
   bao-backup root-token > token
   bao-backup root-token --to https://vault-0.example:8200 \\
     --ca-file ca.crt > token
+  printf %s "$(cat token)" | bao write auth/token/revoke-orphan token=-
 Without a terminal, the keys are read from standard input, one per line.
 """
 
@@ -43,7 +44,7 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str,
     """Generate a root token from the unseal keys, when no login works any more.
 
     The command prompts for the keys one by one without echoing them, and prints the token. With auto-unseal,
-    enter the recovery keys. When you are done, revoke the token with `bao token revoke -self`.
+    enter the recovery keys. When you are done, revoke it as in the last example, which ends no other token.
     """
     from bao_backup.adapters.openbao import HttpBao
     from bao_backup.adapters.openbao.root_token import RootTokenGenerator

@@ -126,7 +126,8 @@ bao-backup pin latest --until 30d
 Logins from the time of the backup work again. If you have none, make a root token from the @root_keys:
 
 ```sh
-export @{prefix}_TOKEN="$(bao-backup root-token "${SERVERS[@@]}")"
+RECOVERY_TOKEN="$(bao-backup root-token "${SERVERS[@@]}")"
+export @{prefix}_TOKEN="$RECOVERY_TOKEN"
 ```
 
 ```sh
@@ -146,12 +147,18 @@ It makes a new login and a new drill identity, and prints the remaining steps. I
 
 ## Afterwards
 
-Revoke the token that you used, and close this shell. Remove this folder from the machine, once you know that
-you have another copy of it.
+If you made a root token in this shell, this revokes it. Every other token stays, also those that you made
+with it:
 
 ```sh
-@client token revoke -self
+if [ -n "$RECOVERY_TOKEN" ]; then
+  printf %s "$RECOVERY_TOKEN" |
+    @{prefix}_TOKEN="$RECOVERY_TOKEN" @client write auth/token/revoke-orphan token=-
+fi
 ```
+
+Close this shell. If you logged in on a machine that is not yours, delete `~/.vault-token`. Remove this folder
+from the machine, once you know that you have another copy of it.
 """)
 _STORE_LOGIN = _Page("""
 Enter the keys of the store's user that makes backups:
