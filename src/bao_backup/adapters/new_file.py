@@ -91,6 +91,11 @@ class NewFiles:
         self._files: dict[Path, tuple[str, int]] = {}
         self._created: list[Path] = []
 
+    @property
+    def paths(self) -> list[Path]:
+        """The files that were added."""
+        return list(self._files)
+
     def add(self, file: Path, text: str, mode: int = SECRET_FILE_MODE) -> None:
         """Add a file. Raises ConfigurationError if it exists with different content."""
         try:
@@ -100,7 +105,7 @@ class NewFiles:
         except OSError as error:
             raise _file_error(f"read {file}", error) from error
         if not is_new_or_identical:
-            hint = "remove the file, or choose a --file in another folder"
+            hint = "another set-up may need that file, so choose another folder"
             why = "the file already exists with different content"
             raise ConfigurationError(f"write {file}", why, hint=hint)
         self._files[file] = text, mode

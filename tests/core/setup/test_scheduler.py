@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.setup.scheduler import crontab, is_hidden_from_service, systemd_unit
+from bao_backup.core.setup.scheduler import JobEnvironment, crontab, is_hidden_from_service, systemd_unit
 
 DOCS = Path(__file__).parents[3] / "docs"
 DAILY = {"backup": "0 2 * * *"}
@@ -23,44 +23,48 @@ def test_the_example_is_the_generated_unit():
 def test_the_unit_quotes_each_setting_by_its_own_rules():
     """A dollar sign is special only in the command's arguments."""
     odd = "/a $b%"
+    environment = JobEnvironment([odd], [f"CA={odd}"], odd)
+    program = [f"{odd}/python", "-m", "bao_backup"]
+    unit = systemd_unit(program, f'{odd}/"\\', writable=[odd], environment=environment)
     assert {
         r'ExecStart="/a $b%%/python" -m bao_backup serve --config "/a $$b%%/\"\\" --grace 300',
         'ReadWritePaths=-/var/backups/bao "-/a $b%%"',
         'Environment="PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/a $b%%"',
-    } <= set(
-        systemd_unit([f"{odd}/python", "-m", "bao_backup"], f'{odd}/"\\', writable=[odd], path=[odd]).split(
-            "\n"
-        )
-    )
+        'Environment="CA=/a $b%%"',
+        "EnvironmentFile=-/a $b%%",
+    } <= set(unit.splitlines())
 
 
 @pytest.mark.parametrize("folder", ["/plain", "/a b", "/100%", "/it's $HOME; `id` #", r"/a\%b\\c"])
-def test_a_cron_job_gets_its_arguments_unchanged(folder):
-    """They pass through cron, and then through sh."""
-    variable, line = crontab(
-        ["printf", "%s\\n"], folder, DAILY, notify_folder=folder, path=[folder]
-    ).splitlines()
-    assert variable.endswith(f":/bin:{folder}")
+def test_a_cron_job_gets_its_arguments_and_variables_unchanged(folder, tmp_path):
+    """They pass through cron, and then through sh. The job also runs before its file of variables exists."""
+    file = tmp_path / folder[1:]
+    program = ["/bin/sh", "-c", r'printf "%s\n" "${PATH##*:}" "$CA" "$proxy" "$@"', "sh"]
+    environment = JobEnvironment([folder], [f"CA={folder}"], str(file))
+    (line,) = crontab(program, folder, DAILY, notify_folder=folder, environment=environment).splitlines()
     # crontab(5): the command ends at the first unescaped %.
     command = re.match(r"(\\.|[^%])*", line.removeprefix("0 2 * * * "))[0].replace("\\%", "%")
-    printed = subprocess.check_output(["/bin/sh", "-c", command], env={}, text=True)
-    assert printed.splitlines() == ["backup", "--config", folder, "--notify-file", folder, "--silent"]
+    arguments = ["backup", "--config", folder, "--notify-file", folder, "--silent"]
+    for proxy in ("", "a b"):
+        printed = subprocess.check_output(["/bin/sh", "-c", command], env={}, text=True)
+        assert printed.splitlines() == [folder, folder, proxy, *arguments]
+        file.write_text("proxy='a b'\n")
 
 
-def test_each_crontab_of_the_manual_sets_its_path():
-    """Cron's own PATH has neither pipx's programs nor a downloaded `bao`."""
+def test_each_job_of_the_manual_sets_its_own_path():
+    """Cron's own PATH lacks pipx's programs, and a line with a variable would apply to other jobs, too."""
     manual = "".join(page.read_text() for page in DOCS.rglob("*.md"))
-    first_lines = re.findall(r"```crontab\n(.*)", manual)
-    assert first_lines
-    assert [line for line in first_lines if not re.match(r"PATH=.*/usr/local/bin", line)] == []
+    lines = "".join(re.findall(r"```crontab\n([^`]*)", manual)).splitlines()
+    assert lines
+    assert [line for line in lines if not re.match(r"([\d*]+ ){5}PATH=/usr/local/bin", line)] == []
 
 
 def test_a_system_crontab_names_the_user():
     """Cron also needs the last line's newline."""
     text = crontab(["/bin/bb"], "/c", DAILY | {"drill": "0 6 * * 0"}, notify_folder=None, user="root")
-    assert text.endswith(
-        "\n0 2 * * * root /bin/bb backup --config /c --silent"
-        "\n0 6 * * 0 root /bin/bb drill --config /c --silent\n"
+    assert re.sub(r"PATH=\S+ ", "", text) == (
+        "0 2 * * * root /bin/bb backup --config /c --silent\n"
+        "0 6 * * 0 root /bin/bb drill --config /c --silent\n"
     )
 
 
@@ -68,9 +72,9 @@ def test_a_system_crontab_names_the_user():
 def test_a_path_cannot_add_a_line(config, folder):
     """Neither format can quote a newline everywhere."""
     with pytest.raises(ConfigurationError):
-        systemd_unit(["/bin/bb"], config, path=[folder])
+        systemd_unit(["/bin/bb"], config, environment=JobEnvironment([folder]))
     with pytest.raises(ConfigurationError):
-        crontab(["/bin/bb"], config, DAILY, notify_folder=None, path=[folder])
+        crontab(["/bin/bb"], config, DAILY, notify_folder=None, environment=JobEnvironment([folder]))
 
 
 @pytest.mark.parametrize(

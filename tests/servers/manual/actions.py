@@ -15,8 +15,9 @@ _BACKUP_ID = re.compile(r"\b[0-9a-f]{8}\b")
 #: True of a test's temporary folder, and of a checkout in /tmp or in a home.
 _HIDDEN_FROM_SERVICE = """\
 warning: the systemd service could not run this installation, as it cannot read ...
-warning: the systemd service cannot see .../work: use cron
+warning: the systemd service cannot see .../work...: use cron
 warning: the systemd service needs ...: let it read that
+warning: the jobs do not get ..., since the systemd service cannot read ...
 """
 
 

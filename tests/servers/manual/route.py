@@ -7,7 +7,7 @@ from tests.project.tree import ROOT
 from tests.servers.manual.pages import steps_of
 
 TOUR, PRODUCTION, HOW_TO = "docs/start/tour.md", "docs/start/production.md", "docs/how-to"
-UNATTENDED = "From Ansible or a script"
+UNATTENDED, SECOND_CLUSTER = "From Ansible or a script", "A second cluster"
 
 
 def how_to(name):
@@ -71,6 +71,7 @@ LEFT_OUT = {
     how_to("lost-quorum"): DISASTER,
     "bao-backup root-token": DISASTER,
     (PRODUCTION, "Install"): "changes the machine: deploy/test_deb installs the package",
+    (PRODUCTION, SECOND_CLUSTER): "needs that cluster: test_second_cluster pastes it",
     (PRODUCTION, "The document"): "shows what init writes: test_production compares them",
     (how_to("drills"), "On Ubuntu"): "needs AppArmor, and changes the settings of the kernel",
     "MINIO_IDENTITY_OPENID": "configures MinIO for the tokens of Kubernetes: servers/policies/test_store",

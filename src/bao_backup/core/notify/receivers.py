@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import count
 from typing import NamedTuple
 
 from bao_backup.core.assignments import UnclearLineError, parse_assignments
@@ -75,6 +76,20 @@ def parse_receivers(lines: Iterable[str]) -> tuple[Receiver, ...]:
                 )
             )
     return tuple(receivers)
+
+
+def with_unique_names(receivers: Iterable[Receiver]) -> list[Receiver]:
+    """Number the further receivers of one name, as "ops-2". A repeated receiver counts once."""
+    distinct = dict.fromkeys(receivers)
+    given = {receiver.name for receiver in distinct}
+    named: dict[str, Receiver] = {}
+    for receiver in distinct:
+        name = receiver.name
+        if name in named:
+            numbered = (f"{receiver.name}-{number}" for number in count(2))
+            name = next(each for each in numbered if each not in {*given, *named})
+        named[name] = Receiver(name, receiver.url)
+    return list(named.values())
 
 
 def _parse_shell_assignments(line: str) -> list[Receiver]:

@@ -36,7 +36,7 @@ def production_document(
     backup["auth"] = _approle(layout.LOGIN)
     if has_keys:
         target["credentialsSecretRef"] = {"name": layout.STORE}
-        if backup.get("retention") or backup.get("retentionPolicy"):
+        if retention_of(backup):
             backup["prune"] = {**prune, "credentialsSecretRef": {"name": layout.STORE_PRUNE}}
     backup["target"] = target | {"encryption": {"recipients": list(recipients)}}
     backup.setdefault("scrub", _SCRUB)
@@ -60,6 +60,19 @@ def restore_document(production: Fields, recipient: str) -> Fields:
         "target": target | {"encryption": {"recipients": [recipient]}},
     }
     return new_document(production["metadata"], {"connection": spec["connection"], "backup": backup})
+
+
+def retention_of(backup: Fields) -> Fields:
+    """Return the retention under either of its names. It is empty if all backups are kept."""
+    retention: Fields = backup.get("retention") or backup.get("retentionPolicy", {})
+    return retention
+
+
+def with_storage_account(document: Fields, account: str) -> Fields:
+    """Return the document with this storage account in its Azure target."""
+    backup = document["spec"]["backup"]
+    target = backup["target"] | {"azure": {"storageAccount": account}}
+    return document | {"spec": document["spec"] | {"backup": backup | {"target": target}}}
 
 
 def cron_jobs(backup: Fields) -> dict[str, str]:

@@ -22,6 +22,8 @@ DRILL_IDENTITY_FILE = f"{SECRETS}/{DRILL_IDENTITY}/identity.txt"
 STORE_SCRIPT = "store-permissions.sh"
 UNIT = "bao-backup.service"
 CRONTAB = "crontab"
+#: Written by the user, since it may hold a password.
+PROXY_VARIABLES = "proxy.env"
 
 #: Paths below the safe. Later releases must find these in a safe that has lain in a drawer for years.
 SAFE_IDENTITY = "identity.txt"

@@ -6,6 +6,7 @@ import posixpath
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from string import Template
+from typing import NamedTuple
 
 from bao_backup.core.errors.configuration import ConfigurationError
 
@@ -87,8 +88,22 @@ WantedBy=multi-user.target
 """)
 
 
+class JobEnvironment(NamedTuple):
+    """What the jobs need besides their scheduler's own variables."""
+
+    #: Further folders for PATH.
+    path: Sequence[str] = ()
+    #: Further variables, as NAME=VALUE. They are public.
+    variables: Sequence[str] = ()
+    #: A file with the variables that may be secret. It need not exist.
+    file: str | None = None
+
+
+_PLAIN = JobEnvironment()
+
+
 def systemd_unit(
-    program: Sequence[str], config: str, *, writable: Sequence[str] = (), path: Sequence[str] = ()
+    program: Sequence[str], config: str, *, writable: Sequence[str] = (), environment: JobEnvironment = _PLAIN
 ) -> str:
     """Return the unit that runs `serve`. Raises ConfigurationError for a path with a control character.
 
@@ -96,16 +111,21 @@ def systemd_unit(
         program: the absolute command of bao-backup.
         config: the absolute path of the documents. Their Secrets are in `secrets` beside them.
         writable: the folders of file targets. They must exist when the service starts.
-        path: further folders for PATH.
+        environment: the variables of the service.
     """
     executable, *arguments = program
     arguments += ["serve", "--config", config, "--grace", "300"]
     # systemd expands variables only in a command's arguments.
     command = [executable, *(argument.replace("$", "$$") for argument in arguments)]
     folders = dict.fromkeys([_DEFAULT_TARGET_FOLDER, *writable])
+    path = [_path_variable(environment.path)] if environment.path else []
+    settings = [f"\nEnvironment={_quote_for_systemd(each)}" for each in (*path, *environment.variables)]
+    if environment.file:
+        # This setting knows no quotes.
+        settings.append(f"\nEnvironmentFile=-{_require_printable(environment.file).replace('%', '%%')}")
     return _UNIT.substitute(
         command=_join_for_systemd(command),
-        environment=f"\nEnvironment={_quote_for_systemd(_path_variable(path))}" if path else "",
+        environment="".join(settings),
         # With "-", the service starts without the folder, and can report that it is missing.
         writable=_join_for_systemd(f"-{folder}" for folder in folders),
     )
@@ -117,26 +137,32 @@ def crontab(
     jobs: Mapping[str, str],
     *,
     notify_folder: str | None,
-    path: Sequence[str] = (),
+    environment: JobEnvironment = _PLAIN,
     user: str | None = None,
 ) -> str:
     """Return a crontab with a line for each job. Raises ConfigurationError as `systemd_unit` does.
+
+    Its variables stand on each command: on a line of their own, they would also apply to other jobs.
 
     Args:
         program: the absolute command of bao-backup.
         config: the absolute path of the documents.
         jobs: the five cron fields of each command, such as "backup".
         notify_folder: the absolute path of the receivers.
-        path: further folders for PATH.
+        environment: the variables of the jobs.
         user: who runs the jobs, for a file in /etc/cron.d. None for a user's own crontab.
     """
     notify = ["--notify-file", notify_folder] if notify_folder else []
     user_field = [user] if user else []
-    # Cron takes a variable's value literally.
-    lines = [_require_printable(_path_variable(path))]
+    variables = (each.partition("=") for each in (_path_variable(environment.path), *environment.variables))
+    prefix = [f"{name}={_quote_for_cron(value)}" for name, _, value in variables]
+    if environment.file:
+        file = _quote_for_cron(environment.file)
+        prefix.insert(0, f"set -a; [ -e {file} ] && . {file};")
+    lines = []
     for job, schedule in jobs.items():
         command = [*program, job, "--config", config, *notify, "--silent"]
-        lines.append(" ".join([schedule, *user_field, *map(_quote_for_cron, command)]))
+        lines.append(" ".join([schedule, *user_field, *prefix, *map(_quote_for_cron, command)]))
     return "\n".join(lines) + "\n"
 
 

@@ -38,6 +38,8 @@ class Cluster(NamedTuple):
     administration: Administration
     #: Which nodes the connection may lack, and why.
     left_out: Sequence[str]
+    #: The addresses that the user gave. The connection may have the nodes' own instead.
+    given_addresses: Sequence[str]
 
 
 class ServerChange(NamedTuple):
@@ -78,7 +80,13 @@ def find_cluster(given: ConnectionSpec, token: str) -> Cluster:
     if len(given.addresses) < len(advertised):
         left_out += [f"the node {address} is left out: {doubt}" for address, doubt in doubts.items() if doubt]
     administration = Administration(_access(connection), leader, token)
-    return Cluster(connection, leader, status["type"], administration, left_out)
+    return Cluster(connection, leader, status["type"], administration, left_out, given.addresses)
+
+
+def find_leader_address(connection: ConnectionSpec) -> str:
+    """Return the address that the leader advertises. It needs no token. Raises as `find_leader` does."""
+    node = Administration(_access(connection), find_serving_node(connection))
+    return str(node.read("sys/leader").get("leader_address"))
 
 
 def _doubt_address(given: ConnectionSpec, address: str, cluster_id: str) -> str | None:

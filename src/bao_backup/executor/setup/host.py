@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import stat
 import sys
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from bao_backup.adapters.drill.programs import find_program
@@ -12,9 +13,13 @@ from bao_backup.core.drill.server_choice import Release
 from bao_backup.core.errors.drill import DrillServerMissingError
 from bao_backup.core.policies.file import SERVICE_USER
 from bao_backup.core.server.nodes import Leader
+from bao_backup.core.setup.layout import UNIT
 from bao_backup.core.setup.scheduler import is_hidden_from_service
 from bao_backup.host.ownership import intended_reader
 
+_ENABLED_UNIT = Path("/etc/systemd/system/multi-user.target.wants", UNIT)
+#: The folder that the package's unit serves.
+_DEFAULT_FOLDER = Path("/etc/bao-backup")
 _INSTALL_HINT = (
     "use cron, or install the Debian package, or install with umask 022 and"
     " PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin"
@@ -55,6 +60,23 @@ def is_shared_with_service(folder: Path) -> bool:
     """Whether the service can read what is written into this folder, as after installing the package."""
     reader = intended_reader(folder)
     return reader is not None and reader.group == SERVICE_USER
+
+
+def has_other_service(folder: Path) -> bool:
+    """Whether the host's service is enabled for another folder. A second unit would have the same name."""
+    unit_folder = Path(os.path.realpath(_ENABLED_UNIT)).parent
+    served = _DEFAULT_FOLDER if unit_folder.parts[-2:] == ("systemd", "system") else unit_folder
+    return os.path.exists(_ENABLED_UNIT) and served.resolve() != folder.resolve()
+
+
+def own_parts(path: Path, own: Collection[Path]) -> Iterator[Path]:
+    """Yield the largest files and folders at or below `path` that hold nothing but the `own` paths."""
+    if path in own:
+        yield path
+    elif any(path in each.parents for each in own):
+        entries = sorted(path.iterdir())
+        parts = [part for entry in entries for part in own_parts(entry, own)]
+        yield from [path] if parts == entries else parts
 
 
 def find_drill_program(leader: Leader) -> str | None:

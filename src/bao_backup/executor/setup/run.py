@@ -24,19 +24,26 @@ from bao_backup.core.notify.receivers import RECEIVERS_SECRET
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
-from bao_backup.core.setup.document import Fields, cron_jobs, production_document, restore_document
+from bao_backup.core.setup.document import (
+    Fields,
+    cron_jobs,
+    production_document,
+    restore_document,
+    retention_of,
+)
 from bao_backup.core.setup.layout import SETUP_ACTION
 from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX, AppRole, define_role
 from bao_backup.core.setup.safe_page import Site, safe_page
-from bao_backup.core.setup.scheduler import crontab, systemd_unit
+from bao_backup.core.setup.scheduler import JobEnvironment, crontab, systemd_unit
 from bao_backup.core.setup.store_script import StoreScript, store_script
 from bao_backup.executor.setup.certificates import read_ca
 from bao_backup.executor.setup.cluster import Cluster, ServerChange, issue_login, plan_roles
 from bao_backup.executor.setup.document_text import format_document
-from bao_backup.executor.setup.host import find_drill_program, own_command
+from bao_backup.executor.setup.host import find_drill_program, is_closed_to_service, own_command
 from bao_backup.executor.setup.identities import ensure_identity
 from bao_backup.executor.setup.safe import SavedSetup, check_cluster_of_safe
 from bao_backup.executor.setup.store import ExistingBackups
+from bao_backup.executor.setup.variables import find_ca_variables, find_proxy_variables
 from bao_backup.host.ownership import describe_os_error
 
 _PUBLIC = 0o644
@@ -85,6 +92,12 @@ class Answers:
         """Whether a new set-up would apply its retention to the backups of an earlier one."""
         return self.saved is None and self.existing is not None and self.existing.number > 0
 
+    @property
+    def may_delete_earlier_backups(self) -> bool:
+        """Whether there is a retention, and the cluster's folder is not known to be empty."""
+        is_empty = self.existing is not None and self.existing.is_empty
+        return bool(retention_of(self.base["spec"]["backup"])) and not is_empty
+
 
 @dataclass(frozen=True)
 class Plan:
@@ -97,17 +110,14 @@ class Plan:
     logins: Mapping[Path, AppRole]
     script: StoreScript
     drill_program: str | None
+    #: The names of the shell's proxy variables, if the jobs need them.
+    proxy_variables: tuple[str, ...]
     #: The servers that the safe does not name.
     other_addresses: tuple[str, ...]
     #: The safe's recipients that new backups lose: above all, the lost host's drill identity.
     dropped_recipients: tuple[str, ...]
     identities: NewFiles
     files: NewFiles
-
-
-def is_finished(document: Path) -> bool:
-    """Whether this existing document belongs to a production set-up."""
-    return os.path.exists(document.parent / layout.DRILL_IDENTITY_FILE)
 
 
 def plan_setup(answers: Answers) -> Plan:
@@ -140,7 +150,9 @@ def plan_setup(answers: Answers) -> Plan:
         logins[restore_login] = define_role(document, Purpose.RESTORE, answers.role_prefix)
         identities.add(paths.safe / layout.SAFE_CLUSTER_ID, f"{answers.cluster.leader.cluster_id}\n")
         _add_safe(files, answers, content, recipients[0])
-    _add_host(files, answers, content, script, drill_program)
+    proxy_variables = find_proxy_variables(answers.target, answers.receivers.values())
+    environment = _job_environment(paths, drill_program, needs_proxy=bool(proxy_variables))
+    _add_host(files, answers, content, script, environment)
     return Plan(
         answers=answers,
         document=content,
@@ -148,6 +160,7 @@ def plan_setup(answers: Answers) -> Plan:
         logins=logins,
         script=script,
         drill_program=drill_program,
+        proxy_variables=proxy_variables,
         other_addresses=other_addresses,
         dropped_recipients=tuple(sorted(set(saved.recipients) - set(recipients))) if saved else (),
         identities=identities,
@@ -230,8 +243,18 @@ def _add_safe(files: NewFiles, answers: Answers, document: Fields, recipient: st
     files.add(safe / layout.SAFE_DOCUMENT, format_document(document))
 
 
+def _job_environment(paths: Layout, drill_program: str | None, *, needs_proxy: bool) -> JobEnvironment:
+    """Pass on what the shell had. A CA that the service cannot read would take the system's place."""
+    cas = find_ca_variables().items()
+    return JobEnvironment(
+        path=[os.path.dirname(drill_program)] if drill_program else [],
+        variables=[f"{name}={path}" for name, path in cas if not is_closed_to_service(path)],
+        file=str(paths.folder / layout.PROXY_VARIABLES) if needs_proxy else None,
+    )
+
+
 def _add_host(
-    files: NewFiles, answers: Answers, document: Fields, script: StoreScript, drill_program: str | None
+    files: NewFiles, answers: Answers, document: Fields, script: StoreScript, environment: JobEnvironment
 ) -> None:
     """Add the host's files. The document comes last, and marks the set-up as finished."""
     paths = answers.layout
@@ -241,13 +264,11 @@ def _add_host(
     files.add(paths.secrets / ".gitignore", "*\n")
     files.add(paths.folder / layout.STORE_SCRIPT, script.text, 0o700)
     program, config = own_command(), str(paths.document)
-    path = [os.path.dirname(drill_program)] if drill_program else []
     writable = [answers.target.path] if answers.target.path else []
-    files.add(
-        paths.folder / layout.UNIT, systemd_unit(program, config, writable=writable, path=path), _PUBLIC
-    )
+    unit = systemd_unit(program, config, writable=writable, environment=environment)
+    files.add(paths.folder / layout.UNIT, unit, _PUBLIC)
     receivers = str(paths.secrets / RECEIVERS_SECRET) if answers.receivers else None
     jobs = cron_jobs(document["spec"]["backup"])
-    lines = crontab(program, config, jobs, notify_folder=receivers, path=path)
+    lines = crontab(program, config, jobs, notify_folder=receivers, environment=environment)
     files.add(paths.folder / layout.CRONTAB, lines, _PUBLIC)
     files.add(paths.document, format_document(document), _PUBLIC)

@@ -20,6 +20,8 @@ class ExistingBackups(NamedTuple):
     #: The time and the cluster of the newest.
     taken: datetime | None = None
     cluster_id: str | None = None
+    #: Whether there are no others either, such as those without a receipt.
+    is_empty: bool = True
 
 
 def find_backups(target: Target, prefix: str, credentials: Mapping[str, str]) -> ExistingBackups | None:
@@ -29,9 +31,11 @@ def find_backups(target: Target, prefix: str, credentials: Mapping[str, str]) ->
     """
     store = open_store(target, credentials)
     try:
-        good = [backup for backup in build_catalog(store.list(prefix), prefix) if backup.proven]
+        backups = list(build_catalog(store.list(prefix), prefix))
+        good = [backup for backup in backups if backup.proven]
         if not good:
-            return ExistingBackups()
-        return ExistingBackups(len(good), good[0].taken, read_receipt(store, good[0].key).cluster.id or None)
+            return ExistingBackups(is_empty=not backups)
+        cluster_id = read_receipt(store, good[0].key).cluster.id or None
+        return ExistingBackups(len(good), good[0].taken, cluster_id, is_empty=False)
     except StorageDeniedError:
         return None

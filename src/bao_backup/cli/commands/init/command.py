@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from bao_backup.adapters.new_file import NewFiles
 from bao_backup.cli.commands.init.login import SECRET_KEYS_BY_METHOD, LoginPrompt, login_secret_name
 from bao_backup.cli.commands.init.production import set_up_production
+from bao_backup.cli.commands.init.production_finished import report_finished
 from bao_backup.cli.commands.init.production_options import ProductionOptions, production_options
 from bao_backup.cli.commands.init.prompts import (
     CLUSTER_NAME,
@@ -24,6 +25,7 @@ from bao_backup.cli.commands.init.prompts import (
     probe_server,
     probe_target,
     prompt_receivers,
+    storage_account_of_shell,
     target_fields,
 )
 from bao_backup.cli.selection.cluster import verbose_option
@@ -34,6 +36,7 @@ from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import SecretName
+from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.notify.receivers import RECEIVERS_SECRET
 from bao_backup.core.policies.from_document import policy_request_for_document
@@ -43,7 +46,7 @@ from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.setup.document import new_document
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.document_text import format_document
-from bao_backup.executor.setup.run import is_finished
+from bao_backup.executor.setup.finished import is_finished
 from bao_backup.terminal.confirm import is_terminal
 from bao_backup.terminal.output import print_message, write_data
 
@@ -66,8 +69,8 @@ in secrets/openbao-approle. userpass and ldap read username and password in the
 same way.
 """
 _REPLACE_HINT = (
-    "to replace that set-up, move the file and its Secrets away, and give --cluster the name in it;"
-    " for a second set-up, choose a --file in another folder"
+    "for a second set-up, choose a --file in another folder;"
+    " to replace that set-up, move the file and its Secrets away, and give --cluster the name in it"
 )
 
 
@@ -164,7 +167,7 @@ def init_command(  # noqa: PLR0913 - one for each option
     """
     if file.exists():
         if production and is_finished(file):
-            print_message(f"{file} is set up already, so nothing was changed; to change a setting, edit it")
+            report_finished(file, server, production.cluster, target)
             return
         hint = _REPLACE_HINT if production else "edit that file, or choose another --file"
         raise ConfigurationError(INIT_ACTION, f"{file} already exists", hint=hint)
@@ -273,6 +276,8 @@ def _prompt_target(
     url = target_url_from_input(answer, os.environ)
     environment_credentials = find_credentials(os.environ)
     target = target_fields(url, environment_credentials.pop("region", ""))
+    if account := storage_account_of_shell(parse_target_url(url), environment_credentials):
+        target["azure"] = {"storageAccount": account}
     if credentials:
         secret = f"{CLUSTER_NAME}-store"
         target["credentialsSecretRef"] = {"name": secret}

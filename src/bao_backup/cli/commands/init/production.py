@@ -11,15 +11,22 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.notify.receivers import Receivers
 from bao_backup.adapters.openbao.login import read_token
-from bao_backup.cli.commands.init.production_messages import print_next_steps, print_plan, service_warnings
+from bao_backup.cli.commands.init.production_messages import print_plan, service_warnings
 from bao_backup.cli.commands.init.production_options import DEFAULT_NAME, ProductionOptions
+from bao_backup.cli.commands.init.production_steps import print_next_steps
 from bao_backup.cli.commands.init.production_store import StorePrompt
-from bao_backup.cli.commands.init.prompts import Prompter, check_receivers, target_fields
+from bao_backup.cli.commands.init.prompts import (
+    Prompter,
+    check_receivers,
+    storage_account_of_shell,
+    target_fields,
+)
 from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.server_options import ServerOptions, select_connection, select_login
 from bao_backup.cli.selection.target_url import target_url_from_input
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.schema.checks import check_object_name
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
@@ -27,8 +34,9 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.notify.receivers import PING_RECEIVER, RECEIVERS_SECRET, parse_receivers
+from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup import layout
-from bao_backup.core.setup.document import Fields, new_document
+from bao_backup.core.setup.document import Fields, new_document, with_storage_account
 from bao_backup.core.setup.layout import SETUP_ACTION
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import find_credentials
@@ -75,6 +83,9 @@ def set_up_production(
         name = _ask_name(prompter, options.cluster)
         target = _ask_target(prompter, store, target_option, paths.safe, name)
         base = _base_document(name, target, backup)
+    if account := storage_account_of_shell(target, store.users[Purpose.BACKUP]):
+        base = with_storage_account(base, account)
+        target = replace(target, azure=AzureOptions(storage_account=account))
     answers = Answers(
         layout=paths,
         saved=saved,
@@ -150,19 +161,22 @@ def _check_name(name: str, option: str) -> None:
         raise ConfigurationError(f"read {option}", error.why, hint="choose another name") from error
 
 
-def _qualified(name: str) -> str:
+def qualified_name(name: str) -> str:
+    """Return a typed name as NAMESPACE/NAME."""
     return name if "/" in name else f"default/{name}"
 
 
 def _ask_name(prompter: Prompter, option: str | None) -> str:
     def validate(answer: str) -> str:
-        for part in _qualified(answer).split("/", 1):
+        for part in qualified_name(answer).split("/", 1):
             _check_name(part, "the cluster's name")
-        return f"the cluster is {_qualified(answer)}"
+        return f"the cluster is {qualified_name(answer)}"
 
-    question = "Name of the cluster"
+    question = "Name of the cluster, which no other cluster in this target may have"
     name = option or DEFAULT_NAME
-    return _qualified(prompter.read_until_valid(question, name, "--cluster", validate, as_default=not option))
+    return qualified_name(
+        prompter.read_until_valid(question, name, "--cluster", validate, as_default=not option)
+    )
 
 
 def _parse_target(answer: str) -> Target:
@@ -175,6 +189,13 @@ def _parse_target(answer: str) -> Target:
     )
     region = target.region or find_credentials(os.environ).get("region", "")
     return replace(target, endpoint=endpoint, region=region)
+
+
+def is_same_target(answer: str, own: Target) -> bool:
+    """Whether a typed target is that of a document, which also has what an earlier shell said of it."""
+    typed = _parse_target(answer)
+    completed = replace(typed, region=own.region, azure=typed.azure or own.azure)
+    return format_target_url(completed) == format_target_url(own)
 
 
 def _ask_target(prompter: Prompter, store: StorePrompt, option: str | None, safe: Path, name: str) -> Target:
@@ -205,12 +226,11 @@ def _base_document(name: str, target: Target, backup: Mapping[str, Any]) -> Fiel
 def _check_options_against(saved: SavedSetup, name: str | None, target: str | None) -> None:
     """Refuse a name or a target that is not the safe's, and say which other options the safe overrides."""
     hint = "omit the option; a second set-up needs a safe of its own"
-    if name and _qualified(name) != saved.cluster:
+    if name and qualified_name(name) != saved.cluster:
         raise ConfigurationError(SETUP_ACTION, f"the safe is that of {saved.cluster}", hint=hint)
     own = saved.backup.target
-    url = format_target_url(own)
-    if target and format_target_url(replace(_parse_target(target), region=own.region)) != url:
-        raise ConfigurationError(SETUP_ACTION, f"the safe's target is {url}", hint=hint)
+    if target and not is_same_target(target, own):
+        raise ConfigurationError(SETUP_ACTION, f"the safe's target is {format_target_url(own)}", hint=hint)
     if _SET_BY_SAFE & explicit_option_names().keys():
         print_message("the schedule and the retention are those of the safe's document, not of the options")
 

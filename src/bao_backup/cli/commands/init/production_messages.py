@@ -1,4 +1,4 @@
-"""What `init --production` prints: its plan, and the steps that are left to the user."""
+"""What `init --production` prints before it changes anything: its plan and its warnings."""
 
 from __future__ import annotations
 
@@ -7,19 +7,16 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
-from bao_backup.core import shell
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.formatting import format_age, format_count, shorten_recipient
-from bao_backup.core.policies.file import SERVICE_USER
 from bao_backup.core.policies.request import Purpose
-from bao_backup.core.products import VAULT
 from bao_backup.core.setup import layout
-from bao_backup.core.setup.document import cron_jobs
-from bao_backup.executor.setup.host import is_closed_to_service, is_hidden, is_shared_with_service
+from bao_backup.core.setup.addresses import missing_from
+from bao_backup.core.setup.document import cron_jobs, retention_of
+from bao_backup.executor.setup.host import is_closed_to_service, is_hidden
 from bao_backup.executor.setup.run import Answers, Plan
+from bao_backup.executor.setup.variables import find_ca_variables, find_login_variables
 from bao_backup.terminal.output import print_message, print_warnings
-
-_ADD_USER = f"useradd --system --home-dir /var/lib/bao-backup --shell /usr/sbin/nologin {SERVICE_USER}"
 
 
 def service_warnings(folder: str | Path) -> Iterator[str]:
@@ -37,14 +34,15 @@ def print_plan(plan: Plan) -> None:
     print_message("This will:")
     for change in _changes(plan):
         print_message(f"  - {change}")
-    print_message("Your own token is not saved.")
+    for note in _notes(plan):
+        print_message(note)
     print_warnings(_warnings(plan))
 
 
 def _settings(plan: Plan) -> dict[str, str]:
     answers, spec = plan.answers, plan.document["spec"]
     backup, leader = spec["backup"], answers.cluster.leader
-    retention = backup.get("retention", backup.get("retentionPolicy", {}))
+    retention = retention_of(backup)
     jobs = ", ".join(f'{job} "{schedule}"' for job, schedule in cron_jobs(backup).items())
     return {
         "cluster": f"{answers.name}: {leader.product} {leader.version}, ID {leader.cluster_id}",
@@ -63,7 +61,7 @@ def _describe_existing(answers: Answers) -> str:
     if existing is None:
         return "unknown: the store accepts the login, but has not granted it permissions yet"
     if not existing.number:
-        return "none yet"
+        return "none yet" if existing.is_empty else "only some without a receipt"
     age = format_age(existing.taken, datetime.now(UTC))
     return f"{format_count(existing.number, 'backup')}, the newest taken {age}"
 
@@ -89,6 +87,23 @@ def _changes(plan: Plan) -> Iterator[str]:
     yield "leave the safe as it is" if answers.saved else f"write the safe {paths.safe}"
 
 
+def _notes(plan: Plan) -> Iterator[str]:
+    """Yield what is worth knowing, though nothing is wrong."""
+    answers = plan.answers
+    if answers.may_delete_earlier_backups:
+        whose = "The safe's retention, which may be out of date," if answers.saved else "This retention"
+        yield f"{whose} will also delete earlier backups of {answers.name} in this target."
+    for address in missing_from(
+        plan.document["spec"]["connection"]["addresses"], answers.cluster.given_addresses
+    ):
+        yield (
+            f"{address} is left out, since each node has its own address. If it is a load balancer, and"
+            " new nodes get new addresses, as in an autoscaling group, add it to spec.connection.addresses."
+            " Never give it to restore --init."
+        )
+    yield "Your own token is not saved."
+
+
 def _warnings(plan: Plan) -> Iterator[str]:
     answers = plan.answers
     cluster = answers.cluster
@@ -105,6 +120,7 @@ def _warnings(plan: Plan) -> Iterator[str]:
             yield f"the systemd service needs {file}: let it read that, outside /home, /root and /tmp"
     if answers.target.path:
         yield from service_warnings(answers.target.path)
+    yield from _variable_warnings(plan)
     if not answers.receivers:
         yield "nobody is notified when backups fail: give a ping and a receiver, or --notify-file"
     if answers.takes_over_backups:
@@ -116,72 +132,16 @@ def _warnings(plan: Plan) -> Iterator[str]:
         yield f"the safe does not name {', '.join(plan.other_addresses)}: a copy must never use its target"
 
 
-def print_next_steps(plan: Plan) -> None:
-    """Print each step as a sentence, and its commands on lines of their own."""
-    for sentence, *commands in _steps(plan):
-        print_message("")
-        print_message(sentence)
-        for command in commands:
-            print_message(f"  {command}")
-
-
-def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
+def _variable_warnings(plan: Plan) -> Iterator[str]:
+    """Yield a warning for each of the shell's variables that the jobs will lack."""
     answers = plan.answers
-    paths = answers.layout
-    config = f"--config {shell.quote(str(paths.document))}"
-    if not is_shared_with_service(paths.folder):
-        folder = shell.quote(str(paths.folder))
-        files = shell.join((str(paths.document), str(paths.secrets)))
-        yield (
-            "For systemd, create the service's user, and let it read these files:",
-            f"id {SERVICE_USER} 2> /dev/null || {_ADD_USER}",
-            f"chgrp {SERVICE_USER} {folder} && chmod g+rx {folder}",
-            f"chgrp -R {SERVICE_USER} {files} && chmod -R g+rX {files}",
-        )
-    yield _store_step(plan)
-    yield (
-        "Start the service, and let it make a backup:",
-        f"systemctl enable --now {shell.quote(str(paths.folder / layout.UNIT))}",
-        f"bao-backup trigger {shell.quote(answers.name)} --wait",
-    )
-    crontab = shell.quote(str(paths.folder / layout.CRONTAB))
-    yield (
-        "Or use cron instead, which needs plain cron schedules and goes by this machine's time zone:",
-        f"(crontab -l 2> /dev/null | grep -vxFf {crontab}; cat {crontab}) | crontab -",
-        f"bao-backup backup {config}",
-    )
-    drill = [f"bao-backup drill {config}"] if plan.drill_program else []
-    yield "Then test the set-up:", f"bao-backup check {config}", *drill
-    if plan.dropped_recipients:
-        yield from _lost_host_steps(plan)
-    if plan.other_addresses:
-        yield (f"Copy the new document into the safe, and correct the addresses in its {layout.SAFE_PAGE}.",)
-    has_page = (paths.safe / layout.SAFE_PAGE).exists()  # a safe that was made by hand has none
-    guide = f"Its {layout.SAFE_PAGE}" if has_page else "The manual"
-    yield (f"Move the safe, {paths.safe}, off this machine. {guide} says how to recover.",)
-
-
-def _store_step(plan: Plan) -> tuple[str, ...]:
-    script = plan.script
-    sentences = ["Grant the permissions, as the store's administrator."]
-    sentences += [f"{name} is {meaning}." for name, meaning in script.variables.items()]
-    if script.placeholders:
-        sentences.append(f"First fill in {', '.join(script.placeholders)}, as the script's comments say.")
-    variables = "".join(f"{name}=NAME " for name in script.variables)
-    file = shell.quote(str(plan.answers.layout.folder / layout.STORE_SCRIPT))
-    return " ".join(sentences), f"{variables}sh {file}"
-
-
-def _lost_host_steps(plan: Plan) -> Iterator[tuple[str, ...]]:
-    client = "vault" if plan.answers.cluster.leader.product == VAULT else "bao"
-    role = shell.quote(plan.logins[plan.answers.layout.secrets / layout.LOGIN].path)
-    accessors = f"{client} list -format=yaml {role}/secret-id | cut -c3-"
-    look_up = f"{client} write {role}/secret-id-accessor/lookup secret_id_accessor=$id"
-    yield (
-        "The lost host's secret ID still works. Find it by its host and time. The newest is this host's:",
-        f"for id in $({accessors}); do {look_up}; done",
-    )
-    yield (
-        "Revoke it by its accessor. If the host may be in other hands, replace the store's keys, too:",
-        f"{client} write {role}/secret-id-accessor/destroy secret_id_accessor=ACCESSOR",
-    )
+    if plan.proxy_variables:
+        yield "this shell has a proxy, which the service and cron lack: a later step gives it to them"
+    for name, path in find_ca_variables().items():
+        if is_closed_to_service(path):
+            yield (
+                f"the jobs do not get {name}, since the systemd service cannot read {path}:"
+                " add any private CA in it to the system's CAs"
+            )
+    if not answers.users[Purpose.BACKUP] and (names := find_login_variables(answers.target)):
+        yield f"the jobs do not get this shell's {', '.join(names)}: give the store's keys in --credentials"

@@ -20,13 +20,15 @@ from bao_backup.cli.printed_commands import standby_hint
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_count, format_time
-from bao_backup.core.notify.receivers import parse_receivers
+from bao_backup.core.notify.receivers import parse_receivers, with_unique_names
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.certificates import read_ca
 from bao_backup.host.file_names import absolute_unless_secret
@@ -166,7 +168,7 @@ def prompt_receivers(option_values: Sequence[str], *, interactive: bool) -> dict
 
 def check_receivers(lines: Sequence[str]) -> dict[str, str]:
     """Parse the receivers, send each a test message, and return their URLs by name."""
-    receivers = parse_receivers(lines)
+    receivers = with_unique_names(parse_receivers(lines))
     for receiver in receivers:
         notifier = open_notifier(receiver)
         outcome = send_test(notifier) or "accepted a test message"
@@ -189,6 +191,13 @@ def target_fields(url: str, region: str) -> dict[str, Any]:
     if "region" in parsed.provider.facts.url_options and (region := parsed.region or region):
         target["region"] = region
     return target
+
+
+def storage_account_of_shell(target: Target, credentials: Mapping[str, str]) -> str | None:
+    """Return the Azure storage account that only the shell names. A service lacks that variable."""
+    if target.provider is not Provider.AZURE or target.account or "connectionString" in credentials:
+        return None
+    return os.environ.get("AZURE_STORAGE_ACCOUNT", "").strip() or None
 
 
 def probe_server(connection: ConnectionSpec) -> str:

@@ -1,0 +1,126 @@
+"""The steps that `init --production` leaves to the user."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bao_backup.core import shell
+from bao_backup.core.notify.receivers import Receiver, watched_command
+from bao_backup.core.policies.file import SERVICE_USER
+from bao_backup.core.policies.request import Purpose
+from bao_backup.core.products import VAULT
+from bao_backup.core.setup import layout
+from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
+from bao_backup.executor.setup.host import has_other_service, is_shared_with_service, own_parts
+from bao_backup.executor.setup.run import Plan
+from bao_backup.terminal.output import print_message
+
+_ADD_USER = f"useradd --system --home-dir /var/lib/bao-backup --shell /usr/sbin/nologin {SERVICE_USER}"
+_PREVIEW = (
+    "If this target has earlier backups, see which ones the retention will delete. To keep them, first raise"
+    " it in the document. If they are another cluster's, start over with another name:"
+)
+_OWN_LOGIN = (
+    "These commands and cron use your own cloud login if you have one, but the service does not. To use only"
+    f" the machine's identity, put {USER_LOGIN_VARIABLE}=false in front of each command."
+)
+_CRON_LIMITS = "which needs plain cron schedules and goes by this machine's time zone"
+
+
+def print_next_steps(plan: Plan) -> None:
+    """Print each step as a sentence, and its commands on lines of their own."""
+    for sentence, *commands in _steps(plan):
+        print_message("")
+        print_message(sentence)
+        for command in commands:
+            print_message(f"  {command}")
+
+
+def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
+    answers = plan.answers
+    paths = answers.layout
+    config = f"--config {shell.quote(str(paths.document))}"
+    can_serve = not has_other_service(paths.folder)
+    if can_serve and not is_shared_with_service(paths.folder):
+        yield _service_user_step(plan)
+    if plan.proxy_variables:
+        yield _proxy_step(plan)
+    yield _store_step(plan)
+    if answers.may_delete_earlier_backups:
+        yield _PREVIEW, f"bao-backup prune {config} --dry-run"
+    cron = f"This host's service backs up another cluster, so use cron, {_CRON_LIMITS}:"
+    if can_serve:
+        yield (
+            "Start the service, and let it make a backup:",
+            f"systemctl enable --now {shell.quote(str(paths.folder / layout.UNIT))}",
+            f"bao-backup trigger {shell.quote(answers.name)} --wait",
+        )
+        cron = f"Or use cron instead, {_CRON_LIMITS}:"
+    crontab = shell.quote(str(paths.folder / layout.CRONTAB))
+    yield (
+        cron,
+        f"(crontab -l 2> /dev/null; crontab -l 2> /dev/null | grep -vxFf - {crontab}) | crontab -",
+        f"bao-backup backup {config}",
+    )
+    drill = [f"bao-backup drill {config}"] if plan.drill_program else []
+    yield "Then test the set-up:", f"bao-backup check {config}", *drill
+    if answers.target.provider.facts.remote and not answers.users[Purpose.BACKUP]:
+        yield (_OWN_LOGIN,)
+    if any(watched_command(Receiver(name, url)) for name, url in answers.receivers.items()):
+        yield ("See the scheduler's own ping arrive: within a minute, or with cron after its first backup.",)
+    if plan.dropped_recipients:
+        yield from _lost_host_steps(plan)
+    if plan.other_addresses:
+        yield (f"Copy the new document into the safe, and correct the addresses in its {layout.SAFE_PAGE}.",)
+    has_page = (paths.safe / layout.SAFE_PAGE).exists()  # a safe that was made by hand has none
+    guide = f"Its {layout.SAFE_PAGE}" if has_page else "The manual"
+    yield (f"Move the safe, {paths.safe}, off this machine. {guide} says how to recover.",)
+
+
+def _service_user_step(plan: Plan) -> tuple[str, ...]:
+    """A folder that also holds other files keeps its group, which their readers may need."""
+    folder = plan.answers.layout.folder
+    parts = list(own_parts(folder, {*plan.files.paths, *plan.identities.paths, *plan.logins}))
+    files = shell.join(map(str, parts))
+    enter = "" if parts == [folder] else f" It must be able to enter {folder}, which holds others, too."
+    return (
+        f"For systemd, create the service's user, and let it read these files.{enter}",
+        f"id {SERVICE_USER} 2> /dev/null || {_ADD_USER}",
+        f"chgrp -R {SERVICE_USER} {files} && chmod -R g+rX {files}",
+    )
+
+
+def _proxy_step(plan: Plan) -> tuple[str, ...]:
+    """The command takes the values from the user's shell, since a proxy's URL may hold a password."""
+    file = shell.quote(str(plan.answers.layout.folder / layout.PROXY_VARIABLES))
+    pairs = " ".join(f'{name} "${name}"' for name in plan.proxy_variables)
+    return (
+        "Give the proxy to the jobs, from this shell. The unit and the crontab both read this file:",
+        f"""(umask 077; printf "%s='%s'\\n" {pairs} > {file})""",
+    )
+
+
+def _store_step(plan: Plan) -> tuple[str, ...]:
+    script = plan.script
+    sentences = ["Grant the permissions, as the store's administrator."]
+    sentences += [f"{name} is {meaning}." for name, meaning in script.variables.items()]
+    if script.placeholders:
+        sentences.append(f"First fill in {', '.join(script.placeholders)}, as the script's comments say.")
+    variables = "".join(f"{name}=NAME " for name in script.variables)
+    file = shell.quote(str(plan.answers.layout.folder / layout.STORE_SCRIPT))
+    return " ".join(sentences), f"{variables}sh {file}"
+
+
+def _lost_host_steps(plan: Plan) -> Iterator[tuple[str, ...]]:
+    client = "vault" if plan.answers.cluster.leader.product == VAULT else "bao"
+    role = shell.quote(plan.logins[plan.answers.layout.secrets / layout.LOGIN].path)
+    accessors = f"{client} list -format=yaml {role}/secret-id | cut -c3-"
+    look_up = f"{client} write {role}/secret-id-accessor/lookup secret_id_accessor=$id"
+    yield (
+        "The lost host's secret ID still works. Find it by its host and time. The newest is this host's:",
+        f"for id in $({accessors}); do {look_up}; done",
+    )
+    yield (
+        "Revoke it by its accessor. If the host may be in other hands, replace the store's keys, too:",
+        f"{client} write {role}/secret-id-accessor/destroy secret_id_accessor=ACCESSOR",
+    )

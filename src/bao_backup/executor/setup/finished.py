@@ -1,0 +1,59 @@
+"""Describes a finished set-up, and finds the options that cannot mean it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+from bao_backup.adapters.documents import read_documents
+from bao_backup.core.documents.cluster import CLUSTER_KIND, parse_cluster
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.setup import layout
+from bao_backup.core.setup.addresses import missing_from
+from bao_backup.executor.setup.cluster import find_leader_address
+
+
+class FinishedSetup(NamedTuple):
+    """What the host's document names."""
+
+    #: NAMESPACE/NAME
+    clusters: Sequence[str]
+    addresses: Sequence[str]
+    targets: Sequence[Target]
+
+
+def is_finished(document: Path) -> bool:
+    """Whether this existing document belongs to a production set-up."""
+    return os.path.exists(document.parent / layout.DRILL_IDENTITY_FILE)
+
+
+def read_finished(document: Path) -> FinishedSetup:
+    """Read the host's document, which may have been edited since. Raises ConfigurationError."""
+    contents = [each.content for each in read_documents(document)]
+    clusters = [
+        parse_cluster(content, strict=False) for content in contents if content.get("kind") == CLUSTER_KIND
+    ]
+    connections = filter(None, (cluster.spec.connection for cluster in clusters))
+    backups = filter(None, (cluster.spec.backup for cluster in clusters))
+    return FinishedSetup(
+        [f"{cluster.metadata.namespace}/{cluster.metadata.name}" for cluster in clusters],
+        [address for connection in connections for address in connection.addresses],
+        [backup.target for backup in backups],
+    )
+
+
+def find_other_servers(setup: FinishedSetup, given: ConnectionSpec) -> tuple[str, ...]:
+    """Return the given addresses that are not known to lead to the set-up's servers.
+
+    A load balancer or a second name is told by its leader's address. A copy would share the cluster ID.
+    """
+    unlisted = missing_from(setup.addresses, given.addresses)
+    try:
+        is_alias = unlisted and not missing_from(setup.addresses, (find_leader_address(given),))
+    except BaoBackupError:
+        return unlisted
+    return () if is_alias else unlisted
