@@ -71,6 +71,25 @@ test "$(wc -l < /tmp/steps)" = 5
 says bao-backup stat -c %U '/srv/my backups'/default/vault/*.snap.age
 bao-backup health
 
+# A second set-up is not told to replace that unit.
+BAO_TOKEN="$TOKEN" bao-backup init --production --non-interactive --target '/srv/my backups' \\
+  --cluster second --file /etc/second/clusters.yaml --safe /root/second 2>&1 | tee /tmp/said
+test "$(grep -c -e systemctl -e chgrp /tmp/said)" = 0
+sh /etc/second/store-permissions.sh
+bao-backup backup --config /etc/second/clusters.yaml
+bao-backup trigger vault --wait
+
+# The unit of a set-up behind a proxy reads the file that the printed command writes.
+systemctl disable --now bao-backup
+# A server accepts a request with a whole URL, so it can stand in for its own proxy.
+export BAO_PROXY_ADDR='http://user:pa$$%20@127.0.0.1:8200'
+mkdir '/etc/100% third'
+BAO_TOKEN="$TOKEN" bao-backup init --production --non-interactive --target /srv/third \\
+  --file '/etc/100% third/clusters.yaml' --safe /root/third 2>&1 | tee /tmp/said
+grep -E '^  (chgrp|.umask|sh|systemctl) ' /tmp/said > /tmp/steps
+. /tmp/steps
+grep -qzxF "BAO_PROXY_ADDR=$BAO_PROXY_ADDR" "/proc/$(systemctl show --value -p MainPID bao-backup)/environ"
+
 apt-get remove --quiet --yes bao-backup >/dev/null
 test ! -e /usr/lib/bao-backup
 echo the end

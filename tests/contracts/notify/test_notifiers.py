@@ -19,7 +19,7 @@ from bao_backup.adapters.notify.receivers import RECEIVERS_FILE_NAME, Receivers,
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.health.finding import Severity
 from bao_backup.core.notify.message import Message, MessageKind, Notice, NoticeState
-from bao_backup.core.notify.receivers import Receiver, parse_receivers
+from bao_backup.core.notify.receivers import Receiver, parse_receivers, with_unique_names
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
 MENTIONS = ("@everyone", "<!channel>", "<@U1>", "\nBcc:")
@@ -160,6 +160,12 @@ def test_lines_are_read_as_a_shell_would():
 def test_a_comment_is_no_part_of_a_url(line, url):
     """It would become the secret that signs a webhook."""
     assert parse_receivers([line.format(url)]) == (Receiver("default", url),)
+
+
+def test_a_numbered_name_takes_no_other_receivers():
+    """A line that is repeated counts once."""
+    receivers = with_unique_names(parse_receivers(["a=1", "a=2", "a=1", "a-2=3", "a=4"]))
+    assert {each.name: each.url for each in receivers} == {"a": "1", "a-3": "2", "a-2": "3", "a-4": "4"}
 
 
 def test_a_ping_has_the_paths_of_healthchecks():

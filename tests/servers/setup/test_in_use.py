@@ -1,0 +1,93 @@
+"""`init --production` beside an earlier set-up, earlier backups, and other people's files."""
+
+import re
+
+import pytest
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.proxies.http_proxy import FaultyProxy
+from tests.servers.setup.host import Host, contents
+from tests.servers.setup.neighbours import NEIGHBOUR, SERVICE, needs_root
+
+pytestmark = pytest.mark.servers
+
+
+def mismatches(done):
+    """The warnings of a run beside a finished set-up."""
+    assert done.stdout == ""
+    return [line for line in done.stderr.splitlines() if line.startswith("warning:")]
+
+
+def test_a_finished_set_up_is_named_and_kept(host, tmp_path, server_binary, authority):
+    """Somebody repeats the page's command for a second cluster, and then only changes the file's name."""
+    host.init("--cluster", "prod")
+    before = contents(tmp_path)
+    again = host.init("--cluster", "prod")
+    assert (mismatches(again), f"default/prod at {host.variables['BAO_ADDR']}" in again.stderr) == ([], True)
+    assert "default/staging" in mismatches(host.init("--cluster", "staging"))[0]
+    assert "--target" in mismatches(host.init("--target", tmp_path / "elsewhere"))[0]
+    with RaftCluster(tmp_path.with_name(f"{tmp_path.name}-b"), server_binary, authority=authority) as cluster:
+        other = Host(tmp_path, cluster)
+        assert cluster.addresses[0] in mismatches(other.init())[0]
+        said = other.init(
+            "--file", host.folder / "staging.yaml", "--safe", tmp_path / "second", code=1
+        ).stderr
+        assert ("another folder" in said, "remove" in said) == (True, False)
+    assert cluster.addresses[0] in mismatches(other.init())[0], "a server that is down is not known"
+    assert contents(tmp_path) == before
+    host.document.write_text("{")
+    assert len(mismatches(host.init())) == 1
+
+
+def test_a_balancer_is_left_out_with_a_word(openbao_cluster, tmp_path, authority):
+    """The same options later find the set-up to be theirs."""
+    host = Host(tmp_path, openbao_cluster)
+    with FaultyProxy(openbao_cluster.leader().url, authority) as balancer:
+        assert f"{balancer.url} is left out" in host.init("--address", balancer.url).stderr
+        assert host.spec["connection"]["addresses"] == sorted(openbao_cluster.addresses)
+        assert mismatches(host.init("--address", balancer.url)) == []
+    assert "is left out, since" not in Host(tmp_path / "direct", openbao_cluster).init().stderr
+
+
+def test_new_users_are_led_to_a_preview(host, minio, bucket, tmp_path):
+    """They cannot list. The preview comes between their permissions and the first deletion."""
+    users = []
+    for option, user in (("--credentials", "preview-maker"), ("--prune-credentials", "preview-pruner")):
+        minio.add_user(user, "a-password", ["s3:GetObject"], ["none"])
+        (tmp_path / user).write_text(f"AWS_ACCESS_KEY_ID={user}\nAWS_SECRET_ACCESS_KEY=a-password\n")
+        users += [option, tmp_path / user]
+    said = host.init("--target", f"s3://{bucket}?endpoint={minio.url}&pathStyle=true", *users).stderr
+    assert re.search(r"(?s)delete earlier backups.*sh \S+permissions.sh.*prune .*--dry-run.*systemctl", said)
+
+
+def test_a_stale_safe_is_previewed(host, tmp_path):
+    """The lost host kept more than its safe says. An empty folder needs no preview."""
+    assert "--dry-run" not in host.init("--min-keep", "1").stderr
+    for _ in range(3):
+        host.document.write_text(host.document.read_text().replace("minKeep: 1", "minKeep: 9"))
+        host.run("backup")
+    new = Host(tmp_path, host.cluster, "new")
+    said = new.init().stderr
+    assert "The safe's retention" in said
+    (command,) = re.findall(r"bao-backup (prune .*--dry-run)", said)
+    assert re.search(r"^drop ", new.run(*command.split()).stdout, re.MULTILINE)
+    assert len(list(host.target.rglob("*.snap.age"))) == 3
+
+
+@needs_root
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_the_service_gets_only_the_set_ups_own_files(openbao, machine, is_shared):
+    """The document may be beside a server's configuration, whose group must stay."""
+    host = Host(machine.folder, openbao)
+    if is_shared:
+        assert machine.succeeds(
+            f"install -d -g {NEIGHBOUR} -m 751 host host/secrets;"
+            f" install -g {NEIGHBOUR} -m 640 /dev/null host/secrets/tls.key"
+        )
+    (command,) = (line for line in host.init().stderr.splitlines() if line.startswith("  chgrp"))
+    assert machine.succeeds(command)
+    assert machine.succeeds(
+        "cat host/clusters.yaml host/secrets/login/* host/secrets/drill-identity/*", SERVICE
+    )
+    assert not machine.succeeds("cat host/secrets/login/secret_id", NEIGHBOUR)
+    assert not machine.succeeds("cat host/secrets/tls.key", SERVICE)
+    assert machine.succeeds("ls host && cat host/secrets/tls.key", NEIGHBOUR) == is_shared

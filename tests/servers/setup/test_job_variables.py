@@ -1,0 +1,109 @@
+"""What `init --production` tested with its shell's variables is what the scheduled jobs get."""
+
+import subprocess
+
+import pytest
+from tests.harness.ports import free_ports
+from tests.harness.receivers import Hook
+from tests.harness.storage.azurite import ACCOUNT, KEY
+from tests.servers.setup.host import Host, contents
+
+pytestmark = pytest.mark.servers
+
+
+def notifying(host, *lines):
+    """The option for these receivers."""
+    file = host.folder.parent / "receivers"
+    file.write_text("\n".join(lines))
+    return "--notify-file", file
+
+
+def run_backup_job(host):
+    """Run the crontab's first line without the shell's variables."""
+    command = (host.folder / "crontab").read_text().splitlines()[0].split(maxsplit=5)[5]
+    variables = {"HOME": str(host.folder), "STATE_DIRECTORY": str(host.folder.parent / "state")}
+    done = subprocess.run(
+        ["/bin/sh", "-c", command], env=variables, capture_output=True, text=True, check=False
+    )
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+def test_the_printed_command_gives_the_jobs_the_proxy(host, tmp_path):
+    """Only the proxy reaches the receiver. `deploy/test_deb` has a real systemd read the same file."""
+    with Hook() as proxy:
+        host.variables["http_proxy"] = proxy.url.replace("://", "://user:pa$$ word@")
+        said = host.init(*notifying(host, f"ping=http://127.0.0.1:{free_ports(1)[0]}/alive")).stderr
+        assert "warning: this shell has a proxy" in said
+        assert "pa$$" not in said + str(contents(tmp_path))
+        (command,) = (line for line in said.splitlines() if "proxy.env" in line)
+        subprocess.run(["/bin/sh", "-c", command], env=host.variables, check=True)
+        assert (host.folder / "proxy.env").stat().st_mode & 0o077 == 0
+        (test,) = proxy.accepted
+        run_backup_job(host)
+        assert proxy.accepted[-1] is not test
+        assert proxy.accepted[-1].headers["proxy-authorization"] == test.headers["proxy-authorization"]
+
+
+def test_a_proxy_that_nothing_uses_is_not_mentioned(host):
+    """Many shells have one for the internet."""
+    host.variables |= {"http_proxy": "http://127.0.0.1:9", "no_proxy": "127.0.0.1"}
+    with Hook() as hook:
+        said = host.init(*notifying(host, hook.address)).stderr
+    assert "has a proxy" not in said
+    assert "proxy.env" not in (host.folder / "crontab").read_text()
+
+
+def test_a_new_host_is_told_of_the_proxy_for_the_safes_receivers(host, tmp_path):
+    """It does not test them."""
+    with Hook() as hook:
+        host.init(*notifying(host, hook.address))
+    new = Host(tmp_path, host.cluster, "new")
+    new.variables["HTTP_PROXY"] = "http://127.0.0.1:9"
+    assert 'HTTP_PROXY "$HTTP_PROXY"' in new.init().stderr
+
+
+def test_a_ca_that_the_service_cannot_read_is_reported(host, authority):
+    """One that it can read is passed on."""
+    host.variables |= {"SSL_CERT_FILE": str(authority.ca_file), "SSL_CERT_DIR": "/etc"}
+    assert "the jobs do not get SSL_CERT_FILE" in host.init().stderr
+    for file in ("crontab", "bao-backup.service"):
+        text = (host.folder / file).read_text()
+        assert ("SSL_CERT_FILE" in text, "SSL_CERT_DIR=/etc" in text) == (False, True)
+
+
+def test_receivers_of_one_name_are_all_saved(host):
+    """Both pings then hear of a backup."""
+    with Hook() as first, Hook() as second:
+        host.init(*notifying(host, f"ping={first.address}", f"ping={second.address}"))
+        tests = len(first.accepted), len(second.accepted)
+        run_backup_job(host)
+        assert len(first.accepted) > tests[0] > 0
+        assert len(second.accepted) > tests[1] > 0
+    assert len(list((host.safe / "secrets/bao-backup-notify").iterdir())) == 2
+
+
+def test_the_shells_storage_account_is_saved(host, azurite, container, tmp_path):
+    """The same options then set up a new host, and find a finished set-up to be theirs."""
+    (tmp_path / "maker").write_text(f"AZURE_STORAGE_KEY={KEY}")
+    (tmp_path / "pruner").write_text(f"AZURE_STORAGE_SAS_TOKEN={azurite.root.shared_access('racwdl')}")
+    options = (
+        *("--target", f"azure://{container}?endpoint={azurite.url}"),
+        *("--credentials", tmp_path / "maker", "--prune-credentials", tmp_path / "pruner"),
+    )
+    host.variables["AZURE_STORAGE_ACCOUNT"] = ACCOUNT
+    host.init(*options)
+    assert "warning: this set-up" not in host.init(*options).stderr
+    new = Host(tmp_path, host.cluster, "new")
+    new.init(*options)
+    for config in (host.document, new.document, host.safe / "restore.yaml"):
+        assert f"storageAccount: {ACCOUNT}" in config.read_text()
+    host.run("backup")
+
+
+def test_without_keys_it_says_whose_login_counts(host, azurite, container):
+    """The shell's own would pass for the machine's identity."""
+    host.variables["AZURE_STORAGE_SAS_TOKEN"] = azurite.root.shared_access("racwdl")
+    said = host.init("--target", f"azure://{container}?endpoint={azurite.url}&account={ACCOUNT}").stderr
+    assert "warning: the jobs do not get this shell's AZURE_STORAGE_SAS_TOKEN" in said
+    assert "BAO_BACKUP_CLOUD_LOGIN=false" in said
+    assert host.variables["AZURE_STORAGE_SAS_TOKEN"] not in said
