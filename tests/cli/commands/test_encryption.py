@@ -227,6 +227,9 @@ def test_a_plain_backup_is_restored_without_an_identity(command, world, anna):
     """Its safety backup is encrypted all the same."""
     key = take(command)
     encrypt_to(world, anna)
+    for identity, is_warned in (((), True), (anna.option, False)):
+        plan = command("restore", "--key", key, "--dry-run", *identity)
+        assert (plan.code, "will decrypt the safety backup" in plan.err) == (0, is_warned)
     answer = command("restore", "--key", key, "--yes")
     assert (answer.code, "no given identity decrypts it" in answer.err) == (0, True)
     assert [each[-9:] for each in world.files() if "pre-restore" in each and ".json" not in each] == [

@@ -92,14 +92,24 @@ def restart_service_commands(
 ) -> tuple[str, ...]:
     """Return commands that restart the server's systemd service, and unseal it if `needs_keys`.
 
-    If the API `address` is empty, the commands use the address from the shell's environment.
+    If the API `address` is empty, the commands use the address from the shell's environment. The node
+    may lack the files of `tls`, such as a safe's CA: then those of its own shell count.
     """
     program = cli_name(product)
     address_flag = f" -address={shell.quote(address)}" if address else ""
-    flags = address_flag + "".join(f" {shell.quote(flag)}" for flag in tls.flags)
+    flags = address_flag + "".join(
+        f" {shell.quote(flag)}" for flag in ClientTls(server_name=tls.server_name).flags
+    )
+    files = {"CACERT": tls.ca_file, "CLIENT_CERT": tls.client_cert_file, "CLIENT_KEY": tls.client_key_file}
+    use_files = (
+        f"if [ -f {shell.quote(file)} ]; then export {program.upper()}_{name}={shell.quote(file)}; fi"
+        for name, file in files.items()
+        if file
+    )
     status = f"{program} status{flags}"
     unseal = [_unseal_loop(status, f"{program} operator unseal{flags}")] if needs_keys else []
     return (
+        *use_files,
         f"systemctl restart {'vault' if product == VAULT else 'openbao'}",
         *unseal,
         _WAIT_FOR_REJOIN,

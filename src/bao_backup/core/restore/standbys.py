@@ -12,6 +12,7 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.restore.node_commands import (
+    cli_name,
     find_pod,
     find_service_namespace,
     format_step_with_commands,
@@ -102,6 +103,9 @@ def restart_steps(stale: StaleStandbys) -> tuple[str, ...]:
         introduction += f"; unseal each with {stale.unseal_with}"
     if sum(node.voter for node in stale.nodes) == 1 and stale.more == 0:
         introduction += "; a cluster of only two voters pauses meanwhile"
+    if stale.tls.ca_file:
+        variable = f"{cli_name(stale.product).upper()}_CACERT"
+        introduction += f"; on a node without this CA file, first set {variable} to its own"
     steps = [_restart_step(node, stale) for node in stale.nodes]
     if stale.leader:
         if stale.more != 0:

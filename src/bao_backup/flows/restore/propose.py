@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from bao_backup.core.errors.server import LeaderLostError, SnapshotError
+from collections.abc import Sequence
+
+from bao_backup.core.errors.server import LeaderLostError, LoginError, SnapshotError
 from bao_backup.core.restore.compatibility import (
     backup_product,
     compare_clusters,
@@ -20,6 +22,7 @@ from bao_backup.core.restore.outcome import unverifiable_outcome_warnings
 from bao_backup.core.restore.preconditions import (
     MARKER_PATH,
     SNAPSHOT_PATH,
+    Capabilities,
     Safety,
     check_may_restore,
     decide_safety_backup,
@@ -29,6 +32,7 @@ from bao_backup.core.restore.preconditions import (
 )
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.nodes import Leader
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.compare import ServerKeys, read_server_keys
@@ -79,7 +83,7 @@ def propose_restore(
     if settings.shell_login is not None:
         server.login.use_shell_login_if_needed(settings.shell_login, leader, restore_path(force=force))
     paths = tuple(dict.fromkeys((restore_path(force=force), SNAPSHOT_PATH, MARKER_PATH)))
-    capabilities = server.login.capabilities(leader, paths)
+    capabilities = _log_in(settings, server, leader, paths)
     warnings += check_may_restore(capabilities, leader, force=force)
     leader = find_direct_leader(bao, leader, follow=settings.follow_leader)
     sample = server.sample_health()
@@ -150,3 +154,15 @@ def _read_keys(bao: Bao, leader: Leader, cancellation: Cancellation, *, force: b
         if force:
             raise
         return ServerKeys()
+
+
+def _log_in(
+    settings: RestoreSettings, server: RestoreServer, leader: Leader, paths: Sequence[str]
+) -> Capabilities:
+    """Return the login's capabilities. If a command's login fails, a token is the quickest way on."""
+    try:
+        return server.login.capabilities(leader, paths)
+    except LoginError as error:
+        if not settings.restore and settings.bao.auth.method is not AuthMethod.TOKEN:
+            error.hint = f"to restore with an administrator's token, add --token-file FILE; or {error.hint}"
+        raise

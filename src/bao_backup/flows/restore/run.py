@@ -194,7 +194,7 @@ class RestoreFlow:
             else self._find_nodes_to_restart(proposal, proposal.leader, proposal.nodes)
         )
         # These predictions go only into the proposal: the result reports what actually happened.
-        predictions = list(slow_read_warnings(reading_seconds))
+        predictions = [*slow_read_warnings(reading_seconds), *self._safety.predict_warnings(proposal)]
         if stale:
             predictions.append(restart_warning(stale))
         return replace(proposal, stale_standbys=stale, warnings=(*self.warnings, *predictions))

@@ -20,11 +20,16 @@ from bao_backup.flows.restore.compare import StoredSnapshot
 from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.targets.recipients import confirmed_recipients, seems_encrypted
+from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.ports import Store
 
 _PLAINTEXT_WARNING = (
     "safety backup: it is stored in plaintext, although the newest backup there is encrypted; set"
     " encryption.recipients in the document's target"
+)
+_UNREADABLE_WARNING = (
+    "no given identity will decrypt the safety backup, which undoes this restore: add the identity of one of"
+    " the target's recipients, or correct them"
 )
 
 
@@ -97,6 +102,16 @@ class SafetyBackup:
             self._recipients = self._infer_recipients(store, proposal, location)
         except StorageError as error:
             raise SafetyBackupError(_describe_action(proposal), str(error)) from error
+
+    def predict_warnings(self, proposal: Proposal) -> tuple[str, ...]:
+        """Return a warning for the plan if no given identity will decrypt it. Needs `resolve_recipients`."""
+        location = self._settings.safety
+        if not proposal.safety or location is None:
+            return ()
+        recipients = location.target.recipients or self._recipients
+        if recipients and not can_decrypt(self._context.identities, recipients):
+            return (_UNREADABLE_WARNING,)
+        return ()
 
     def take(self, proposal: Proposal) -> None:
         """Take the safety backup.
