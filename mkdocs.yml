@@ -54,6 +54,7 @@ nav:
       - With Docker Compose: docs/start/compose.md
   - How to:
       - Everyday work: docs/how-to/everyday.md
+      - Keep it working: docs/how-to/keep-it-working.md
       - The document: docs/how-to/document.md
       - Without a document: docs/how-to/without-a-document.md
       - Run from cron: docs/how-to/cron.md

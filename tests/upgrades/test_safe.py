@@ -68,3 +68,10 @@ def test_a_safe_recovers_cluster_and_host(commit, empty_server, tmp_path):
     assert new["target"]["encryption"]["recipients"][0] == old["target"]["encryption"]["recipients"][0]
     receiver = "secrets/bao-backup-notify/ops"
     assert (host / receiver).read_text() == (safe / receiver).read_text()
+
+    update = "bao-backup init --production --update-safe --non-interactive --safe safe --file host/*.yaml"
+    with Terminal(site, variables | {"BAO_TOKEN": empty_server.root_token}) as terminal:
+        pasted = terminal.paste(update)
+    assert (pasted.failed, "warning" in pasted.printed) == ("", False), pasted.printed
+    assert "revoke -self" not in (safe / "README.md").read_text()
+    assert set(before.values()) <= set(contents(safe).values())

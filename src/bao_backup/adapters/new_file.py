@@ -88,7 +88,8 @@ class NewFiles:
     """Collects files in memory, and writes them at the end. A failure leaves nothing behind."""
 
     def __init__(self) -> None:
-        self._files: dict[Path, tuple[str, int]] = {}
+        self._files: dict[Path, tuple[bytes, int]] = {}
+        self._replacing: set[Path] = set()
         self._created: list[Path] = []
 
     @property
@@ -108,7 +109,13 @@ class NewFiles:
             hint = "another set-up may need that file, so choose another folder"
             why = "the file already exists with different content"
             raise ConfigurationError(f"write {file}", why, hint=hint)
-        self._files[file] = text, mode
+        self._files[file] = text.encode(), mode
+
+    def put(self, file: Path, content: bytes) -> None:
+        """Add a private file that may exist. It is replaced atomically, and stays after a later failure."""
+        self._files[file] = content, SECRET_FILE_MODE
+        if file.exists():
+            self._replacing.add(file)
 
     def add_secret(self, folder: Path, values: Mapping[str, str]) -> None:
         """Add a Secret: one file for each key. Raises as `add` does."""
@@ -118,14 +125,14 @@ class NewFiles:
     def write(self) -> None:
         """Write all files. On failure, remove everything created so far, and raise ConfigurationError."""
         try:
-            for file, (text, mode) in self._files.items():
-                if not file.exists():
-                    self._write_file(file, text, mode)
+            for file, (content, mode) in self._files.items():
+                if file in self._replacing or not file.exists():
+                    self._write_file(file, content, mode)
         except BaseException:
             self._roll_back()
             raise
 
-    def _write_file(self, file: Path, text: str, mode: int) -> None:
+    def _write_file(self, file: Path, content: bytes, mode: int) -> None:
         try:
             for folder in reversed([ancestor for ancestor in file.parents if not ancestor.exists()]):
                 self._create_folder(folder)
@@ -134,12 +141,12 @@ class NewFiles:
             partial.unlink(missing_ok=True)
             self._created.append(partial)
             descriptor = open_file(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
-            with open(descriptor, "w", encoding="utf-8") as out, open_folder(file.parent) as parent:
+            with open(descriptor, "wb") as out, open_folder(file.parent) as parent:
                 share_with_group(descriptor, parent)
-                out.write(text)
+                out.write(content)
                 out.flush()
                 os.fsync(descriptor)
-            _publish(partial, file, overwrite=False)
+            _publish(partial, file, overwrite=file in self._replacing)
             self._created.append(file)
             partial.unlink(missing_ok=True)
         except OSError as error:
@@ -160,8 +167,26 @@ class NewFiles:
             with suppress(OSError):  # a folder in which somebody else has put a file stays
                 if path.is_dir():
                     path.rmdir()
-                else:
+                elif path not in self._replacing:
                     path.unlink()
+
+
+def read_existing(file: Path) -> bytes | None:
+    """Return the file's exact content, or None if there is no such file. Raises ConfigurationError."""
+    try:
+        return file.read_bytes()
+    except FileNotFoundError:
+        return None
+    except OSError as error:
+        raise _file_error(f"read {file}", error) from error
+
+
+def remove_file(file: Path) -> None:
+    """Remove the file. Raises ConfigurationError."""
+    try:
+        file.unlink()
+    except OSError as error:
+        raise _file_error(f"remove {file}", error) from error
 
 
 def _file_error(doing: str, error: OSError) -> ConfigurationError:

@@ -13,7 +13,7 @@ class Administrator:
     """Grants what a printed script grants, and nothing else."""
 
     def __init__(self, folder, cluster, minio):
-        self._folder, self._cluster, self._minio = folder, cluster, minio
+        self._folder, self.cluster, self._minio = folder, cluster, minio
         #: The store as each of its users sees it.
         self.users = {}
 
@@ -36,7 +36,7 @@ class Administrator:
             self.keys_of(user)
         folder = self.client()
         script = f'PATH="{folder}:$PATH"\n{script}'
-        paste(self._cluster, script.replace("<USER>", user).replace("<ALIAS>", "store"), folder)
+        paste(self.cluster, script.replace("<USER>", user).replace("<ALIAS>", "store"), folder)
         return {
             name: (folder / name).read_text().strip() for name in _CREDENTIALS if (folder / name).exists()
         }

@@ -4,50 +4,16 @@ import re
 
 import pytest
 from tests.harness.openbao.node import SEALED
-from tests.harness.page import blocks_of
 from tests.harness.process import wait_until
 from tests.servers.manual import disaster
 from tests.servers.manual.actions import follow, paste_command, run_crontab
 from tests.servers.manual.cues.recovery import MISTAKE
-from tests.servers.manual.cues.start import CONFIRMATION
 from tests.servers.manual.output import commands_in
 from tests.servers.manual.pages import steps_of
 from tests.servers.manual.route import PRODUCTION, how_to, production_steps
-from tests.servers.manual.site import BUCKET, CLUSTER, PASSWORD
+from tests.servers.manual.safe_page import SafePage
+from tests.servers.manual.site import BUCKET, PASSWORD
 from tests.servers.manual.walk import walk
-
-STANDBYS = "warning: afterwards the standbys ... need a restart"
-#: Every restore of several nodes has these warnings in its plan, and the safe's page says so.
-ANNOUNCED = {
-    "Test the safe": STANDBYS,
-    "A roll-back": STANDBYS,
-    "A lost cluster": "warning: the backup's cluster had 3 nodes ... an old server that still runs",
-}
-
-
-class SafePage:
-    """The README.md in the site's safe. Nothing in it is filled in."""
-
-    def __init__(self, reader):
-        self._reader = reader
-        self._blocks = blocks_of((reader.site.safe / "README.md").read_text())
-        self.not_pasted = {block.heading for block in self._blocks}
-        keys = reader.site.administrator.keys_of("store")
-        reader.answers |= {
-            "AWS_ACCESS_KEY_ID: ": keys["accessKeyId"],
-            "AWS_SECRET_ACCESS_KEY: ": keys["secretAccessKey"],
-            CONFIRMATION: CLUSTER,
-        }
-
-    def paste(self, heading):
-        """Paste a section's blocks, and return their output."""
-        self._reader.go_to(f"the safe: {heading}")
-        blocks = [block for block in self._blocks if block.heading == heading]
-        assert blocks, heading
-        self.not_pasted.discard(heading)
-        if heading == "A lost host":
-            return "".join(paste_command(self._reader, block.text) for block in blocks)
-        return "".join(self._reader.run(block.text, ANNOUNCED.get(heading, "")) for block in blocks)
 
 
 def test_production_takes_six_commands():

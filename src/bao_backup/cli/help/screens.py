@@ -33,7 +33,7 @@ _EXAMPLE_PATTERN = re.compile(r"^  (?:.*\\\n)*.*", re.MULTILINE)
 
 #: Command -> the options that `-h` shows, in this order. A command that is missing here shows all of its own.
 COMMON_OPTIONS = {
-    "init": "--production --safe --file --address --login --target --non-interactive",
+    "init": "--production --update-safe --safe --file --address --login --target --non-interactive",
     "check": "--config --cluster --target --address --kubernetes --output",
     "backup": "--config --cluster --target --encrypt-to --class --silent --output",
     "list": "--config --cluster --target --all-clusters --since --latest --output",

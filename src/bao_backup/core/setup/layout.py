@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 SETUP_ACTION = "set up production"
+UPDATE_ACTION = "update the safe"
 
 #: The names of the Secrets.
 LOGIN = "login"
@@ -31,3 +32,5 @@ SAFE_CLUSTER_ID = "cluster-id"
 SAFE_DOCUMENT = "clusters.yaml"
 SAFE_RESTORE_DOCUMENT = "restore.yaml"
 SAFE_PAGE = "README.md"
+#: Has a folder for each update, with the files that it replaced.
+SAFE_REPLACED = "replaced"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from string import Template
 from typing import NamedTuple
@@ -12,6 +13,8 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.products import VAULT
 from bao_backup.core.setup import layout
+from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX
+from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import CREDENTIAL_NAMES
 
 
@@ -28,10 +31,14 @@ its login can overwrite the cluster. The backups are in `@target`.
 | file | what it is |
 |---|---|
 | `identity.txt` | the private key that decrypts the backups |
-| `clusters.yaml` | the host's document, for a new host. Copy it here again whenever you change it |
-| `restore.yaml` | the document for the commands below. Correct it if the target moves |
+| `clusters.yaml` | the host's document, for a new host |
+| `restore.yaml` | the document for the commands below |
 | `secrets` | the login for restores, the CAs, and the receivers |
 | `cluster-id` | the ID of the cluster that this safe belongs to |
+| `replaced` | the files that updates have replaced, if any |
+
+These are copies. After any change, bring the safe to the host, log in as an administrator, and run
+`bao-backup init --production --update-safe --safe . --file @document` in it.
 
 You also need the seal's keys, access to the store, and the programs `bao-backup` and `@client`.
 
@@ -39,6 +46,8 @@ You also need the seal's keys, access to the store, and the programs `bao-backup
 
 Open `bash` in this folder, and paste the blocks one at a time: some ask a question. If the servers have
 moved, correct their addresses in this block. Each needs its own address, not a load balancer's.
+If a CA has changed, replace `secrets/server-ca/ca.crt`, or `secrets/store/caCert` for the store. If the block
+names no such file, export `@{prefix}_CACERT` or `AWS_CA_BUNDLE` instead.
 
 ```sh
 @variables
@@ -54,7 +63,8 @@ BACKUP="latest"
 ## Test the safe
 
 While the cluster runs, this checks that the safe's identity and login can restore. It changes nothing,
-but prints the plan and the warnings of a real roll-back.
+but prints the plan and the warnings of a real roll-back. If the safe's login fails, here or in a roll-back,
+add `--token-file FILE` with an administrator's token, and update the safe afterwards.
 
 ```sh
 bao-backup restore "$BACKUP" --dry-run "${SERVERS[@@]}" --identity "$IDENTITY"
@@ -98,6 +108,9 @@ bao-backup check --config @document
 ```
 
 If the login fails, create a secret ID as it says, and put that into the host's `secrets/login/secret_id`.
+
+A roll-back also revives every secret ID that was revoked since the backup, a lost host's too: revoke those
+again. It erases the safe's own login if that is newer than the backup, so **update the safe afterwards**.
 
 ## A lost cluster
 
@@ -174,6 +187,15 @@ Name the key file of the service account that makes backups:
 read -erp "Key file: " GOOGLE_APPLICATION_CREDENTIALS; export GOOGLE_APPLICATION_CREDENTIALS
 ```
 """
+_CLOUD_IDENTITY = _Page("""
+The host reached the store with its machine's cloud identity. Use a machine that has the same one, or your own
+login, which must be allowed to read and write there: @login.
+""")
+_OWN_LOGINS = {
+    Provider.S3: "export `AWS_PROFILE`, or `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`",
+    Provider.GCS: "run `gcloud auth application-default login`",
+    Provider.AZURE: "run `az login`",
+}
 _FOR_OPENBAO = {
     "client": "bao",
     "prefix": "BAO",
@@ -188,6 +210,10 @@ _FOR_SHAMIR = {"open_keys": "--unseal-keys -", "unseal_keys": " --unseal-keys -"
 _FOR_AUTOMATIC_SEAL = {"open_keys": '"${SEAL[@]}"', "unseal_keys": "", "root_keys": "recovery keys"}
 #: The server does not report where its seal's key is.
 _SEAL_OPTIONS = {"static": "--static-key FILE", "transit": "--transit URL --transit-token FILE"}
+_KMS_OPTIONS = "--kms KEY"
+#: What an update takes over from the former page. The pages of all releases have these forms.
+_SEAL_LINE = re.compile(r"^[ \t]*(SEAL=\(([^)]*)\)[^\r\n]*)", re.MULTILINE)
+_ROLE_PREFIX_OPTION = re.compile(r"^bao-backup init .* --role-prefix ([a-z0-9.-]+)", re.MULTILINE)
 
 
 class Site(NamedTuple):
@@ -202,8 +228,10 @@ class Site(NamedTuple):
     credential_names: Collection[str]
     #: The path of the host's document.
     document: str
-    #: Further options that a new host's `init` must repeat.
-    init_options: tuple[str, ...]
+    #: A new host's `init` must repeat it.
+    role_prefix: str
+    #: The line that sets SEAL, if the user has filled it in.
+    seal: str | None = None
 
 
 def safe_page(site: Site) -> str:
@@ -213,17 +241,32 @@ def safe_page(site: Site) -> str:
     seal = _FOR_SHAMIR
     if site.seal_type != "shamir":
         seal = _FOR_AUTOMATIC_SEAL
-        options = _SEAL_OPTIONS.get(site.seal_type, "--kms KEY")
-        lines.append(f"SEAL=({options})  # for a lost secret, fill in the key of the servers' seal")
+        options = _SEAL_OPTIONS.get(site.seal_type, _KMS_OPTIONS)
+        lines.append(
+            site.seal or f"SEAL=({options})  # for a lost secret, fill in the key of the servers' seal"
+        )
+    prefix = () if site.role_prefix == DEFAULT_ROLE_PREFIX else ("--role-prefix", site.role_prefix)
     return _PAGE.substitute(
         product | seal,
         cluster=site.cluster,
         target=format_target_url(site.target),
         variables="\n".join(lines),
-        store_login=_store_login(site.credential_names),
+        store_login=_store_login(site.target, site.credential_names),
         document=shell.quote(site.document),
-        init_options=shell.join(("--file", site.document, *site.init_options)),
+        init_options=shell.join(("--file", site.document, *prefix)),
     )
+
+
+def filled_in_seal(page: str) -> str | None:
+    """Return the page's line that sets SEAL, unless it still has its placeholders."""
+    match = _SEAL_LINE.search(page)
+    return match[1] if match and match[2] not in (*_SEAL_OPTIONS.values(), _KMS_OPTIONS) else None
+
+
+def role_prefix_of(page: str) -> str:
+    """Return the prefix of the roles that the page's set-up was made with."""
+    match = _ROLE_PREFIX_OPTION.search(page)
+    return match[1] if match else DEFAULT_ROLE_PREFIX
 
 
 def _variables(site: Site, prefix: str) -> list[str]:
@@ -251,9 +294,12 @@ def _variables(site: Site, prefix: str) -> list[str]:
     return lines + [f"export {name}={shell.quote(value)}" for name, value in tls.items() if value]
 
 
-def _store_login(names: Collection[str]) -> str:
+def _store_login(target: Target, names: Collection[str]) -> str:
     if "credentials.json" in names:
         return _GOOGLE_LOGIN
     # A credential's second spelling is its variable. The CA has none.
     variables = [variable for name in names for variable in CREDENTIAL_NAMES[name][1:2]]
-    return _STORE_LOGIN.substitute(names=" ".join(variables)) if variables else ""
+    if variables:
+        return _STORE_LOGIN.substitute(names=" ".join(variables))
+    login = _OWN_LOGINS.get(target.provider)
+    return _CLOUD_IDENTITY.substitute(login=login) if login else ""

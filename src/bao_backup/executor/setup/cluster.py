@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import socket
 from collections.abc import Mapping, Sequence
+from enum import Enum, auto
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -18,11 +19,14 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
+from bao_backup.core.policies.openbao import SNAPSHOT_PATH
+from bao_backup.core.restore.preconditions import has_capability
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.nodes import Leader, NodeState, StandbyHint
-from bao_backup.core.setup.addresses import advertised_addresses, choose_addresses
+from bao_backup.core.setup.addresses import advertised_addresses, choose_addresses, missing_from
 from bao_backup.core.setup.layout import SETUP_ACTION
 from bao_backup.core.setup.logins import AppRole
+from bao_backup.ports import Bao
 from bao_backup.wiring import connect
 
 _STANDBY_HINT = StandbyHint(before="give --address once for each node, including the leader, ", after="")
@@ -50,6 +54,15 @@ class ServerChange(NamedTuple):
     body: Mapping[str, Any]
 
 
+class LoginState(Enum):
+    """What a saved login for restores is good for."""
+
+    REFUSED = auto()
+    #: It logs in, but its policy is gone or changed.
+    MAY_NOT_RESTORE = auto()
+    MAY_RESTORE = auto()
+
+
 def find_serving_node(connection: ConnectionSpec) -> Leader:
     """Return the leader, or else a standby, which forwards requests. Raises as `find_leader` does."""
     bao = connect(_access(connection))
@@ -59,8 +72,11 @@ def find_serving_node(connection: ConnectionSpec) -> Leader:
     return bao.find_leader()
 
 
-def find_cluster(given: ConnectionSpec, token: str) -> Cluster:
-    """Find all nodes from any one of them. An advertised address gets the token only once it is confirmed."""
+def find_cluster(given: ConnectionSpec, token: str, *, only_nodes: bool = False) -> Cluster:
+    """Find all nodes from any one of them. An advertised address gets the token only once it is confirmed.
+
+    With `only_nodes`, a load balancer is left out even if it was given beside all the nodes.
+    """
     entry = Administration(_access(given), find_serving_node(given), token)
     status = entry.read("sys/seal-status")
     if status.get("storage_type") != "raft":
@@ -75,7 +91,13 @@ def find_cluster(given: ConnectionSpec, token: str) -> Cluster:
         left_out.append("any other node is left out: your login may not read sys/ha-status")
     doubts = {address: _doubt_address(given, address, status["cluster_id"]) for address in advertised}
     confirmed = [address for address, doubt in doubts.items() if doubt is None]
-    connection = replace(given, addresses=choose_addresses(given.addresses, confirmed, len(advertised)))
+    kept = given.addresses
+    if only_nodes and len(confirmed) == len(advertised) > 1:
+        # One that does not answer may be a node in maintenance.
+        others = missing_from(confirmed, kept)
+        aliases = [each for each in others if _doubt_address(given, each, status["cluster_id"]) is None]
+        kept = missing_from(aliases, kept)
+    connection = replace(given, addresses=choose_addresses(kept, confirmed, len(advertised)))
     leader = connect(_access(connection)).find_leader()
     if len(given.addresses) < len(advertised):
         left_out += [f"the node {address} is left out: {doubt}" for address, doubt in doubts.items() if doubt]
@@ -138,8 +160,7 @@ def issue_login(cluster: Cluster, role: AppRole, folder: Path) -> None:
         issued = server.write(f"{role.path}/secret-id", {"metadata": metadata})
         files.add_secret(folder, {"secret_id": issued["secret_id"]})
     files.write()
-    auth = Auth(method=AuthMethod.APPROLE, file=str(folder))
-    bao = connect(ServerAccess(connection=cluster.connection, auth=auth))
+    bao = _connect_as(cluster, folder)
     leader = bao.find_leader()
     try:
         bao.login(leader)
@@ -147,3 +168,24 @@ def issue_login(cluster: Cluster, role: AppRole, folder: Path) -> None:
         hint = f"for a new secret ID, move {shell.quote(str(folder))} away, and repeat the command"
         raise LoginError(f"log in as {role.name}", error.why, hint=hint) from error
     bao.revoke(leader)
+
+
+def try_restore_login(cluster: Cluster, folder: Path) -> LoginState:
+    """Log in with the credentials in a Secret's folder, and ask whether they may restore."""
+    bao = _connect_as(cluster, folder)
+    leader = bao.find_leader()
+    try:
+        bao.login(leader)
+    except LoginError:
+        return LoginState.REFUSED
+    try:
+        may_restore = has_capability(bao.capabilities(leader, (SNAPSHOT_PATH,)), SNAPSHOT_PATH, "update")
+        bao.revoke(leader)
+    except LoginError:  # without its policy, the token may not even end itself
+        may_restore = False
+    return LoginState.MAY_RESTORE if may_restore else LoginState.MAY_NOT_RESTORE
+
+
+def _connect_as(cluster: Cluster, folder: Path) -> Bao:
+    auth = Auth(method=AuthMethod.APPROLE, file=str(folder))
+    return connect(ServerAccess(connection=cluster.connection, auth=auth))

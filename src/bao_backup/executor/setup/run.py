@@ -12,12 +12,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-import msgspec
 from msgspec.structs import replace
 
 from bao_backup.adapters.new_file import NewFiles
 from bao_backup.core.documents.cluster import parse_cluster
-from bao_backup.core.documents.connection import CaSecret, ConnectionSpec
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.notify.receivers import RECEIVERS_SECRET
@@ -31,17 +29,16 @@ from bao_backup.core.setup.document import (
     restore_document,
     retention_of,
 )
-from bao_backup.core.setup.layout import SETUP_ACTION
-from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX, AppRole, define_role
-from bao_backup.core.setup.safe_page import Site, safe_page
+from bao_backup.core.setup.logins import AppRole, define_role
+from bao_backup.core.setup.safe_page import Site
 from bao_backup.core.setup.scheduler import JobEnvironment, crontab, systemd_unit
 from bao_backup.core.setup.store_script import StoreScript, store_script
-from bao_backup.executor.setup.certificates import read_ca
 from bao_backup.executor.setup.cluster import Cluster, ServerChange, issue_login, plan_roles
 from bao_backup.executor.setup.document_text import format_document
 from bao_backup.executor.setup.host import find_drill_program, is_closed_to_service, own_command
 from bao_backup.executor.setup.identities import ensure_identity
-from bao_backup.executor.setup.safe import SavedSetup, check_cluster_of_safe
+from bao_backup.executor.setup.safe import SavedSetup, check_cluster_of_backups, check_cluster_of_safe
+from bao_backup.executor.setup.safe_content import ca_and_receivers, connection_fields, safe_content
 from bao_backup.executor.setup.store import ExistingBackups
 from bao_backup.executor.setup.variables import find_ca_variables, find_proxy_variables
 from bao_backup.host.ownership import describe_os_error
@@ -136,7 +133,7 @@ def plan_setup(answers: Answers) -> Plan:
     drill_program = find_drill_program(answers.cluster.leader)
     content = production_document(
         answers.base,
-        _connection_fields(connection),
+        connection_fields(connection),
         recipients,
         has_keys=bool(answers.users[Purpose.BACKUP]),
         can_drill=drill_program is not None,
@@ -196,38 +193,11 @@ def _check_same_cluster(answers: Answers) -> None:
     cluster_id = answers.cluster.leader.cluster_id
     if check_cluster_of_safe(answers.layout.safe, cluster_id) and answers.saved:
         return
-    stored_id = (answers.existing or ExistingBackups()).cluster_id
-    if stored_id not in (None, cluster_id):
-        why = f"the target's newest backup is of the cluster {stored_id}, but the server is {cluster_id}"
-        hint = "check the server's address; a second or rebuilt cluster needs its own --cluster and --safe"
-        raise ConfigurationError(SETUP_ACTION, why, hint=hint)
-    if answers.saved and stored_id is None:
-        why = "neither the safe nor a readable backup says which cluster the safe belongs to"
-        hint = f"if it is this one, write {cluster_id} into the safe's file {layout.SAFE_CLUSTER_ID}"
-        raise ConfigurationError(SETUP_ACTION, why, hint=hint)
-
-
-def _connection_fields(connection: ConnectionSpec) -> Fields:
-    """The CA becomes a Secret: the service may be unable to read its file, and the safe needs it too."""
-    if connection.ca_file:
-        connection = replace(connection, ca_file="", ca_secret_ref=CaSecret(name=layout.SERVER_CA))
-    return msgspec.json.decode(msgspec.json.encode(connection), type=Fields)
-
-
-def _add_ca_and_receivers(files: NewFiles, folder: Path, answers: Answers) -> None:
-    if ca_file := answers.cluster.connection.ca_file:
-        files.add(folder / layout.SERVER_CA_FILE, read_ca(ca_file))
-    files.add_secret(folder / layout.SECRETS / RECEIVERS_SECRET, answers.receivers)
+    check_cluster_of_backups(answers.existing, cluster_id, is_used=answers.saved is not None)
 
 
 def _add_safe(files: NewFiles, answers: Answers, document: Fields, recipient: str) -> None:
-    """Add the safe's files. Its copy of the document comes last, and marks it as finished."""
-    safe, cluster = answers.layout.safe, answers.cluster
-    credentials = answers.users[Purpose.BACKUP]
-    _add_ca_and_receivers(files, safe, answers)
-    if "caCert" in credentials:
-        files.add(safe / layout.STORE_CA_FILE, credentials["caCert"])
-    prefix = () if answers.role_prefix == DEFAULT_ROLE_PREFIX else ("--role-prefix", answers.role_prefix)
+    cluster, credentials = answers.cluster, answers.users[Purpose.BACKUP]
     site = Site(
         cluster=answers.name,
         connection=cluster.connection,
@@ -236,11 +206,14 @@ def _add_safe(files: NewFiles, answers: Answers, document: Fields, recipient: st
         target=answers.target,
         credential_names=tuple(credentials),
         document=str(answers.layout.document),
-        init_options=prefix,
+        role_prefix=answers.role_prefix,
     )
-    files.add(safe / layout.SAFE_PAGE, safe_page(site))
-    files.add(safe / layout.SAFE_RESTORE_DOCUMENT, format_document(restore_document(document, recipient)))
-    files.add(safe / layout.SAFE_DOCUMENT, format_document(document))
+    for_restores = restore_document(document, recipient)
+    content = safe_content(
+        site, answers.receivers, credentials.get("caCert"), for_restores, format_document(document)
+    )
+    for name, text in content.items():
+        files.add(answers.layout.safe / name, text)
 
 
 def _job_environment(paths: Layout, drill_program: str | None, *, needs_proxy: bool) -> JobEnvironment:
@@ -258,7 +231,8 @@ def _add_host(
 ) -> None:
     """Add the host's files. The document comes last, and marks the set-up as finished."""
     paths = answers.layout
-    _add_ca_and_receivers(files, paths.folder, answers)
+    for name, text in ca_and_receivers(answers.cluster.connection, answers.receivers).items():
+        files.add(paths.folder / name, text)
     for purpose, credentials in answers.users.items():
         files.add_secret(paths.secrets / _STORE_SECRETS[purpose], credentials)
     files.add(paths.secrets / ".gitignore", "*\n")

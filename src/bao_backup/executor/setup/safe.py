@@ -14,6 +14,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.setup.document import Fields
 from bao_backup.core.setup.layout import SAFE_CLUSTER_ID, SAFE_DOCUMENT, SAFE_IDENTITY, SETUP_ACTION
 from bao_backup.executor.setup.identities import read_recipient
+from bao_backup.executor.setup.store import ExistingBackups
 from bao_backup.user_input import read_text
 
 
@@ -72,3 +73,19 @@ def check_cluster_of_safe(safe: Path, cluster_id: str) -> bool:
         )
         raise ConfigurationError(SETUP_ACTION, why, hint=hint)
     return True
+
+
+def check_cluster_of_backups(existing: ExistingBackups | None, cluster_id: str, *, is_used: bool) -> None:
+    """Raise ConfigurationError if the newest backup is another cluster's.
+
+    With `is_used`, it is the only evidence of whose safe this is, so there must be one.
+    """
+    stored_id = (existing or ExistingBackups()).cluster_id
+    if stored_id not in (None, cluster_id):
+        why = f"the target's newest backup is of the cluster {stored_id}, but the server is {cluster_id}"
+        hint = "check the server's address; a second or rebuilt cluster needs its own --cluster and --safe"
+        raise ConfigurationError(SETUP_ACTION, why, hint=hint)
+    if is_used and stored_id is None:
+        why = "neither the safe nor a readable backup says which cluster the safe belongs to"
+        hint = f"if it is this one, write {cluster_id} into the safe's file {SAFE_CLUSTER_ID}"
+        raise ConfigurationError(SETUP_ACTION, why, hint=hint)

@@ -28,6 +28,7 @@ from bao_backup.cli.commands.init.prompts import (
     storage_account_of_shell,
     target_fields,
 )
+from bao_backup.cli.commands.init.safe_update import update_safe
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.server_options import ServerOptions, select_connection, server_options
 from bao_backup.cli.selection.target_url import target_url_from_input
@@ -82,7 +83,7 @@ _REPLACE_HINT = (
     type=click.Path(path_type=Path, dir_okay=False),
     default=Path("clusters.yaml"),
     show_default=True,
-    help="Configuration file to create. It must not exist yet.",
+    help="Configuration file to create. It must not exist yet, except with --update-safe.",
 )
 @server_options()
 @click.option(
@@ -164,7 +165,16 @@ def init_command(  # noqa: PLR0913 - one for each option
     creates the AppRoles, the identities, the document, a script for the store's permissions, a systemd unit,
     a crontab, and a safe. After a failure, the same command continues. Beside a finished set-up, it changes
     nothing, and prints nothing on standard output.
+
+    --update-safe derives the safe's page, documents, CAs and receivers from the host's current files, and
+    renews its login if that no longer works. It keeps the files that it replaces, and never changes an
+    identity or the host.
     """
+    prompter = Prompter(interactive=not non_interactive and is_terminal())
+    if production and production.update_safe:
+        _check_can_confirm(prompter, non_interactive=non_interactive)
+        update_safe(prompter, file, server, production)
+        return
     if file.exists():
         if production and is_finished(file):
             report_finished(file, server, production.cluster, target)
@@ -172,11 +182,8 @@ def init_command(  # noqa: PLR0913 - one for each option
         hint = _REPLACE_HINT if production else "edit that file, or choose another --file"
         raise ConfigurationError(INIT_ACTION, f"{file} already exists", hint=hint)
     describe_next_slots("@daily", time_zone)  # validate the zone first: no prompt can correct it
-    prompter = Prompter(interactive=not non_interactive and is_terminal())
     if production:
-        if not (prompter.interactive or non_interactive):
-            why = "there is no terminal to confirm the plan at"
-            raise ConfigurationError(INIT_ACTION, why, hint="pass --non-interactive to go ahead unasked")
+        _check_can_confirm(prompter, non_interactive=non_interactive)
         describe_next_slots(schedule, time_zone)
         retention, _ = _prompt_retention(Prompter(interactive=False), keep)  # a safe may have another
         chosen = _without_empty({"schedule": schedule, "timeZone": time_zone, "retention": retention})
@@ -227,6 +234,12 @@ def init_command(  # noqa: PLR0913 - one for each option
         )
     print_message("for production, use init --production: it adds logins, encryption, drills and a safe")
     _print_next_steps(document, file)
+
+
+def _check_can_confirm(prompter: Prompter, *, non_interactive: bool) -> None:
+    if not (prompter.interactive or non_interactive):
+        why = "there is no terminal to confirm the plan at"
+        raise ConfigurationError(INIT_ACTION, why, hint="pass --non-interactive to go ahead unasked")
 
 
 def _without_empty(fields: dict[str, Any]) -> dict[str, Any]:

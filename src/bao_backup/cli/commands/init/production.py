@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -66,7 +66,7 @@ def set_up_production(
     """Run the command. `backup` has the fields of `spec.backup` that only options choose."""
     document = Path(os.path.abspath(file))
     print_warnings((*installation_warnings(), *service_warnings(document.parent)))
-    _check_name(options.role_prefix, "--role-prefix")
+    check_name(options.role_prefix, "--role-prefix")
     paths = Layout(document, _ask_safe(prompter, options.safe, document.parent))
     saved = read_safe(paths.safe)
     cluster = _ask_cluster(prompter, server, paths.safe, saved)
@@ -154,7 +154,8 @@ def _ask_server_ca(prompter: Prompter, connection: ConnectionSpec) -> Connection
     return connection
 
 
-def _check_name(name: str, option: str) -> None:
+def check_name(name: str, option: str) -> None:
+    """Raise ConfigurationError unless the name is valid for a Kubernetes object."""
     try:
         check_object_name(name or "-")  # the rule leaves an empty text to its field
     except ConfigurationError as error:
@@ -169,7 +170,7 @@ def qualified_name(name: str) -> str:
 def _ask_name(prompter: Prompter, option: str | None) -> str:
     def validate(answer: str) -> str:
         for part in qualified_name(answer).split("/", 1):
-            _check_name(part, "the cluster's name")
+            check_name(part, "the cluster's name")
         return f"the cluster is {qualified_name(answer)}"
 
     question = "Name of the cluster, which no other cluster in this target may have"
@@ -254,7 +255,6 @@ def _ask_receivers(prompter: Prompter, file: Path | None, safe: Path) -> dict[st
 
 
 def _confirm(prompter: Prompter, plan: Plan, options: ProductionOptions) -> None:
-    """Ask once. A copy has production's cluster ID, so only its addresses give it away."""
     is_unasked = not (prompter.interactive or options.accept_existing_backups)
     if plan.answers.takes_over_backups and is_unasked:
         why = "the safe is new, but the target already has backups under this name, so nothing was changed"
@@ -263,14 +263,21 @@ def _confirm(prompter: Prompter, plan: Plan, options: ProductionOptions) -> None
             " to let the new retention delete them, add --accept-existing-backups"
         )
         raise ConfigurationError(SETUP_ACTION, why, hint=hint)
-    if plan.other_addresses and not options.accept_other_addresses:
+    confirm_plan(prompter, plan.other_addresses, options, SETUP_ACTION)
+
+
+def confirm_plan(
+    prompter: Prompter, other_addresses: Sequence[str], options: ProductionOptions, doing: str
+) -> None:
+    """Ask once. A copy has production's cluster ID, so only its addresses give it away."""
+    if other_addresses and not options.accept_other_addresses:
         question = 'If these servers are production, and no copy of it, type "production" to continue'
         if prompter.read_optional(question) != "production":
-            why = f"the safe does not name {', '.join(plan.other_addresses)}, so nothing was changed"
+            why = f"the safe does not name {', '.join(other_addresses)}, so nothing was changed"
             hint = (
                 "a rehearsal's copy needs its own --safe and --target;"
                 " if production has moved, add --accept-other-addresses"
             )
-            raise ConfigurationError(SETUP_ACTION, why, hint=hint)
+            raise ConfigurationError(doing, why, hint=hint)
     elif not prompter.confirm("Continue?"):
-        raise ConfigurationError(SETUP_ACTION, "the plan was not confirmed", hint="nothing was changed")
+        raise ConfigurationError(doing, "the plan was not confirmed", hint="nothing was changed")

@@ -28,6 +28,11 @@ _OPTIONS = (
         help="Create the recommended set-up: logins, encryption, drills and a safe.",
     ),
     click.option(
+        "--update-safe",
+        is_flag=True,
+        help="With --production: bring an existing safe up to date with the host's files.",
+    ),
+    click.option(
         "--safe",
         metavar="FOLDER",
         help="With --production: the folder for what a recovery needs. An existing safe sets up a new host.",
@@ -81,6 +86,7 @@ _OPTIONS = (
 class ProductionOptions(NamedTuple):
     """The values of these options."""
 
+    update_safe: bool
     safe: str | None
     cluster: str | None
     credentials: Path | None

@@ -71,7 +71,11 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
     if plan.dropped_recipients:
         yield from _lost_host_steps(plan)
     if plan.other_addresses:
-        yield (f"Copy the new document into the safe, and correct the addresses in its {layout.SAFE_PAGE}.",)
+        files = shell.join(("--file", str(paths.document), "--safe", str(paths.safe)))
+        yield (
+            "Put the new addresses into the safe:",
+            f"bao-backup init --production --update-safe {files} --accept-other-addresses",
+        )
     has_page = (paths.safe / layout.SAFE_PAGE).exists()  # a safe that was made by hand has none
     guide = f"Its {layout.SAFE_PAGE}" if has_page else "The manual"
     yield (f"Move the safe, {paths.safe}, off this machine. {guide} says how to recover.",)

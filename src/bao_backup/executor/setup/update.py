@@ -1,0 +1,222 @@
+"""Plans the update of a safe from the host's files, and carries it out.
+
+Each file is copied into a dated folder before it is replaced or removed, and is replaced atomically. So a
+kill leaves a whole safe, and the same command continues.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+from itertools import count
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.documents import read_documents
+from bao_backup.adapters.keys.identities import read_identities
+from bao_backup.adapters.new_file import NewFiles, read_existing, remove_file
+from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.policies.request import Purpose
+from bao_backup.core.setup import layout
+from bao_backup.core.setup.addresses import missing_from
+from bao_backup.core.setup.differences import describe_differences, further_secrets
+from bao_backup.core.setup.document import Fields, restore_document
+from bao_backup.core.setup.layout import UPDATE_ACTION
+from bao_backup.core.setup.logins import AppRole, define_role
+from bao_backup.core.setup.safe_page import Site, filled_in_seal, role_prefix_of
+from bao_backup.executor.setup.cluster import (
+    Cluster,
+    LoginState,
+    ServerChange,
+    issue_login,
+    plan_roles,
+    try_restore_login,
+)
+from bao_backup.executor.setup.host_files import HostFiles
+from bao_backup.executor.setup.identities import read_recipient
+from bao_backup.executor.setup.safe import check_cluster_of_backups, check_cluster_of_safe
+from bao_backup.executor.setup.safe_content import RECEIVERS, connection_fields, safe_content
+from bao_backup.executor.setup.store import find_backups
+from bao_backup.flows.transfer.age import can_decrypt
+from bao_backup.user_input import read_text
+
+_LOGIN = f"{layout.SECRETS}/{layout.RESTORE_LOGIN}"
+
+
+@dataclass(frozen=True)
+class Update:
+    """All that `apply_update` will do. Files are named by their paths below the safe."""
+
+    safe: Path
+    cluster: Cluster
+    #: The new text of each file that differs.
+    written: Mapping[str, str] = field(repr=False)
+    #: The files that the host no longer has, and those of a login that does not work.
+    removed: Sequence[str]
+    #: The fields that differ, for each document.
+    differences: Mapping[str, Sequence[str]]
+    server_changes: Sequence[ServerChange]
+    #: The role for restores, if the safe needs a new login of it.
+    new_login: AppRole | None
+    #: The document's servers, if the safe names none of them.
+    other_addresses: tuple[str, ...]
+    #: The Secrets and files that the document needs and the safe lacks.
+    lacking: Sequence[str]
+    #: The safe's former recipients whose keys it no longer has.
+    lost_recipients: Sequence[str]
+
+    @property
+    def renews_login(self) -> bool:
+        """Whether the server changes, so that earlier backups lack the safe's login."""
+        return bool(self.server_changes or self.new_login)
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the safe is up to date."""
+        return not (self.written or self.removed or self.renews_login)
+
+
+def read_own_recipient(safe: Path, host: HostFiles) -> str:
+    """Return the safe's first key. Raises ConfigurationError unless the host encrypts to it."""
+    recipient = read_recipient(safe / layout.SAFE_IDENTITY)
+    if recipient not in host.target.recipients:
+        why = f"the first key of its {layout.SAFE_IDENTITY}, {recipient}, is no recipient of {host.file}"
+        hint = (
+            "check that --safe and --file belong together; to replace the identity, put the new key first in"
+            " that file, keep the old ones below it, and add the new public key to the document's recipients"
+        )
+        raise ConfigurationError(UPDATE_ACTION, why, hint=hint)
+    return recipient
+
+
+def plan_update(safe: Path, host: HostFiles, cluster: Cluster, role_prefix: str | None) -> Update:
+    """Build the plan, and change nothing. Raises ConfigurationError for whatever is in its way."""
+    recipient = read_own_recipient(safe, host)
+    cluster_id = cluster.leader.cluster_id
+    files = {}
+    if not check_cluster_of_safe(safe, cluster_id):
+        prefix = cluster_prefix(host.target.path_prefix, *host.name.split("/"))
+        check_cluster_of_backups(
+            find_backups(host.target, prefix, host.credentials), cluster_id, is_used=True
+        )
+        files[layout.SAFE_CLUSTER_ID] = f"{cluster_id}\n"
+    page = _read_page(safe)
+    role_prefix = role_prefix or role_prefix_of(page)
+    connection = replace(
+        host.own_connection, addresses=cluster.connection.addresses, ca_file=host.connection.ca_file
+    )
+    spec = host.content["spec"] | {"connection": connection_fields(connection)}
+    for_restores = restore_document(host.content | {"spec": spec}, recipient)
+    site = Site(
+        cluster=host.name,
+        connection=connection,
+        product=cluster.leader.product,
+        seal_type=cluster.seal_type,
+        target=host.target,
+        credential_names=tuple(host.credentials),
+        document=str(host.file),
+        role_prefix=role_prefix,
+        seal=filled_in_seal(page),
+    )
+    files |= safe_content(site, host.receivers, host.credentials.get("caCert"), for_restores, host.text)
+    role = define_role(parse_cluster(for_restores, strict=True), Purpose.RESTORE, role_prefix)
+    server_changes, new_login = _plan_login(safe, cluster, role)
+    derived = [layout.SERVER_CA_FILE, layout.STORE_CA_FILE, *_files_in(safe, RECEIVERS)]
+    if new_login:
+        derived += _files_in(safe, _LOGIN)
+    documents = {layout.SAFE_RESTORE_DOCUMENT: for_restores, layout.SAFE_DOCUMENT: host.content}
+    former = {name: _read_former(safe / name) for name in documents}
+    return Update(
+        safe=safe,
+        cluster=cluster,
+        written={name: text for name, text in files.items() if read_existing(safe / name) != text.encode()},
+        removed=[name for name in derived if name not in files and os.path.exists(safe / name)],
+        differences={name: list(describe_differences(former[name], new)) for name, new in documents.items()},
+        server_changes=server_changes,
+        new_login=new_login,
+        other_addresses=_unknown_servers(host, list(former.values())),
+        lacking=list(_lacking(safe, host)),
+        lost_recipients=_lost_recipients(safe, former[layout.SAFE_RESTORE_DOCUMENT]),
+    )
+
+
+def apply_update(update: Update, now: datetime) -> Path | None:
+    """Carry out the plan. Returns the folder with the former files, if there were any."""
+    safe = update.safe
+    stamp = f"{now:%Y-%m-%dT%H-%M-%SZ}"
+    folders = (safe / layout.SAFE_REPLACED / f"{stamp}-{number}" for number in count(1))
+    folder = next(each for each in folders if not os.path.lexists(each))
+    copies = NewFiles()
+    for name in (*update.written, *update.removed):
+        if (content := read_existing(safe / name)) is not None:
+            copies.put(folder / name, content)
+    copies.write()
+    files = NewFiles()
+    for name, text in update.written.items():
+        files.put(safe / name, text.encode())
+    files.write()
+    for name in update.removed:
+        remove_file(safe / name)
+    for change in update.server_changes:
+        update.cluster.administration.write(change.path, change.body)
+    if update.new_login:
+        issue_login(update.cluster, update.new_login, safe / _LOGIN)
+    return folder if copies.paths else None
+
+
+def _plan_login(safe: Path, cluster: Cluster, role: AppRole) -> tuple[list[ServerChange], AppRole | None]:
+    """Return the writes that the server needs, and the role if the safe needs a new login of it."""
+    login = try_restore_login(cluster, safe / _LOGIN)
+    if login is LoginState.MAY_RESTORE:
+        return [], None
+    changes = plan_roles(cluster.administration, [role])
+    lacks_only_policy = [change.path for change in changes] == [role.policy_path]
+    return changes, None if login is LoginState.MAY_NOT_RESTORE and lacks_only_policy else role
+
+
+def _read_page(safe: Path) -> str:
+    file = safe / layout.SAFE_PAGE
+    return read_text(file, f"read {file}") if os.path.exists(file) else ""
+
+
+def _read_former(file: Path) -> Fields:
+    """Return one of the safe's documents. It is empty if it is missing or invalid: the update replaces it."""
+    with suppress(ConfigurationError):
+        for document in read_documents(file)[:1]:
+            parse_cluster(document.content, strict=False)
+            return document.content
+    return {}
+
+
+def _files_in(safe: Path, folder: str) -> list[str]:
+    return [f"{folder}/{file.name}" for file in sorted((safe / folder).glob("[!.]*")) if file.is_file()]
+
+
+def _unknown_servers(host: HostFiles, former: Sequence[Fields]) -> tuple[str, ...]:
+    """A copy has production's cluster ID, so only its addresses give it away."""
+    connections = (content.get("spec", {}).get("connection", {}) for content in former)
+    known = [address for connection in connections for address in connection.get("addresses", ())]
+    addresses = host.connection.addresses
+    return addresses if missing_from(known, addresses) == addresses else ()
+
+
+def _lacking(safe: Path, host: HostFiles) -> Iterator[str]:
+    for name in further_secrets(host.content):
+        if not os.path.exists(safe / layout.SECRETS / name):
+            yield f"the Secret {name}"
+    for file in filter(None, (host.own_connection.client_cert_file, host.own_connection.client_key_file)):
+        if not os.path.exists(safe / layout.SECRETS / os.path.basename(file)):
+            yield file
+
+
+def _lost_recipients(safe: Path, for_restores: Fields) -> list[str]:
+    target = for_restores.get("spec", {}).get("backup", {}).get("target", {})
+    identities = read_identities([safe / layout.SAFE_IDENTITY])
+    recipients = target.get("encryption", {}).get("recipients", ())
+    return [recipient for recipient in recipients if not can_decrypt(identities, [recipient])]

@@ -1,0 +1,232 @@
+"""`init --production --update-safe`. `servers/manual/test_a_year_later` follows it to a recovery."""
+
+import itertools
+import shutil
+import sys
+
+import pytest
+import yaml
+from tests.harness import forks
+from tests.harness.age import person
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.seals import static_seal
+from tests.harness.openbao.server_program import OPENBAO, VAULT
+from tests.harness.proxies.http_proxy import FaultyProxy
+from tests.harness.receivers import SECRET, Hook
+from tests.servers.setup.host import Host, contents
+
+pytestmark = pytest.mark.servers
+
+#: Runs the program, and kills it before its nth change of a name in the file system.
+KILLED = """
+import itertools, os, runpy, sys
+nth, changes = int(sys.argv.pop(1)), itertools.count(1)
+def watch(event, _):
+    if event in ("os.rename", "os.link", "os.remove") and next(changes) == nth:
+        os.kill(os.getpid(), 9)
+sys.addaudithook(watch)
+runpy.run_module("bao_backup", run_name="__main__")
+"""
+
+
+def arguments(host):
+    """Those of an update. The role prefix is not among them."""
+    files = ("--file", host.document, "--safe", host.safe)
+    return ["init", "--production", "--update-safe", "--non-interactive", *files]
+
+
+def update(host, *options, code=0):
+    """Run it. It changes nothing on the host, and never an identity."""
+    before = contents(host.folder), (host.safe / "identity.txt").read_bytes()
+    done = forks.run([sys.executable, "-m", "bao_backup", *arguments(host), *options], env=host.variables)
+    assert done.returncode == code, done.stderr
+    assert (contents(host.folder), (host.safe / "identity.txt").read_bytes()) == before
+    for secret in (host.cluster.root_token, "AGE-SECRET-KEY", SECRET):
+        assert secret not in done.stdout + done.stderr
+    return done
+
+
+def edit(host, change):
+    """Change the `spec` of the host's document."""
+    document = yaml.safe_load(host.document.read_text())
+    change(document["spec"])
+    host.document.write_text(yaml.safe_dump(document, sort_keys=False))
+
+
+def in_safe(host, name):
+    """The `spec` of one of the safe's documents."""
+    return yaml.safe_load((host.safe / name).read_text())["spec"]
+
+
+def try_the_safe(host):
+    """As its page does."""
+    options = ("--dry-run", "--identity", host.safe / "identity.txt")
+    return host.run("restore", "latest", *options, config=host.safe / "restore.yaml")
+
+
+@pytest.fixture
+def site(host, tmp_path):
+    """A set-up with a receiver and a backup."""
+    with Hook() as hook:
+        (tmp_path / "receivers").write_text(f"ops={hook.address}")
+        host.init("--notify-file", tmp_path / "receivers")
+    host.run("backup")
+    return host
+
+
+def test_a_fresh_safe_is_not_written(site, tmp_path):
+    """The shell names another server, and its CA does not exist."""
+    site.variables |= {"BAO_ADDR": "https://127.0.0.1:9", "BAO_CACERT": "/nowhere"}
+    before = contents(tmp_path)
+    assert (update(site).stdout, contents(tmp_path)) == ("", before)
+
+
+def change_several_files(site):
+    """A longer retention, another receiver, a further CA, and a note in the safe's page."""
+    edit(site, lambda spec: spec["backup"]["retention"].update(keepMonthly=84))
+    receivers = site.folder / "secrets/bao-backup-notify"
+    (receivers / "ops").rename(receivers / "pager")
+    ca = site.folder / "secrets/server-ca/ca.crt"
+    ca.write_text(ca.read_text() * 2)
+    with (site.safe / "README.md").open("a", newline="\r\n") as page:
+        page.write(f"The key holders' note: {SECRET}\n")
+
+
+def test_the_safe_follows_the_host_and_keeps_its_former_files(site):
+    """A new host then keeps as much as this one."""
+    change_several_files(site)
+    before = contents(site.safe)
+    assert "keepMonthly: 12 -> 84" in update(site).stderr
+    for name in ("clusters.yaml", "secrets/server-ca/ca.crt", "secrets/bao-backup-notify/pager"):
+        assert (site.safe / name).read_text() == (site.folder / name).read_text()
+    (former,) = (site.safe / "replaced").iterdir()
+    changed = {file: content for file, content in before.items() if contents(site.safe).get(file) != content}
+    assert contents(former) == {former / file.relative_to(site.safe): each for file, each in changed.items()}
+    assert len(changed) == 4
+    assert [path for path in site.safe.rglob("*") if path.stat().st_mode & 0o077] == []
+    assert update(site).stdout == ""
+    try_the_safe(site)
+
+
+def test_a_kill_at_any_step_loses_no_file(site, tmp_path):
+    """The safe's page and documents exist at every moment, and the same command finishes."""
+    change_several_files(site)
+    (site.safe / "secrets/restore-login/role_id").write_text("purged")
+    drawer = shutil.copytree(site.safe, tmp_path / "drawer")
+    former = contents(site.safe)
+    (tmp_path / "killed.py").write_text(KILLED)
+    for nth in itertools.count(1):
+        command = [sys.executable, tmp_path / "killed.py", nth, *arguments(site)]
+        if forks.run(command, env=site.variables).returncode == 0:
+            break
+        assert all((site.safe / name).exists() for name in ("README.md", "clusters.yaml", "restore.yaml"))
+        assert set(former.values()) <= set(contents(site.safe).values())
+        update(site)
+        assert set(former.values()) <= set(contents(site.safe).values())
+        assert update(site).stdout == ""
+        shutil.rmtree(site.safe)
+        shutil.copytree(drawer, site.safe)
+    assert nth > 20
+
+
+@pytest.mark.parametrize("server_name", [OPENBAO, VAULT], indirect=True)
+def test_only_what_the_login_lacks_is_created(site):
+    """The roles have the site's prefix. No secret ID is revoked."""
+    role, policy = f"auth/approle/role/{site.prefix}-restore", f"sys/policies/acl/{site.prefix}-restore"
+    file = site.safe / "secrets/restore-login/secret_id"
+    for purged, is_renewed in ((policy, False), (role, True)):
+        secret_id = file.read_text()
+        site.cluster.ask("DELETE", purged)
+        assert "bao-backup backup" in update(site).stderr
+        assert (file.read_text() != secret_id) == is_renewed
+        try_the_safe(site)
+    file.unlink()
+    update(site)
+    assert len(site.cluster.ask("LIST", f"{role}/secret-id")["data"]["keys"]) == 2
+    site.cluster.policy(f"{site.prefix}-restore", 'path "secret/*" { capabilities = ["read"] }')
+    before = contents(site.safe)
+    assert ("--role-prefix" in update(site, code=1).stderr, contents(site.safe)) == (True, before)
+
+
+def test_a_failed_login_of_the_safe_points_to_a_token(site):
+    """In an emergency, that is quicker than an update."""
+    (site.safe / "secrets/restore-login/secret_id").write_text("revoked")
+    options = ("--config", site.safe / "restore.yaml", "--identity", site.safe / "identity.txt", "--dry-run")
+    command = [sys.executable, "-m", "bao_backup", "restore", "latest", *options]
+    failed = forks.run(command, env=site.variables)
+    assert (failed.returncode, "--token-file" in failed.stderr) == (2, True)
+
+
+def test_a_new_identity_must_be_first_and_a_recipient(site, tmp_path):
+    """Safety backups are then encrypted to it. An old key that is gone is reported."""
+    new, file = person(tmp_path / "new"), site.safe / "identity.txt"
+    old = file.read_text()
+    file.write_text(new.identity.read_text() + old)
+    before = contents(site.safe)
+    update(site, code=1)
+    site.document.write_text(site.document.read_text().replace(site.recipients[0], new.recipient))
+    file.write_text(old + new.identity.read_text())
+    update(site, code=1)
+    file.write_text(new.identity.read_text() + old)
+    assert contents(site.safe) == before
+    overwritten = shutil.copytree(site.safe, tmp_path / "overwritten")
+    assert "warning" not in update(site).stderr
+    assert in_safe(site, "restore.yaml")["backup"]["target"]["encryption"]["recipients"] == [new.recipient]
+    assert "safety backup, which" not in try_the_safe(site).stderr
+    shutil.copy(new.identity, overwritten / "identity.txt")
+    assert "no longer has the key" in update(site, "--safe", overwritten).stderr
+
+
+def test_other_servers_need_consent_and_another_cluster_is_refused(site, tmp_path, server_binary, authority):
+    """A safe without a cluster ID goes by the newest backup."""
+    with FaultyProxy(site.cluster.leader().url, authority) as elsewhere:
+        edit(site, lambda spec: spec["connection"].update(addresses=[elsewhere.url]))
+        before = contents(site.safe)
+        assert "--accept-other-addresses" in update(site, code=1).stderr
+        assert contents(site.safe) == before
+        update(site, "--accept-other-addresses")
+        assert f"--to {elsewhere.url})" in (site.safe / "README.md").read_text()
+    with RaftCluster(tmp_path / "servers", server_binary, authority=authority) as cluster:
+        edit(site, lambda spec: spec["connection"].update(addresses=cluster.addresses))
+        other = Host(tmp_path, cluster)
+        assert "the safe belongs to" in update(other, "--accept-other-addresses", code=1).stderr
+        (site.safe / "cluster-id").unlink()
+        assert "newest backup is of" in update(other, "--accept-other-addresses", code=1).stderr
+        assert other.policies() == []
+
+
+def test_the_safe_gets_the_nodes_and_no_balancer(openbao_cluster, tmp_path, authority):
+    """In an autoscaling group, the document has a balancer and the addresses of nodes that are gone."""
+    host = Host(tmp_path, openbao_cluster)
+    host.init()
+    with FaultyProxy(openbao_cluster.leader().url, authority) as balancer:
+        addresses = [balancer.url, openbao_cluster.addresses[0], "https://127.0.0.1:9", "https://127.0.0.2:9"]
+        edit(host, lambda spec: spec["connection"].update(addresses=addresses))
+        update(host)
+    assert in_safe(host, "restore.yaml")["connection"]["addresses"] == sorted(openbao_cluster.addresses)
+    assert in_safe(host, "clusters.yaml")["connection"]["addresses"] == addresses
+
+
+def test_a_filled_in_seal_is_kept(tmp_path, server_binary, authority):
+    """The server does not say where its key is."""
+    seal = static_seal(tmp_path / "keys", "one")
+    with RaftCluster(tmp_path / "servers", server_binary, authority=authority, seal=seal) as cluster:
+        host = Host(tmp_path, cluster)
+        host.init()
+        page = host.safe / "README.md"
+        filled = page.read_text().replace("--static-key FILE", '--static-key "$(pwd)/seal.key"')
+        page.write_text(f"{filled}An earlier release's last block.\n")
+        update(host)
+    assert page.read_text() == filled
+
+
+def test_it_names_the_secrets_that_a_new_host_would_lack(site):
+    """The host's login and drill identity are made anew."""
+    second = {"bucket": "b", "endpoint": "https://127.0.0.1:9", "credentialsSecretRef": {"name": "far-keys"}}
+    further = {"secondaryTargets": [{"name": "far", "target": second}]}
+    edit(site, lambda spec: spec["backup"].update(further))
+    issued = site.cluster.authority.issue(f"client-{site.prefix}", ())
+    files = {"clientCertFile": str(issued.certificate), "clientKeyFile": str(issued.key)}
+    edit(site, lambda spec: spec["connection"].update(files))
+    (warning,) = (line for line in update(site).stderr.splitlines() if line.startswith("warning"))
+    assert [name in warning for name in ("far-keys", str(issued.key), "login")] == [True, True, False]
