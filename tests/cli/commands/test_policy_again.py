@@ -166,6 +166,17 @@ def test_only_a_clusters_own_lifecycle_rules_are_replaced(cloud, case):
     assert cloud.documents == before
 
 
+@pytest.mark.parametrize("case", ["aws-role", "minio-role", "azure"])
+def test_a_rule_that_is_named_like_ours_stays(cloud, case):
+    """A team has added it to the same folder."""
+    printed = script(case, ["lifecycle"])
+    cloud.run(printed)
+    ((owner, rules),) = cloud.documents.items()
+    theirs = cloud.documents[owner] = rules.replace('-openbao-prod"', '-openbao-prod-old-versions"')
+    code, err = cloud.run(printed)
+    assert (code, "lifecycle.json" in err, cloud.documents) == (0, True, {owner: theirs})
+
+
 def test_an_assignment_with_another_condition_is_reported(cloud):
     """Azure's CLI takes it for the wanted one."""
     cloud.run(script("azure-prune"))

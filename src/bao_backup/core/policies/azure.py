@@ -23,6 +23,7 @@ from bao_backup.core.policies.stores import (
     LIFECYCLE_JSON_FILE,
     LifecycleExpiry,
     StorePolicies,
+    own_rule_names,
     replace_own_rules,
 )
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
@@ -280,9 +281,7 @@ def azure_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...
     create = shell_command(*az, "create", *account, "--policy", f"@{LIFECYCLE_JSON_FILE}")
     read = tolerate(show, "ManagementPolicyNotFound")
     prefix = f"{request.target.bucket}/{request.prefix}"
-    # The namespace tells a rule's name from that of `EXPIRY_TAG`.
-    marks = ('"definition":', f'"name":"bao-backup-{request.namespace}-')
-    command = replace_own_rules(read, create, prefix, *marks)
+    command = replace_own_rules(read, create, prefix, ['"definition":'], own_rule_names(request, "name"))
     file = File(name=LIFECYCLE_JSON_FILE, content=azure_rules(request, expiries))
     why = "Set the account's lifecycle rules, unless it has others."
     return (PolicyStep(why=why, files=(file,), commands=(command,)),)

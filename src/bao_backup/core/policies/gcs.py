@@ -291,7 +291,7 @@ def gcs_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...])
     describe = shell_command(
         "gcloud", "storage", "buckets", "describe", f"gs://{request.target.bucket}", "--format=json"
     )
-    marks = ('"action":', '"type":"Delete"', '"age":')
+    marks = (['"action":'], ['"type":"Delete"'], ['"age":'])
     command = replace_own_rules(f"output=$({describe})", update, request.prefix, *marks)
     file = File(name=LIFECYCLE_JSON_FILE, content=gcs_rules(expiries))
     why = "Set the bucket's lifecycle rules, unless it has others."

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
 from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep
 from bao_backup.core.policies.request import PolicyRequest
-from bao_backup.core.policies.stores import LifecycleExpiry, load_policies
+from bao_backup.core.policies.stores import LifecycleExpiry, load_policies, rule_name
 from bao_backup.core.retention.policy import ClassPolicy
 from bao_backup.core.schedule.duration import format_duration
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
@@ -56,7 +56,7 @@ def plan_expiries(request: PolicyRequest) -> tuple[tuple[LifecycleExpiry, ...], 
             prefix = f"{request.prefix}/{name_prefix}"
             expiries.append(
                 LifecycleExpiry(
-                    id=f"bao-backup-{request.namespace}-{request.name}{suffix}"[:255],
+                    id=rule_name(request, suffix),
                     prefix=prefix,
                     days=days,
                     tagged=request.target.tags.get(EXPIRY_TAG) == EXPIRY_TAG_EXPIRES,

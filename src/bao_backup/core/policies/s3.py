@@ -36,7 +36,9 @@ from bao_backup.core.policies.stores import (
     LIFECYCLE_JSON_FILE,
     LifecycleExpiry,
     StorePolicies,
+    own_rule_names,
     replace_own_rules,
+    rule_name,
 )
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
@@ -66,7 +68,7 @@ def s3_rules(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) -> l
     if is_amazon(request):
         rules.append(
             {
-                "ID": f"bao-backup-{request.namespace}-{request.name}-abandoned"[:255],
+                "ID": rule_name(request, "-abandoned"),
                 "Status": "Enabled",
                 "Filter": {"Prefix": f"{request.prefix}/"},
                 "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": abandoned_after_days(request)},
@@ -129,7 +131,7 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) 
         why += " The command is for MinIO; the XML file has the same rules for other stores."
     else:
         return (_stale_uploads_step(request),)
-    command = replace_own_rules(read, put, request.prefix, '"Status":', '"ID":"bao-backup-')
+    command = replace_own_rules(read, put, request.prefix, ['"Status":'], own_rule_names(request, "ID"))
     step = PolicyStep(why=why, files=files, commands=(command,))
     return (step,) if is_amazon(request) else (step, _stale_uploads_step(request))
 

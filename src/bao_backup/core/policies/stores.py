@@ -6,10 +6,11 @@ Each provider has a module of the same name in this package, which defines `POLI
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from importlib import import_module
 from typing import NamedTuple
 
+from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
 from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep, shell_command
 from bao_backup.core.policies.repeatable import if_else, subshell, warn
 from bao_backup.core.policies.request import PolicyRequest
@@ -18,6 +19,8 @@ from bao_backup.core.values import Value
 
 #: The file that the lifecycle rules are written to.
 LIFECYCLE_JSON_FILE = "lifecycle.json"
+#: What follows the cluster's name in the names of its lifecycle rules.
+RULE_SUFFIXES = ("", f"-{PRE_UPGRADE_KIND}", "-abandoned")
 
 
 class StorePolicies(NamedTuple):
@@ -45,15 +48,30 @@ class LifecycleExpiry(Value, frozen=True, kw_only=True):
     tagged: bool = False
 
 
-def replace_own_rules(read: str, put: str, prefix: str, *marks: str) -> str:
+def rule_name(request: PolicyRequest, suffix: str) -> str:
+    """Return the name of one of the cluster's lifecycle rules. `suffix` is one of `RULE_SUFFIXES`."""
+    return f"bao-backup-{request.namespace}-{request.name}{suffix}"[:255]
+
+
+def own_rule_names(request: PolicyRequest, field: str) -> list[str]:
+    """Return a mark for `replace_own_rules`: this field with any name that the cluster's rules have."""
+    return [f'"{field}":"{rule_name(request, suffix)}"' for suffix in RULE_SUFFIXES]
+
+
+def replace_own_rules(read: str, put: str, prefix: str, *marks: Sequence[str]) -> str:
     """Run `put`, which replaces all lifecycle rules, only if all of them are this cluster's.
 
     `read` leaves the rules in $output, as JSON. Every rule has the first of the `marks` once, if spaces are
-    removed. A rule of this cluster also has the others, and a filter below `prefix`.
+    removed. A rule of this cluster also has the others, and a filter below `prefix`. Each mark is a list of
+    alternatives.
     """
-    count = """count() { printf '%s\\n' "$output" | tr -d ' ' | grep -oF -e "$1" | wc -l; }"""
+
+    def count(mark: Sequence[str]) -> str:
+        return f"$({shell_command('count', *(f'-e{text}' for text in mark))})"
+
+    define = """count() { printf '%s\\n' "$output" | tr -d ' ' | grep -oF "$@" | wc -l; }"""
     below_prefix = json.dumps(f"{prefix}/", ensure_ascii=False).removesuffix('"').replace(" ", "")
-    rules, *own = (f"$({shell_command('count', mark)})" for mark in (*marks, below_prefix))
+    rules, *own = map(count, (*marks, [below_prefix]))
     are_all_own = " &&\n  ".join(f"[ {number} -eq $rules ]" for number in own)
     message = f"other lifecycle rules exist, so none were changed. Add those of {LIFECYCLE_JSON_FILE} to them"
-    return subshell(read, count, f"rules={rules}", if_else(are_all_own, (put,), (warn(message),)))
+    return subshell(read, define, f"rules={rules}", if_else(are_all_own, (put,), (warn(message),)))
