@@ -79,6 +79,10 @@ sh /etc/second/store-permissions.sh
 bao-backup backup --config /etc/second/clusters.yaml
 bao-backup trigger vault --wait
 
+# One that keeps the default name is told so.
+BAO_TOKEN="$TOKEN" bao-backup init --production --non-interactive --target '/srv/my backups' \\
+  --file /etc/same/clusters.yaml --safe /root/same 2>&1 | grep 'already backs up default/vault'
+
 # The unit of a set-up behind a proxy reads the file that the printed command writes.
 systemctl disable --now bao-backup
 # A server accepts a request with a whole URL, so it can stand in for its own proxy.

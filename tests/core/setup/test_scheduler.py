@@ -23,7 +23,7 @@ def test_the_example_is_the_generated_unit():
 def test_the_unit_quotes_each_setting_by_its_own_rules():
     """A dollar sign is special only in the command's arguments."""
     odd = "/a $b%"
-    environment = JobEnvironment([odd], [f"CA={odd}"], odd)
+    environment = JobEnvironment([odd], [f"CA={odd}"])
     program = [f"{odd}/python", "-m", "bao_backup"]
     unit = systemd_unit(program, f'{odd}/"\\', writable=[odd], environment=environment)
     assert {
@@ -31,20 +31,22 @@ def test_the_unit_quotes_each_setting_by_its_own_rules():
         'ReadWritePaths=-/var/backups/bao "-/a $b%%"',
         'Environment="PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/a $b%%"',
         'Environment="CA=/a $b%%"',
-        "EnvironmentFile=-/a $b%%",
+        "EnvironmentFile=-/a $b%%/proxy.env",
     } <= set(unit.splitlines())
 
 
 @pytest.mark.parametrize("folder", ["/plain", "/a b", "/100%", "/it's $HOME; `id` #", r"/a\%b\\c"])
 def test_a_cron_job_gets_its_arguments_and_variables_unchanged(folder, tmp_path):
     """They pass through cron, and then through sh. The job also runs before its file of variables exists."""
-    file = tmp_path / folder[1:]
+    file = tmp_path / folder[1:] / "proxy.env"
+    file.parent.mkdir()
+    config = str(file.with_name("clusters.yaml"))
     program = ["/bin/sh", "-c", r'printf "%s\n" "${PATH##*:}" "$CA" "$proxy" "$@"', "sh"]
-    environment = JobEnvironment([folder], [f"CA={folder}"], str(file))
-    (line,) = crontab(program, folder, DAILY, notify_folder=folder, environment=environment).splitlines()
+    environment = JobEnvironment([folder], [f"CA={folder}"], needs_proxy=True)
+    (line,) = crontab(program, config, DAILY, notify_folder=folder, environment=environment).splitlines()
     # crontab(5): the command ends at the first unescaped %.
     command = re.match(r"(\\.|[^%])*", line.removeprefix("0 2 * * * "))[0].replace("\\%", "%")
-    arguments = ["backup", "--config", folder, "--notify-file", folder, "--silent"]
+    arguments = ["backup", "--config", config, "--notify-file", folder, "--silent"]
     for proxy in ("", "a b"):
         printed = subprocess.check_output(["/bin/sh", "-c", command], env={}, text=True)
         assert printed.splitlines() == [folder, folder, proxy, *arguments]

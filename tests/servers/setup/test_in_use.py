@@ -1,6 +1,8 @@
 """`init --production` beside an earlier set-up, earlier backups, and other people's files."""
 
+import os
 import re
+import subprocess
 
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
@@ -56,6 +58,12 @@ def test_new_users_are_led_to_a_preview(host, minio, bucket, tmp_path):
         (tmp_path / user).write_text(f"AWS_ACCESS_KEY_ID={user}\nAWS_SECRET_ACCESS_KEY=a-password\n")
         users += [option, tmp_path / user]
     said = host.init("--target", f"s3://{bucket}?endpoint={minio.url}&pathStyle=true", *users).stderr
+    minio.install_client(tmp_path / "bin")
+    variables = {"MC_ALIAS": "store", "PATH": f"{tmp_path / 'bin'}:{os.defpath}"}
+    subprocess.run(["sh", host.folder / "store-permissions.sh"], env=variables, check=True)
+    for command in re.findall(r"bao-backup (check|prune) .*?( --dry-run)?\n", said.partition("systemctl")[0]):
+        printed = host.run(*"".join(command).split())
+        assert "Warning" not in printed.stdout
     assert re.search(r"(?s)delete earlier backups.*sh \S+permissions.sh.*prune .*--dry-run.*systemctl", said)
 
 

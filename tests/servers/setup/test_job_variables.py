@@ -1,5 +1,6 @@
 """What `init --production` tested with its shell's variables is what the scheduled jobs get."""
 
+import os
 import subprocess
 
 import pytest
@@ -31,12 +32,12 @@ def run_backup_job(host):
 def test_the_printed_command_gives_the_jobs_the_proxy(host, tmp_path):
     """Only the proxy reaches the receiver. `deploy/test_deb` has a real systemd read the same file."""
     with Hook() as proxy:
-        host.variables["http_proxy"] = proxy.url.replace("://", "://user:pa$$ word@")
+        host.variables["http_proxy"] = proxy.url.replace("://", "://user:pa$$ it's@")
         said = host.init(*notifying(host, f"ping=http://127.0.0.1:{free_ports(1)[0]}/alive")).stderr
         assert "warning: this shell has a proxy" in said
         assert "pa$$" not in said + str(contents(tmp_path))
         (command,) = (line for line in said.splitlines() if "proxy.env" in line)
-        subprocess.run(["/bin/sh", "-c", command], env=host.variables, check=True)
+        subprocess.run(["/bin/sh", "-c", command], env=host.variables | {"PATH": os.defpath}, check=True)
         assert (host.folder / "proxy.env").stat().st_mode & 0o077 == 0
         (test,) = proxy.accepted
         run_backup_job(host)

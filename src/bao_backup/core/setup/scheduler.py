@@ -9,6 +9,7 @@ from string import Template
 from typing import NamedTuple
 
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.setup.layout import PROXY_VARIABLES
 
 #: The default of systemd. Cron's lacks /usr/local/bin.
 _SYSTEM_PATH = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
@@ -95,8 +96,8 @@ class JobEnvironment(NamedTuple):
     path: Sequence[str] = ()
     #: Further variables, as NAME=VALUE. They are public.
     variables: Sequence[str] = ()
-    #: A file with the variables that may be secret. It need not exist.
-    file: str | None = None
+    #: Whether they need the file with the proxy's variables, which may be secret. It need not exist.
+    needs_proxy: bool = False
 
 
 _PLAIN = JobEnvironment()
@@ -120,9 +121,9 @@ def systemd_unit(
     folders = dict.fromkeys([_DEFAULT_TARGET_FOLDER, *writable])
     path = [_path_variable(environment.path)] if environment.path else []
     settings = [f"\nEnvironment={_quote_for_systemd(each)}" for each in (*path, *environment.variables)]
-    if environment.file:
-        # This setting knows no quotes.
-        settings.append(f"\nEnvironmentFile=-{_require_printable(environment.file).replace('%', '%%')}")
+    # Always, since the package's unit is made without a set-up. This setting knows no quotes.
+    file = _require_printable(_proxy_file(config)).replace("%", "%%")
+    settings.append(f"\nEnvironmentFile=-{file}")
     return _UNIT.substitute(
         command=_join_for_systemd(command),
         environment="".join(settings),
@@ -156,8 +157,8 @@ def crontab(
     user_field = [user] if user else []
     variables = (each.partition("=") for each in (_path_variable(environment.path), *environment.variables))
     prefix = [f"{name}={_quote_for_cron(value)}" for name, _, value in variables]
-    if environment.file:
-        file = _quote_for_cron(environment.file)
+    if environment.needs_proxy:
+        file = _quote_for_cron(_proxy_file(config))
         prefix.insert(0, f"set -a; [ -e {file} ] && . {file};")
     lines = []
     for job, schedule in jobs.items():
@@ -169,6 +170,10 @@ def crontab(
 def is_hidden_from_service(path: str) -> bool:
     """Whether the unit's sandbox hides this absolute path. Symbolic links are not followed."""
     return f"{posixpath.normpath(path)}/".startswith(_HIDDEN_FOLDERS)
+
+
+def _proxy_file(config: str) -> str:
+    return posixpath.join(posixpath.dirname(config), PROXY_VARIABLES)
 
 
 def _path_variable(folders: Sequence[str]) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -11,10 +12,12 @@ from bao_backup.adapters.documents import read_documents
 from bao_backup.core.documents.cluster import CLUSTER_KIND, parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
+from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
 from bao_backup.executor.setup.cluster import find_leader_address
+from bao_backup.executor.setup.host import find_other_service
 
 
 class FinishedSetup(NamedTuple):
@@ -57,3 +60,14 @@ def find_other_servers(setup: FinishedSetup, given: ConnectionSpec) -> tuple[str
     except BaoBackupError:
         return unlisted
     return () if is_alias else unlisted
+
+
+def is_taken_on_host(folder: Path, name: str, target: Target) -> bool:
+    """Whether the host's service is known to back up into this target under this name, for another folder."""
+    served = find_other_service(folder)
+    for document in served.glob("*.yaml") if served else ():
+        with suppress(BaoBackupError):  # not every file there is a document, or readable
+            setup = read_finished(document)
+            if name in setup.clusters and format_target_url(target) in map(format_target_url, setup.targets):
+                return True
+    return False

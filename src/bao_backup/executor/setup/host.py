@@ -62,11 +62,11 @@ def is_shared_with_service(folder: Path) -> bool:
     return reader is not None and reader.group == SERVICE_USER
 
 
-def has_other_service(folder: Path) -> bool:
-    """Whether the host's service is enabled for another folder. A second unit would have the same name."""
+def find_other_service(folder: Path) -> Path | None:
+    """Return the folder that the host's service is enabled for, if it is another. All units have one name."""
     unit_folder = Path(os.path.realpath(_ENABLED_UNIT)).parent
     served = _DEFAULT_FOLDER if unit_folder.parts[-2:] == ("systemd", "system") else unit_folder
-    return os.path.exists(_ENABLED_UNIT) and served.resolve() != folder.resolve()
+    return served if os.path.exists(_ENABLED_UNIT) and served.resolve() != folder.resolve() else None
 
 
 def own_parts(path: Path, own: Collection[Path]) -> Iterator[Path]:

@@ -148,7 +148,7 @@ def plan_setup(answers: Answers) -> Plan:
         identities.add(paths.safe / layout.SAFE_CLUSTER_ID, f"{answers.cluster.leader.cluster_id}\n")
         _add_safe(files, answers, content, recipients[0])
     proxy_variables = find_proxy_variables(answers.target, answers.receivers.values())
-    environment = _job_environment(paths, drill_program, needs_proxy=bool(proxy_variables))
+    environment = _job_environment(drill_program, needs_proxy=bool(proxy_variables))
     _add_host(files, answers, content, script, environment)
     return Plan(
         answers=answers,
@@ -216,13 +216,13 @@ def _add_safe(files: NewFiles, answers: Answers, document: Fields, recipient: st
         files.add(answers.layout.safe / name, text)
 
 
-def _job_environment(paths: Layout, drill_program: str | None, *, needs_proxy: bool) -> JobEnvironment:
+def _job_environment(drill_program: str | None, *, needs_proxy: bool) -> JobEnvironment:
     """Pass on what the shell had. A CA that the service cannot read would take the system's place."""
     cas = find_ca_variables().items()
     return JobEnvironment(
         path=[os.path.dirname(drill_program)] if drill_program else [],
         variables=[f"{name}={path}" for name, path in cas if not is_closed_to_service(path)],
-        file=str(paths.folder / layout.PROXY_VARIABLES) if needs_proxy else None,
+        needs_proxy=needs_proxy,
     )
 
 

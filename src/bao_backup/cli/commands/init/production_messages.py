@@ -13,6 +13,7 @@ from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
 from bao_backup.core.setup.document import cron_jobs, retention_of
+from bao_backup.executor.setup.finished import is_taken_on_host
 from bao_backup.executor.setup.host import is_closed_to_service, is_hidden
 from bao_backup.executor.setup.run import Answers, Plan
 from bao_backup.executor.setup.variables import find_ca_variables, find_login_variables
@@ -127,6 +128,11 @@ def _warnings(plan: Plan) -> Iterator[str]:
         yield (
             "this retention will also delete the backups that are there, and a new safe cannot decrypt them;"
             " after the loss of a host, give its --safe; a copy of a cluster needs a target of its own"
+        )
+    if is_taken_on_host(answers.layout.folder, answers.name, answers.target):
+        yield (
+            f"this host's service already backs up {answers.name} into this target: a second cluster needs"
+            " another --cluster, or its keys can delete those backups"
         )
     if plan.other_addresses:
         yield f"the safe does not name {', '.join(plan.other_addresses)}: a copy must never use its target"

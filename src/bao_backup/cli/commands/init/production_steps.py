@@ -11,14 +11,15 @@ from bao_backup.core.policies.request import Purpose
 from bao_backup.core.products import VAULT
 from bao_backup.core.setup import layout
 from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
-from bao_backup.executor.setup.host import has_other_service, is_shared_with_service, own_parts
+from bao_backup.executor.setup.host import find_other_service, is_shared_with_service, own_parts
 from bao_backup.executor.setup.run import Plan
 from bao_backup.terminal.output import print_message
 
 _ADD_USER = f"useradd --system --home-dir /var/lib/bao-backup --shell /usr/sbin/nologin {SERVICE_USER}"
 _PREVIEW = (
-    "If this target has earlier backups, see which ones the retention will delete. To keep them, first raise"
-    " it in the document. If they are another cluster's, start over with another name:"
+    "If this target has earlier backups, see whose they are, and which ones the retention will delete. To"
+    " keep them, first raise it in the document. If they are another cluster's, delete the store's two users,"
+    " and start over with new ones and another name:"
 )
 _OWN_LOGIN = (
     "These commands and cron use your own cloud login if you have one, but the service does not. To use only"
@@ -40,14 +41,14 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
     answers = plan.answers
     paths = answers.layout
     config = f"--config {shell.quote(str(paths.document))}"
-    can_serve = not has_other_service(paths.folder)
+    can_serve = find_other_service(paths.folder) is None
     if can_serve and not is_shared_with_service(paths.folder):
         yield _service_user_step(plan)
     if plan.proxy_variables:
         yield _proxy_step(plan)
     yield _store_step(plan)
     if answers.may_delete_earlier_backups:
-        yield _PREVIEW, f"bao-backup prune {config} --dry-run"
+        yield _PREVIEW, f"bao-backup check {config}", f"bao-backup prune {config} --dry-run"
     cron = f"This host's service backs up another cluster, so use cron, {_CRON_LIMITS}:"
     if can_serve:
         yield (
@@ -67,7 +68,7 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
     if answers.target.provider.facts.remote and not answers.users[Purpose.BACKUP]:
         yield (_OWN_LOGIN,)
     if any(watched_command(Receiver(name, url)) for name, url in answers.receivers.items()):
-        yield ("See the scheduler's own ping arrive: within a minute, or with cron after its first backup.",)
+        yield ("See the scheduler's own ping arrive: within a minute, or at the time of cron's backup.",)
     if plan.dropped_recipients:
         yield from _lost_host_steps(plan)
     if plan.other_addresses:
@@ -100,7 +101,7 @@ def _proxy_step(plan: Plan) -> tuple[str, ...]:
     pairs = " ".join(f'{name} "${name}"' for name in plan.proxy_variables)
     return (
         "Give the proxy to the jobs, from this shell. The unit and the crontab both read this file:",
-        f"""(umask 077; printf "%s='%s'\\n" {pairs} > {file})""",
+        f"""(umask 077; printf '%s=%s\\n' {pairs} | sed "s/'/%27/g; s/=/='/; s/$/'/" > {file})""",
     )
 
 
