@@ -100,9 +100,9 @@ def restart_service_commands(
     flags = address_flag + "".join(
         f" {shell.quote(flag)}" for flag in ClientTls(server_name=tls.server_name).flags
     )
-    files = {"CACERT": tls.ca_file, "CLIENT_CERT": tls.client_cert_file, "CLIENT_KEY": tls.client_key_file}
+    files = {"cacert": tls.ca_file, "client_cert": tls.client_cert_file, "client_key": tls.client_key_file}
     use_files = (
-        f"if [ -f {shell.quote(file)} ]; then export {program.upper()}_{name}={shell.quote(file)}; fi"
+        f"if [ -f {shell.quote(file)} ]; then export {program.upper()}_{name.upper()}={shell.quote(file)}; fi"
         for name, file in files.items()
         if file
     )

@@ -1,0 +1,21 @@
+"""The commands that restart a node. `servers/restore/test_standbys` runs them on real ones."""
+
+import subprocess
+
+import pytest
+
+from bao_backup.core.products import OPENBAO, VAULT
+from bao_backup.core.restore.node_commands import restart_service_commands
+from bao_backup.core.server.client_tls import ClientTls
+
+
+@pytest.mark.parametrize(("product", "program"), [(OPENBAO, "bao"), (VAULT, "vault")])
+def test_a_node_without_the_restores_ca_file_uses_its_own(tmp_path, product, program):
+    """The file may be in a safe, which is not on the nodes."""
+    file, variable = tmp_path / "my safe.crt", f"{program.upper()}_CACERT"
+    commands = restart_service_commands("", product, ClientTls(ca_file=str(file)), needs_keys=False)
+    programs = f'systemctl() {{ :; }}; sleep() {{ :; }}; {program}() {{ echo "${variable}" "$@"; }}'
+    script = ["/bin/sh", "-ec", "\n".join((programs, *commands))]
+    assert subprocess.check_output(script, env={variable: "own"}, text=True) == "own status\n"
+    file.touch()
+    assert subprocess.check_output(script, env={}, text=True) == f"{file} status\n"
