@@ -74,3 +74,14 @@ def test_without_rules_there_is_nothing_to_apply() -> None:
     """A document that requests pruning without rules is invalid."""
     changed = document({"spec.backup.prune": PRUNE})
     assert problems_of(changed)["spec.backup.prune"].startswith("expected retention to be set too")
+
+
+def test_a_scrub_learns_of_the_retention_without_applying_it() -> None:
+    """An older executor refuses unknown settings, so the policy travels beside them."""
+    named = cluster(**{"spec.backup.scrub": {"schedule": "@daily"}})
+    job = task_objects(named, "scrub-bao-20260101-000000", OPTIONS).job
+    settings = settings_of(job)
+    assert (settings.retention, settings.expected_retention.policy.max_count) == (None, 3)
+    (container,) = job["spec"]["template"]["spec"]["containers"]
+    (config,) = (each["value"] for each in container["env"] if each["name"] == "BACKUP_CONFIG")
+    assert "maxCount" not in config

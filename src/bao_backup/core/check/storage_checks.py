@@ -29,6 +29,7 @@ FACT_LINE_NAMES = ("versioning", "lock", "lifecycle", "uploads", "encryption", "
 _SECONDS_PER_DAY = 24 * 3600
 #: Backups up to this age should be readable immediately.
 _RECENT_DAYS = 7
+_CONFLICT_REMEDY = "set the rule to act later than retention, or remove the rule"
 
 
 class StoreExpectations(Value, frozen=True, kw_only=True):
@@ -191,7 +192,16 @@ def _lifecycle_risks(rules: Sequence[ExpiryRule], expected: StoreExpectations) -
             ):
                 yield f"this also affects the pinned backup {backup.key}", PIN_EXEMPTION_HINT
         for conflict in _retention_conflicts(rule, expected):
-            yield conflict, "set the rule to act later than retention, or remove the rule"
+            yield conflict, _CONFLICT_REMEDY
+
+
+def describe_lifecycle_conflicts(facts: StoreFacts, expected: StoreExpectations) -> Iterator[str]:
+    """Yield a warning wherever a lifecycle rule deletes what retention keeps. Unknown rules yield none."""
+    if isinstance(facts.lifecycle, UnknownFact):
+        return
+    for rule in facts.lifecycle:
+        for conflict in _retention_conflicts(rule, expected):
+            yield f"in the store's lifecycle rules, {rule.description}, but {conflict}: {_CONFLICT_REMEDY}"
 
 
 def _retention_conflicts(rule: ExpiryRule, expected: StoreExpectations) -> Iterator[str]:

@@ -19,6 +19,7 @@ from bao_backup.core.resolve.run import (
     with_copies,
     with_copy_destination,
     with_drills,
+    with_expected_retention,
     with_prune_folder,
     with_verify_objective,
 )
@@ -45,7 +46,7 @@ def settings_from_document(document: OpenBaoCluster, secrets: str) -> RunSetting
         raise DocumentError(f"read the document {name}", problems)
     files = local_secret_files(document, secrets)
     settings = with_verify_objective(run_settings(document, files), document)
-    settings = with_prune_folder(settings, document, secrets)
+    settings = with_expected_retention(with_prune_folder(settings, document, secrets), document)
     return with_copies(with_drills(settings, document, files), document, files)
 
 

@@ -23,6 +23,7 @@ from bao_backup.core.run.settings import (
     DEFAULT_JWT_FILE,
     DEFAULT_TOKEN_FOLDER,
     DrillSettings,
+    ExpectedRetention,
     RunSettings,
     SecondaryRules,
 )
@@ -162,6 +163,15 @@ def with_verify_objective(settings: RunSettings, document: OpenBaoCluster) -> Ru
         time_zone=backup.time_zone,
     )
     return replace(settings, reading_goal=objective)
+
+
+def with_expected_retention(settings: RunSettings, document: OpenBaoCluster) -> RunSettings:
+    """Add the target's retention policy for comparisons, whichever runs apply it."""
+    backup = document.spec.backup
+    if backup is None or backup.policy is None:
+        return settings
+    expected = ExpectedRetention(policy=backup.policy, schedule=backup.schedule, time_zone=backup.time_zone)
+    return replace(settings, expected_retention=expected)
 
 
 def with_copies(settings: RunSettings, document: OpenBaoCluster, files: SecretFiles) -> RunSettings:

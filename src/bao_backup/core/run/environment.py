@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.settings import ExpectedRetention, RunSettings
 from bao_backup.core.wire_format import decode_settings, encode_settings
 
 SETTINGS_VARIABLE = "BACKUP_CONFIG"
@@ -21,14 +21,19 @@ _FALLBACK_VARIABLE = "BACKUP_FALLBACK"
 RETRIED_UNTIL_VARIABLE = "BACKUP_RETRIED_UNTIL"
 #: Separate, so that an older executor still runs the check.
 _PRUNE_VARIABLE = "BACKUP_PRUNE_FOLDER"
+#: Separate, so that an older executor still runs the scrub.
+_RETENTION_VARIABLE = "BACKUP_EXPECTED_RETENTION"
 
 
 def to_environment(settings: RunSettings) -> dict[str, str]:
     """Return the environment variables that pass these settings to an executor."""
     fallback_variable = {_FALLBACK_VARIABLE: settings.fallback} if settings.fallback and settings.key else {}
     prune_variable = {_PRUNE_VARIABLE: settings.prune_folder} if settings.prune_folder else {}
-    settings = replace(settings, prune_folder="")
+    retention = settings.expected_retention
+    retention_variable = {_RETENTION_VARIABLE: encode_settings(retention)} if retention else {}
+    settings = replace(settings, prune_folder="", expected_retention=None)
     return {
+        **retention_variable,
         **prune_variable,
         **fallback_variable,
         "CLUSTER_NAMESPACE": settings.namespace,
@@ -47,6 +52,9 @@ def from_environment(environment: Mapping[str, str]) -> RunSettings:
     text = environment.get(SETTINGS_VARIABLE, "").strip()
     if text:
         settings = decode_settings(SETTINGS_VARIABLE, text, RunSettings)
+        if retention := environment.get(_RETENTION_VARIABLE):
+            expected = decode_settings(_RETENTION_VARIABLE, retention, ExpectedRetention)
+            settings = replace(settings, expected_retention=expected)
         return replace(
             settings,
             fallback=settings.fallback or environment.get(_FALLBACK_VARIABLE, ""),

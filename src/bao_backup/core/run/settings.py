@@ -44,6 +44,14 @@ class SecondaryRules(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     primary_policy: RetentionPolicy | None = None
 
 
+class ExpectedRetention(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """A target's policy and the backups' schedule, which say how long backups stay. No run applies it."""
+
+    policy: RetentionPolicy
+    schedule: str
+    time_zone: str
+
+
 class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The settings that an executor needs. They hold no secret."""
 
@@ -80,6 +88,8 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     prune_folder: str = ""
     #: For scrubs: the maximum age of a backup's last verification.
     reading_goal: VerifyObjective | None = None
+    #: For scrubs: what the store's lifecycle rules must not delete earlier. None: the target has no policy.
+    expected_retention: ExpectedRetention | None = None
     #: For copies: the destination.
     copies: BackupLocation | None = None
     secondary: SecondaryRules | None = None

@@ -7,6 +7,8 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
+from bao_backup.core.check.storage_checks import StoreExpectations, describe_lifecycle_conflicts
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size, format_time
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.cron import Schedule
@@ -17,6 +19,7 @@ from bao_backup.flows.attestations.last_checks import find_last_verification
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.scrub import ScrubOutcome, scrub, trusted_verification_times
 from bao_backup.flows.verify.verify import VerifyFlow, VerifyVerdict
+from bao_backup.terminal.warnings import WARNING_PREFIX
 
 
 @dataclass(frozen=True)
@@ -55,6 +58,7 @@ def _scrub_after_next(objective: VerifyObjective, now: datetime) -> datetime | N
 def execute(request: ScrubRequest, planned: ScrubPlan, context: RunContext) -> ScrubOutcome:
     """Read the chosen backups, as far as the deadline allows."""
     selected = request.selected
+    _warn_of_lifecycle_conflicts(selected, context)
     flow = VerifyFlow(
         selected.namespace,
         selected.name,
@@ -68,6 +72,22 @@ def execute(request: ScrubRequest, planned: ScrubPlan, context: RunContext) -> S
     outcome = replace(outcome, recorded_damage=recorded)
     any_intact = any(backup.verdict is not VerifyVerdict.FAILED for backup in outcome.backups)
     return replace(outcome, last_verified=context.clock.now()) if any_intact else outcome
+
+
+def _warn_of_lifecycle_conflicts(selected: SelectedBackups, context: RunContext) -> None:
+    """Warn of lifecycle rules that delete what retention keeps: one may be added long after `check` ran."""
+    retention = selected.settings.expected_retention if selected.settings else None
+    if retention is None:
+        return
+    try:
+        facts = selected.store.describe()
+    except StorageError as error:
+        context.reporter.report(f"cannot read the store's lifecycle rules: {error.why}")
+        return
+    interval = Schedule.parse(retention.schedule, retention.time_zone).average_interval(context.clock.now())
+    expected = StoreExpectations(prefix=selected.prefix, retention=retention.policy, backup_interval=interval)
+    for warning in describe_lifecycle_conflicts(facts, expected):
+        context.reporter.report(WARNING_PREFIX + warning)
 
 
 def build_result(outcome: ScrubOutcome, started: datetime, finished: datetime) -> Result:

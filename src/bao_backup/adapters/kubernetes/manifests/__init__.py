@@ -33,7 +33,7 @@ from bao_backup.core.resolve.job import (
     settings_for_drill_job,
 )
 from bao_backup.core.resolve.restore_job import restore_settings_from_documents
-from bao_backup.core.resolve.run import with_prune_folder, with_verify_objective
+from bao_backup.core.resolve.run import with_expected_retention, with_prune_folder, with_verify_objective
 from bao_backup.core.run.tasks import document_for_run
 
 __all__ = ["Manifest", "RunObjects", "restore_objects", "run_objects", "task_objects"]
@@ -93,7 +93,7 @@ def task_objects(
     if task is Task.DRILL:
         settings = settings_for_drill_job(task_document, settings)
     if task is Task.SCRUB:
-        settings = with_verify_objective(settings, task_document)
+        settings = with_expected_retention(with_verify_objective(settings, task_document), task_document)
     if task is Task.COPY:
         settings = settings_for_copy_job(task_document, settings, source)
     work = build_task_work(task_document, name, settings)
