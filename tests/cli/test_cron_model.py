@@ -362,3 +362,28 @@ def test_the_ping_fails_while_a_warning_reaches_nobody(crontab, time_machine):
     assert b"cannot be delivered to default" in crontab.ping.accepted[-1].body
     crontab.hook.status = 200
     crontab.backup()
+
+
+@pytest.mark.parametrize("job", ["scrub", "scrub --target-name offsite", "prune"])
+def test_the_backups_ping_fails_while_another_jobs_alarm_reaches_nobody(crontab, time_machine, job):
+    """Not for a short outage, and not for a job that has left the crontab."""
+
+    def fails_after(later):
+        time_machine.move_to(datetime.now(UTC) + later, tick=True)
+        assert crontab.run("backup") == 0
+        return crontab.ping_fails
+
+    def fail_job():
+        crontab.unmount(OFFSITE)
+        assert crontab.command(*job.split(), "--notify", crontab.hook.address).code
+        crontab.mount(OFFSITE)
+
+    crontab.hook.status = 404
+    fail_job()
+    waits = (timedelta(), UNDELIVERABLE_AFTER, timedelta(days=1), timedelta(days=1))
+    assert list(map(fails_after, waits)) == [False, True, True, False]
+    fail_job()
+    assert fails_after(timedelta())
+    crontab.hook.status = 200
+    fail_job()
+    assert not fails_after(timedelta())

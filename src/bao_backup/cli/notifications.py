@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import redirect_stdout, suppress
+from dataclasses import replace
 from io import StringIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -149,14 +150,27 @@ def _run_and_notify(name: str, run: Callable[[], Any], notify: NotifyOptions, op
             ):
                 run_report = run_report._replace(primary_emptied=True)
             cluster, receiver_names = _identify_cluster(name, source, meta[_RESULT_KEY])
+            targets = run_report.configured_targets or ()
+            watched = _watched_jobs(source, targets) if name == "backup" else ()
             notifications.end(
-                run_report, cluster, receiver_names, RemedyCompleter.for_current_command(source.config)
+                run_report,
+                cluster,
+                receiver_names,
+                RemedyCompleter.for_current_command(source.config),
+                (_build_job(*job, notify).store for job in watched),
             )
             if name == "backup":
-                related = _related_jobs(source, run_report.configured_targets or ())
+                related = _related_jobs(source, targets)
                 notifications.resolve_other_jobs(
                     run_report, cluster, (_build_job(*job, notify).store for job in related)
                 )
+
+
+def _watched_jobs(source: ClusterSelection, targets: Collection[str]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield (command, options) for each job whose undeliverable findings fail the ping of the backups."""
+    for selection in (source, *(replace(source, target_name=target) for target in targets)):
+        yield from _related_jobs(selection, targets)
+        yield "prune", {"source": selection, "cluster_id": ""}
 
 
 def _related_jobs(source: ClusterSelection, targets: Collection[str]) -> Iterator[tuple[str, dict[str, Any]]]:

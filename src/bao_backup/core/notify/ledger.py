@@ -47,6 +47,8 @@ MAX_RETRY_SECONDS = 300.0
 
 #: The ping fails once a finding has been undeliverable for this long, which allows for a receiver's restart.
 UNDELIVERABLE_AFTER = timedelta(minutes=15)
+#: A cron job that has not run for this long may have left the crontab, and would fail the ping for ever.
+JOB_COUNTS_FOR = timedelta(days=2)
 
 
 class FindingKey(NamedTuple):
@@ -95,6 +97,9 @@ class JobNotes(Value, frozen=True, kw_only=True):
     damage: dict[str, bool] = msgspec.field(default_factory=dict)
     #: Why its last drill failed. Empty if it passed.
     drill_failure: str = ""
+    #: The open findings that its last run could deliver to nobody, and when that run tried.
+    undelivered: tuple[FindingKey, ...] = ()
+    undelivered_at: Moment | None = None
 
 
 class Notes(Value, frozen=True, kw_only=True):
@@ -348,7 +353,19 @@ def undeliverable_notices(
     return [notice for key, notice in stuck.items() if key not in deliverable_keys]
 
 
-def outage_finding(undelivered: Sequence[Notice], outages: Outages) -> Finding:
+def undelivered_by_job(ledger: Ledger, job: JobNotes, outages: Outages, now: datetime) -> list[FindingKey]:
+    """Return the findings of a recently run cron job that have been undeliverable for too long."""
+    # abs(), because the clock may have been set back.
+    if job.undelivered_at is None or abs(now - job.undelivered_at) > JOB_COUNTS_FOR:
+        return []
+    if now - max(outages.values(), default=now) < UNDELIVERABLE_AFTER:
+        return []
+    # A backup may have resolved a finding since.
+    open_keys = {key for entries in ledger.values() for key, entry in entries.items() if not entry.ended}
+    return [key for key in job.undelivered if key in open_keys]
+
+
+def outage_finding(undelivered: Sequence[Notice | FindingKey], outages: Outages) -> Finding:
     """Build the finding that explains, in the body of a failure ping, that findings cannot be delivered."""
     message = (
         f"{format_count(len(undelivered), 'finding')} cannot be delivered to {', '.join(sorted(outages))}"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 from functools import partial
 from typing import NamedTuple
@@ -32,6 +32,7 @@ from bao_backup.core.notify.ledger import (
     outage_finding,
     pending_notices,
     undeliverable_notices,
+    undelivered_by_job,
     update_ledger,
     update_outages,
 )
@@ -117,11 +118,13 @@ class RunNotifications:
         cluster: str,
         chosen: tuple[str, ...],
         complete: CompleteCommands = leave_commands_unchanged,
+        other_stores: Iterable[LedgerStore] = (),
     ) -> None:
         """Send the final ping, and notify receivers of new, resolved and previously undelivered findings.
 
         `cluster` is NAMESPACE/NAME, or empty if it is unknown. `chosen` holds the receivers that its document
-        names. `complete` adds options to the commands that the findings suggest.
+        names. `complete` adds options to the commands that the findings suggest. `other_stores` holds the
+        ledgers of the jobs whose undeliverable findings fail this job's ping, too.
         """
         subject = self._job.subject if cluster else self._job.name
         primary_label = "the copy target" if self._command == "copy" else "the primary target"
@@ -138,6 +141,8 @@ class RunNotifications:
 
         def ping(alarms: tuple[Notice, ...] = ()) -> None:
             self._start_ping.join()
+            if not self._ledger.store_error:  # a disk that hangs would delay the ping for each ledger
+                alarms += tuple(self._other_outage_notices(other_stores))
             self._send_ping(
                 MessageKind.FAILURE if run.result.exit_code or alarms else MessageKind.SUCCESS,
                 alarms + notices,
@@ -149,6 +154,15 @@ class RunNotifications:
         else:  # delivery cannot affect this ping, so it need not wait
             _run_concurrently((ping, partial(self._send_pending, current)))
 
+    def _other_outage_notices(self, other_stores: Iterable[LedgerStore]) -> Iterator[Notice]:
+        """Yield a notice for each other job with findings that have been undeliverable for too long."""
+        for ledger in map(_load_other_ledger, other_stores):
+            job = ledger.job or JobNotes()
+            if undelivered := undelivered_by_job(ledger.entries, job, ledger.outages, self._clock.now()):
+                outage = outage_finding(undelivered, ledger.outages)
+                codes = ", ".join(sorted({key.code for key in undelivered}))
+                yield build_notice("", replace(outage, message=f"{outage.message}; another job has {codes}"))
+
     def resolve_other_jobs(self, run: RunReport, cluster: str, other_stores: Iterable[LedgerStore]) -> None:
         """Resolve the failures of other cron jobs that this backup run shows to be fixed.
 
@@ -159,9 +173,7 @@ class RunNotifications:
             return
         emptied = {entry.target for entry in self._ledger.job.holdings if entry.lost_at}
         run = run._replace(primary_emptied="" in emptied)
-        for store in other_stores:
-            ledger = SavedLedger(store, lambda _error: None)  # the job that owns it reports its errors
-            ledger.sync()
+        for ledger in map(_load_other_ledger, other_stores):
             if ledger.job is not None and ledger.job.receivers == self._job.receivers:
                 self._resolve_failures(ledger, ledger.job, run, cluster, emptied)
 
@@ -251,6 +263,12 @@ class RunNotifications:
         accepted = self._deliver(ledger, pending, now)
         failing = [name for name in pending if pending[name] and name not in accepted]
         ledger.outages = update_outages(ledger.outages, failing, now)
+        missed = undeliverable_notices(ledger.entries, pending, ledger.outages, now, timedelta())
+        ledger.job = replace(
+            ledger.job or JobNotes(),
+            undelivered=tuple(FindingKey(notice.cluster, notice.code, notice.subject) for notice in missed),
+            undelivered_at=now if missed else None,
+        )
         ledger.sync()
         # Without a ledger, no later run would know how long the outage has lasted.
         timeout = timedelta() if ledger.store_error else UNDELIVERABLE_AFTER
@@ -301,9 +319,14 @@ class RunNotifications:
 
 def job_found_primary_emptied(backup_job: Job) -> bool:
     """Whether this backup job has found that the primary target lost its earlier backups."""
-    ledger = SavedLedger(backup_job.store, lambda _error: None)  # the job that owns it reports its errors
-    ledger.sync()
+    ledger = _load_other_ledger(backup_job.store)
     return ledger.job is not None and is_primary_emptied(ledger.job.holdings)
+
+
+def _load_other_ledger(store: LedgerStore) -> SavedLedger:
+    ledger = SavedLedger(store, lambda _error: None)  # the job that owns it reports its errors
+    ledger.sync()
+    return ledger
 
 
 def _run_concurrently(calls: Iterable[Callable[[], object]]) -> None:
