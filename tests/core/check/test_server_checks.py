@@ -127,3 +127,19 @@ def test_a_node_with_two_ip_addresses_counts_once(count, state) -> None:
     """Two of three names give four responses."""
     nodes = [replace(STANDBY, ip=f"{net}{n}") for n in range(count) for net in ("10.0.0.", "fd00::")]
     assert evaluate_nodes(nodes, None, LEADER, SAME, BY_NAME).state is state
+
+
+@pytest.mark.parametrize("route", [SAME, Route()])
+@pytest.mark.parametrize(
+    ("others", "state"),
+    [
+        ((NodeState.STANDBY, NodeState.UNREACHABLE), LineState.WARNING),
+        ((NodeState.STANDBY, NodeState.OTHER), LineState.WARNING),
+        ((NodeState.STANDBY, NodeState.SEALED), LineState.PASSED),
+        ((NodeState.STANDBY, NodeState.STANDBY, NodeState.UNREACHABLE), LineState.PASSED),
+    ],
+)
+def test_a_dead_address_stands_for_no_voter(others, state, route) -> None:
+    """It may be that of a replaced node. Beside the addresses of all voters, it does no harm."""
+    nodes = [ACTIVE, *(replace(STANDBY, state=other) for other in others)]
+    assert evaluate_nodes(nodes, None, LEADER, route, BY_NAME).state is state

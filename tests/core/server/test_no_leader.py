@@ -22,17 +22,24 @@ DEAD = "https://a:8200"
     ("named", "asked", "hint"),
     [
         ([], 3, None),
-        ([DEAD], 3, LOST_QUORUM_HINT),
         ([""], 2, LOST_QUORUM_HINT),
-        ([DEAD, DEAD], 5, LOST_QUORUM_HINT),
+        (["", ""], 5, LOST_QUORUM_HINT),
         ([""], 1, UNKNOWN_CAUSE_HINT),
         (["", DEAD], 3, UNKNOWN_CAUSE_HINT),
         ([DEAD] * 3, 3, UNKNOWN_CAUSE_HINT),
     ],
 )
 def test_one_round_of_answers(named, asked, hint):
-    """A survivor still names its dead leader, so only the count shows a lost quorum."""
+    """Without a leader to name, only the count shows a lost quorum."""
     assert no_leader_hint(named, asked) == hint
+
+
+@pytest.mark.parametrize(("named", "asked"), [([DEAD], 3), (["", DEAD], 5)])
+def test_a_minoritys_leader_comes_before_the_lost_quorum(named, asked):
+    """A survivor still names its dead leader, but the silent nodes may also have been replaced."""
+    hint = no_leader_hint(named, asked)
+    assert DEAD in hint.removesuffix(LOST_QUORUM_HINT)
+    assert hint.endswith(LOST_QUORUM_HINT)
 
 
 def test_a_majority_that_names_a_silent_leader_points_at_it():

@@ -18,6 +18,7 @@ from tests.harness import build
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import create_token
+from tests.harness.ports import free_ports
 from tests.harness.storage.minio import ADMIN, Minio
 from tests.harness.storage.s3 import Keys
 from tests.servers.places import BucketPlace
@@ -281,3 +282,16 @@ def test_the_servers_clock(world: World) -> None:
     assert not_passed(ended) == {"serverClock": "Failed", "snapshot": "Failed"}
     assert "ahead of this machine's" in lines(ended)["serverClock"]["words"]
     assert (ended.code, ended.result["reason"]) == (2, "ServerClockSkewed")
+
+
+def test_the_addresses_of_replaced_nodes(site: Site, openbao_cluster: RaftCluster, in_folder) -> None:
+    """The cluster is healthy, and the document knows only one of its three nodes."""
+    gone = [f"https://127.0.0.1:{port}" for port in free_ports(2)]
+    leader, standby = openbao_cluster.leader().url, openbao_cluster.standbys()[0].url
+    site.describe("checked", openbao_cluster, in_folder.target(site), addresses=[leader, *gone])
+    ended = site.run("check", "checked", "--output", "json")
+    assert (ended.code, lines(ended)["nodes"]["state"]) == (0, "Warning")
+    site.describe("checked", openbao_cluster, in_folder.target(site), addresses=[standby, *gone])
+    ended = site.run("check", "checked", "--output", "json")
+    assert ended.code == 3
+    assert leader in lines(ended)["leader"]["remedy"].partition("peers.json")[0]

@@ -26,6 +26,8 @@ _LOGIN_EXPIRY_HINT = "use a periodic token, or an auth method that logs in on ea
 MAX_RAFT_LAG = 1000
 #: Consul's name for the leader, such as active.vault.service.consul, resolves to that node's own IP address.
 _CONSUL_LEADER_PREFIX = "active."
+#: In any other state, an address may be that of a node that has left the cluster.
+_MEMBER_STATES = (NodeState.ACTIVE, NodeState.STANDBY, NodeState.SEALED)
 
 
 def evaluate_token(facts: TokenInfo, lifetimes: Lifetimes) -> CheckLine:
@@ -126,16 +128,28 @@ def evaluate_nodes(
         if members is None and route.balancing is Balancing.NONE:
             remedy += " (unless the cluster has only one node)"
         remedies.append(remedy)
-    # A node may have been queried over both IPv4 and IPv6.
-    node_count = max(Counter(":" in node.ip for node in nodes).values(), default=0)
-    if node_count >= len(voters) or route.balancing is not Balancing.NONE:
+    member_count = _count_nodes([node for node in nodes if node.state in _MEMBER_STATES])
+    if member_count >= len(voters) or route.balancing is not Balancing.NONE:
         return passed_line("nodes", message, "; ".join(remedies))
     message += f"; the cluster has {len(voters)} voters"
+    if member_count < _count_nodes(nodes):
+        remedies.append(
+            "if a node was replaced, list its successor's address, or backups will stop when that one leads; "
+            "if it is in maintenance, check again afterwards"
+        )
+        return warning_line(
+            "nodes", f"{message}, but these addresses reach {member_count}", "; ".join(remedies)
+        )
     if _is_own_address(leader, route, voters):
         remedies.append("list the address of every node, or backups will stop when the leader changes")
         return warning_line("nodes", message, "; ".join(remedies))
     message += ", so backups rely on that address following the leader, which was not tested"
     return passed_line("nodes", message, "; ".join(remedies))
+
+
+def _count_nodes(nodes: Sequence[Node]) -> int:
+    """Count the nodes, each of which may have been queried over both IPv4 and IPv6."""
+    return max(Counter(":" in node.ip for node in nodes).values(), default=0)
 
 
 def _is_own_address(leader: Leader, route: Route, voters: Sequence[str]) -> bool:

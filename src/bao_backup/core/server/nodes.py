@@ -14,6 +14,7 @@ _RECOVER_QUORUM = (
     "start and unseal the other nodes; if they are gone for good, recover a surviving node with a"
     " raft/peers.json file, which needs no restore"
 )
+_REACH_LEADER = "add its address if it is missing, and check that server and the network path to it"
 _SEE_LOG = "its log says why, such as a failing audit device or plugin"
 LOST_QUORUM_HINT = f"the cluster seems to have lost its quorum: {_RECOVER_QUORUM}"
 CANNOT_START_HINT = f"a server wins elections, but seems unable to finish starting: {_SEE_LOG}"
@@ -180,10 +181,17 @@ def no_leader_hint(reported_leaders: Sequence[str], node_count: int) -> str | No
     if not reported_leaders:
         return None
     if 2 * len(reported_leaders) <= node_count:
-        return LOST_QUORUM_HINT
+        leader = next(filter(None, reported_leaders), None)
+        if leader is None:
+            return LOST_QUORUM_HINT
+        # The silent addresses may be those of replaced nodes, in a cluster that is healthy.
+        return (
+            f"a standby names {leader} as its leader: {_REACH_LEADER}; "
+            f"if that server is down, {LOST_QUORUM_HINT}"
+        )
     if len(reported_leaders) < node_count and reported_leaders[0] and len(set(reported_leaders)) == 1:
         leader = reported_leaders[0]
-        return f"the standbys name {leader} as their leader: check that server and the network path to it"
+        return f"the standbys name {leader} as their leader: {_REACH_LEADER}"
     return UNKNOWN_CAUSE_HINT
 
 
