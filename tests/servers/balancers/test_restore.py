@@ -24,6 +24,7 @@ def test_only_where_the_node_is_certain(name: str, cluster_of, shell_of, authori
             ended = shell.restore(key, nginx.urls[site])
             assert (ended.code, ended.json["reason"]) == (4, "RestoreThroughBalancer"), ended.err
             assert f"the leader's own address is {leader}" in ended.err
+            assert "--server-name" in ended.err
             assert len(shell.stored()) == 1
         assert cluster.read_secret(newer)
 

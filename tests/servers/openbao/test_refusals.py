@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 import time
 from collections.abc import Callable, Iterator
 from datetime import datetime
@@ -188,6 +190,24 @@ def test_secret_ids(client: Client) -> None:
     assert once not in error.message
     wrapped = client.open(AuthMethod.APPROLE, role_id=role.role_id, secret_id="s.CAESIHwrappedwrapped")
     assert "bao unwrap" in client.refusal(wrapped).hint
+
+
+def test_an_approle_that_is_locked_out(client: Client) -> None:
+    """A new secret id would be refused too. The hint's command lets the right one in again."""
+    cluster = client.cluster
+    role = enable_approle(cluster, [allow_snapshots(cluster)], role="locked")
+    for _ in range(6):
+        client.refusal(client.open(AuthMethod.APPROLE, role_id=role.role_id, secret_id="wrong"))
+    bao = client.open(AuthMethod.APPROLE, role_id=role.role_id, secret_id=role.secret_id)
+    error = client.refusal(bao)
+    assert isinstance(error, LoginError)
+    path = re.search(r"bao write -f (\S+)", error.hint)[1]
+    accessor = cluster.ask("GET", "sys/auth")["data"]["approle/"]["accessor"]
+    listed = json.dumps(cluster.ask("GET", "sys/locked-users"))
+    assert accessor in listed
+    assert role.role_id in listed
+    cluster.command("write", "-f", path.replace("MOUNT_ACCESSOR", accessor).replace("ROLE_ID", role.role_id))
+    assert client.read(bao) > 1000
 
 
 def test_a_user_who_is_locked_out(client: Client) -> None:

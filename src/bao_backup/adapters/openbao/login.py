@@ -178,6 +178,12 @@ def _denied_login_hint(response: ApiResponse, request: LoginRequest) -> str | No
     The server's response rarely names the cause, so the hint lists the likely ones for the auth method.
     """
     if request.method is AuthMethod.APPROLE:
+        if response.status == 403:  # a wrong secret id gets 400
+            return (
+                "if several failed logins have locked the role out, correct their cause, and wait 15 "
+                "minutes or unlock it: bao write -f sys/locked-users/MOUNT_ACCESSOR/unlock/ROLE_ID (bao read "
+                "sys/locked-users lists both); otherwise check that approle is mounted at that path"
+            )
         secret_id = request.body.get("secret_id")
         if secret_id is None:
             return "the AppRole requires a secret id: put it in the file secret_id, next to role_id"

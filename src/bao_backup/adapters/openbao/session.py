@@ -18,7 +18,7 @@ from bao_backup.adapters.openbao.leader import find_leader, resolve
 from bao_backup.adapters.openbao.route import ROUTE_SAMPLES, detect_route, sample_health
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.server import LeaderError, LeaderLostError
+from bao_backup.core.errors.server import SHARED_CERTIFICATE_HINT, LeaderError, LeaderLostError
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.server.routes import Balancing, Route, StandbyReads, standby_reads
@@ -130,7 +130,10 @@ class LeaderSession:
         route = self.route()
         why = f"the address is {route.describe()}, and a standby behind it may return stale data"
         advertised = f": it advertises {route.leader_address}" if route.leader_address else ""
-        hint = f"nothing was changed; pass the leader's own address with --to{advertised}"
+        hint = (
+            f"nothing was changed; pass the leader's own address with --to{advertised}; "
+            f"{SHARED_CERTIFICATE_HINT}"
+        )
         return UncertainNodeError(f"read the leader's data through {self.leader.address}", why, hint=hint)
 
     def _connect_to_any(self) -> ServerConnection:

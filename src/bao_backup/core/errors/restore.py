@@ -7,7 +7,7 @@ have the backup's data.
 from __future__ import annotations
 
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.server import SnapshotError
+from bao_backup.core.errors.server import SHARED_CERTIFICATE_HINT, SnapshotError
 from bao_backup.core.errors.verification import VerificationError
 
 
@@ -57,8 +57,8 @@ class UncertainNodeError(RestoreError):
 
     reason = "RestoreThroughBalancer"
     default_hint = (
-        "nothing was changed; use an address that leads only to the leader, such as that of a port forward,"
-        " with --to or in spec.connection.addresses"
+        "nothing was changed; name each node's own address, or a port forward to the leader,"
+        f" with --to or in spec.connection.addresses; {SHARED_CERTIFICATE_HINT}"
     )
 
 

@@ -125,6 +125,13 @@ class NoSnapshotsError(SnapshotError):
     transient = False
 
 
+#: Behind a load balancer, the nodes often have only its name in their certificate.
+SHARED_CERTIFICATE_HINT = (
+    "if the nodes share a certificate, give its name in spec.connection.serverName; without a document, "
+    "with --server-name"
+)
+
+
 class WrongNodeError(SnapshotError):
     """A load balancer routes every snapshot request to a node without the leader's data."""
 
@@ -132,7 +139,7 @@ class WrongNodeError(SnapshotError):
     default_hint = (
         "configure the load balancer to route to the active node (where sys/health returns 200), take "
         "removed nodes out of its pool, or list each node's own address in spec.connection.addresses or with "
-        "--address"
+        f"--address; {SHARED_CERTIFICATE_HINT}"
     )
 
 

@@ -29,7 +29,7 @@ class StorageDeniedError(StorageError):
     """The store accepts our identity, but denies the request."""
 
     reason = "StorageDenied"
-    default_hint = "grant the credentials permission to put, get, list and delete objects under the prefix"
+    default_hint = "grant the credentials the permissions that bao-backup policy store prints"
 
 
 class ObjectLockedError(StorageDeniedError):

@@ -16,7 +16,7 @@ from bao_backup.core.errors.restore import (
     UncertainNodeError,
     restore_denied_hint,
 )
-from bao_backup.core.errors.server import LeaderError
+from bao_backup.core.errors.server import SHARED_CERTIFICATE_HINT, LeaderError
 from bao_backup.core.server.nodes import Leader, Node, NodeState, are_uninitialized
 from bao_backup.core.server.routes import Balancing, Route
 
@@ -153,6 +153,6 @@ def uncertain_node_error(leader: Leader, route: Route, *, follow_failure: str = 
         return UncertainNodeError(doing, why)
     hint = (
         f"nothing was changed; the leader's own address is {route.leader_address}: allow it with "
-        "--follow-leader, or name it with --to or in spec.connection.addresses"
+        f"--follow-leader, or name it with --to or in spec.connection.addresses; {SHARED_CERTIFICATE_HINT}"
     )
     return UncertainNodeError(doing, why, hint=hint)
