@@ -88,6 +88,8 @@ class DiscardCause(NamedTuple):
 
     reason: str
     why: str
+    #: Whether the target's retention policy is known to want the backup.
+    wanted: bool = False
 
 
 @dataclass(frozen=True)
@@ -205,16 +207,18 @@ def _warn_of_running_cluster(settings: RunSettings, cluster_ids: Sequence[str], 
         )
 
 
-def _describe_verdict(
+def _judge_by_policy(
     target: SelectedBackups, verdicts: PolicyVerdicts, backup: StoredBackup, receipt: Receipt | None
-) -> str:
+) -> DiscardCause:
     """Say whether the target's retention policy would keep the backup, and why."""
     if description := _NEVER_PRUNED_CLASSES.get(backup.kind):
-        return f"{_KEPT} ({description})"
+        return DiscardCause(NOT_NEEDED, f"{_KEPT} ({description})", wanted=True)
     if target.spec is None:
-        return "a policy may keep it (unknown without --config)"
+        return DiscardCause(NOT_NEEDED, "a policy may keep it (unknown without --config)")
     decision = verdicts.decide(backup.key, receipt.cluster.id if receipt else "")
-    return f"{_KEPT if decision.keep else _NOT_KEPT} ({decision.why})"
+    return DiscardCause(
+        NOT_NEEDED, f"{_KEPT if decision.keep else _NOT_KEPT} ({decision.why})", decision.keep
+    )
 
 
 def _resolve_name(request: DiscardRequest, name: str) -> Iterator[str]:
@@ -246,7 +250,7 @@ def _check_backup(
     if snapshot is None:
         cause = DiscardCause(ObjectNotFoundError.reason, "the snapshot is missing")
     elif request.allow_good or backup.kind in _NEVER_PRUNED_CLASSES:
-        cause = DiscardCause(NOT_NEEDED, _describe_verdict(target, verdicts, backup, receipt))
+        cause = _judge_by_policy(target, verdicts, backup, receipt)
     else:
         source = SnapshotSource(target.store, snapshot, context, receipt, target.recorder)
         fault = _confirm_damage(source, request.drill_request_for)

@@ -323,6 +323,17 @@ def test_the_list_has_the_verdict_of_each_targets_policy(command, world, copied,
     assert (set(world.folder.glob("*/default/**/*")) == before) is (options != "--yes")
 
 
+@pytest.mark.parametrize("option", ["--dry-run", "--yes"])
+@pytest.mark.parametrize(("kept", "counts"), [(1, []), (3, ["2"])])
+def test_the_last_line_counts_what_the_policy_still_wants(command, world, option, kept, counts):
+    """A verdict in the list alone reads as if the backup were spared."""
+    keys = [world.add(day) for day in range(4)]
+    world.configure(world.document(retention={"maxCount": kept}))
+    answer = command("discard", "--good", *keys[:3], option)
+    assert answer.code == 0
+    assert re.findall(r"(\d+) backups? that the policy", answer.out.splitlines()[-1]) == counts
+
+
 def test_no_policy_keeps_everything_and_no_document_has_no_verdict(command, world):
     """A folder that is given by its URL may have a document elsewhere."""
     words = ("discard", "--good", "--dry-run", world.add(0))

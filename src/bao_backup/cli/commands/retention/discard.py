@@ -172,11 +172,18 @@ def _warn_of_repairable(deletions: Sequence[Deletion]) -> None:
 
 
 def _describe(deletion: Deletion) -> str:
-    return one_line(f"{deletion.target.store.location}/{deletion.backup.key}: {deletion.cause.why}")
+    line = one_line(f"{deletion.target.store.location}/{deletion.backup.key}: {deletion.cause.why}")
+    return f"{line}, but discard deletes it" if deletion.cause.wanted else line
 
 
 def _count_backups(deletions: Sequence[Deletion]) -> str:
     return format_count(len({plain_key(deletion.backup.key) for deletion in deletions}), "backup")
+
+
+def _mention_wanted(deletions: Sequence[Deletion]) -> str:
+    """Return a clause that counts the backups that a policy still wants, or "" if there are none."""
+    wanted = [deletion for deletion in deletions if deletion.cause.wanted]
+    return f", including {_count_backups(wanted)} that the policy still wants" if wanted else ""
 
 
 def _ask(deletions: Sequence[Deletion], stop: Cancellation) -> None:
@@ -186,7 +193,8 @@ def _ask(deletions: Sequence[Deletion], stop: Cancellation) -> None:
     if not is_terminal():
         why = "there is no terminal to ask for confirmation"
         raise ConfigurationError(doing, why, hint="confirm with --yes")
-    if not prompt_confirmation(f"Delete {count} permanently? (yes/no)", {"yes", "y"}, stop):
+    question = f"Delete {count} permanently{_mention_wanted(deletions)}? (yes/no)"
+    if not prompt_confirmation(question, {"yes", "y"}, stop):
         raise ConfigurationError(doing, "the deletion was not confirmed", hint="nothing was deleted")
 
 
@@ -201,7 +209,7 @@ def _print_plan(deletions: Sequence[Deletion], output: str) -> None:
     """Print the result of a dry run."""
     _warn_of_repairable(deletions)
     summary = f"nothing was deleted; without --dry-run, this deletes {_count_backups(deletions)}"
-    text = "\n".join((*map(_describe, deletions), summary))
+    text = "\n".join((*map(_describe, deletions), summary + _mention_wanted(deletions)))
     print_result(output, text, {"dryRun": True, "plan": _json_entries(deletions), "discarded": []})
 
 
@@ -212,4 +220,5 @@ def _print_deleted(deleted: Sequence[Deletion], output: str, *, single: bool) ->
     text = "\n".join((*keys, "discarded" if deleted else "no backup matches"))
     if damage := next((deletion.cause for deletion in deleted if deletion.cause.reason != NOT_NEEDED), None):
         text += f" ({damage.why}); its finding ends after the next backup or scrub"
+    text += _mention_wanted(deleted)
     print_result(output, text, {**(entries[0] if single else {}), "discarded": entries})
