@@ -21,7 +21,7 @@ def test_one_address_of_three(openbao_cluster: RaftCluster, site: Site, in_folde
 def test_a_sealed_and_a_stopped_node(
     openbao_cluster: RaftCluster, site: Site, in_folder: FolderPlace
 ) -> None:
-    """Backups work without them, so the check passes, and says what to do about each."""
+    """Backups work without them, so the check succeeds. A stopped node may have been replaced."""
     site.describe("nodes", openbao_cluster, in_folder.target(site))
     sealed, *_ = openbao_cluster.standbys()
     openbao_cluster.seal(sealed)
@@ -33,4 +33,5 @@ def test_a_sealed_and_a_stopped_node(
     openbao_cluster.kill(sealed)
     ended = site.run("check", "nodes", "--output", "json")
     [line] = [line for line in ended.json["lines"] if line["name"] == "nodes"]
-    assert line["remedy"] == f"{sealed.url}: connection refused"
+    assert (ended.code, line["state"]) == (0, "Warning")
+    assert line["remedy"].startswith(f"{sealed.url}: connection refused")
