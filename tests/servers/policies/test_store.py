@@ -15,6 +15,7 @@ from tests.harness import build
 from tests.harness.age import age, person
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.proxies.strict_s3 import StrictS3
+from tests.harness.receivers import Hook
 from tests.harness.storage.identities import OpenIdIssuer
 from tests.harness.storage.minio import ADMIN, Minio
 from tests.harness.storage.s3 import S3
@@ -749,3 +750,15 @@ def test_a_secondary_target_works_with_its_printed_policy(least, tmp_path, reten
     )
     if retention is None:
         assert least.user.request("DELETE", f"/{least.place.bucket}/{result['key']}").status == 403
+
+
+def test_a_denied_read_is_not_cured_with_the_right_to_delete(least):
+    """The receiver's remedy knows only the reason, not the request that was denied."""
+    least.as_owner(policy := least.printed())
+    least.allow(without(policy, "s3:GetObject"))
+    with Hook() as hook:
+        assert least.site.run("scrub", CLUSTER, "--notify", hook.address).code == 5
+    finding = json.loads(hook.accepted[0].body)["data"]["findings"][0]
+    assert finding["reason"] == "StorageDenied"
+    assert "bao-backup policy store" in finding["remedy"]
+    assert "delete" not in finding["remedy"]
