@@ -32,7 +32,6 @@ listener "tcp" {
 }
 storage "raft" {
   path = "/openbao/data"
-  performance_multiplier = 2
 }
 service_registration "kubernetes" {}
 """

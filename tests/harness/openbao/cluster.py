@@ -48,7 +48,7 @@ class RaftCluster(Running):
         seal: str = "",
         sockets: Path | None = None,
         demands_certificates: bool = False,
-        raft_multiplier: int = 1,
+        raft_multiplier: int | None = None,
     ) -> None:
         """Without `authority` and with `tls` it creates its own authority.
 
@@ -57,7 +57,12 @@ class RaftCluster(Running):
         `seal` is the configuration of an automatic seal (see `seals`). `sockets`: a folder in which each node
         also listens on a Unix socket. `demands_certificates`: clients must present a certificate of its
         authority.
+
+        Several nodes get the servers' default `raft_multiplier`, so that a stall causes no election. A single
+        node cannot lose one, and gets 1: it leads after a second.
         """
+        if raft_multiplier is None and count == 1:
+            raft_multiplier = 1
         self.folder = folder
         self.program = of_binary(program) if isinstance(program, Path) else program
         self.binary = self.program.binary

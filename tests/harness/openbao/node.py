@@ -43,8 +43,9 @@ class Place:
     demands_certificate: bool = False
     #: A Unix socket on which it listens as well.
     socket: Path | None = None
-    #: Multiplies Raft's timeouts. With 1, a lost leader is replaced in seconds, and its lease lasts 0.5 s.
-    raft_multiplier: int = 1
+    #: Multiplies Raft's timeouts: a leader's lease of 0.5 s, and 1 to 2 s for an election. None leaves the
+    #: servers' default, 5.
+    raft_multiplier: int | None = None
 
     @property
     def url(self) -> str:
@@ -86,6 +87,7 @@ class RaftNode:
     def configure(self, others: Sequence[Place], hosts: tuple[str, ...]) -> None:
         """Write its configuration and certificate; `others` are the nodes that it may join."""
         (self.folder / "data").mkdir(parents=True, exist_ok=True)
+        multiplier = self.place.raft_multiplier
         lines = [
             "ui = false",
             *self._program.settings,
@@ -97,7 +99,7 @@ class RaftNode:
             *('listener "tcp" {', *self._listener(hosts), "}"),
             *([f'listener "unix" {{ address = {_text(self.place.socket)} }}'] if self.place.socket else []),
             *('storage "raft" {', f"path = {_text(self.folder / 'data')}", f"node_id = {_text(self.name)}"),
-            f"performance_multiplier = {self.place.raft_multiplier}",
+            *([f"performance_multiplier = {multiplier}"] if multiplier else []),
             *(_FAST_AUTOPILOT if others and not self._program.autopilot_can_hang else ()),
             *(line for other in others for line in self._join(other)),
             "}",

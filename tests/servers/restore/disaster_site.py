@@ -121,7 +121,7 @@ def _rekey(cluster: RaftCluster) -> list[str]:
 @contextmanager
 def empty_servers(folder: Path, old: OldCluster, seal: str = "") -> Iterator[RaftCluster]:
     """Three running nodes with TLS, `retry_join` and the old audit block. None is initialised."""
-    cluster = RaftCluster(folder, old.binary, count=3, seal=seal, without_token=True, raft_multiplier=3)
+    cluster = RaftCluster(folder, old.binary, count=3, seal=seal, without_token=True)
     configure(cluster, old.audit_block)
     cluster.root_token = old.token
     try:

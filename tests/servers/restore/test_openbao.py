@@ -90,10 +90,7 @@ def clusters(
     """The three, and the one with other keys; 4 MiB are in each, which do not compress."""
     folder = servers_folder / f"{server_binary.name}-restores"
     with (
-        # Followers do not answer while they install a snapshot. The leader's lease must outlast that.
-        RaftCluster(
-            folder / "target", server_binary, count=3, authority=authority, raft_multiplier=3
-        ) as target,
+        RaftCluster(folder / "target", server_binary, count=3, authority=authority) as target,
         RaftCluster(folder / "source", server_binary, authority=authority) as source,
     ):
         target.fill(4 << 20)

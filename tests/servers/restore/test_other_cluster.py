@@ -66,9 +66,7 @@ def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: Serv
     with ExitStack() as stack:
         seal = transit_seal(stack.enter_context(RaftCluster(tmp_path / "keeper", server)))
         lost, target = lost_cluster(tmp_path, server, seal)
-        cluster = stack.enter_context(
-            RaftCluster(tmp_path / "new", server, count=3, seal=seal, raft_multiplier=4)
-        )
+        cluster = stack.enter_context(RaftCluster(tmp_path / "new", server, count=3, seal=seal))
         console = stack.enter_context(console_of(cluster))
         leader, (first, _) = cluster.leader(), cluster.standbys()
 
@@ -101,7 +99,7 @@ def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: Serv
 def test_with_unseal_keys_every_node_restarts(tmp_path: Path, server: ServerProgram) -> None:
     """The restore ends sealed. One address is given, and the warning about the source comes all the same."""
     lost, target = lost_cluster(tmp_path, server, "")
-    three = RaftCluster(tmp_path / "new", server, count=3, raft_multiplier=4)
+    three = RaftCluster(tmp_path / "new", server, count=3)
     with three as cluster, console_of(cluster) as console:
         done = console.terminal.paste(f"bao-backup restore {target} --latest --yes --force", seconds=240)
         assert "must be gone, or out of reach" in done.printed.partition("backing up the old data")[0]

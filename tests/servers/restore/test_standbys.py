@@ -30,9 +30,9 @@ WIDE = 'path "secret/*" { capabilities = ["read"] }'
 
 @pytest.fixture(scope="module", params=[OPENBAO, VAULT])
 def cluster(request: pytest.FixtureRequest, tmp_path_factory) -> Iterator[RaftCluster]:
-    """Three voters with an audit device, and timeouts for a busy machine."""
+    """Three voters with an audit device."""
     folder = tmp_path_factory.mktemp("three")
-    three = RaftCluster(folder, program(request.param), count=3, raft_multiplier=4)
+    three = RaftCluster(folder, program(request.param), count=3)
     with audited(three, folder / "audit"):
         yield three
 
