@@ -17,6 +17,7 @@ pytest_plugins = [
     "tests.random_order",
     "tests.durations",
     "tests.parts",
+    "tests.harness.pauses",
     "tests.harness.fixtures",
     "tests.harness.openbao.busy",
     "tests.harness.openbao.lived_in",

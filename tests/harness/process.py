@@ -9,8 +9,9 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.harness import forks
@@ -167,6 +168,32 @@ class ServerProcess(Running):
         if not self.running:
             raise HarnessError(f"{self.name} is not running{tail(self.log)}")
         self._kill_session()
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[bool]:
+        """Stop the process until the block ends, and note that in its log. Yields whether it was running.
+
+        Another thread may end or restart the server meanwhile.
+        """
+        process = self._process
+
+        def send(number: signal.Signals) -> bool:
+            # No `poll`, which would reap the process under the thread that stops it.
+            if process is not None and process.returncode is None:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(process.pid, number)
+                    return True
+            return False
+
+        try:
+            if was_running := send(signal.SIGSTOP):
+                with contextlib.suppress(FileNotFoundError), self.log.open("a", encoding="utf-8") as log:
+                    print(
+                        datetime.now(UTC).isoformat(timespec="milliseconds"), "paused by the tests", file=log
+                    )
+            yield was_running
+        finally:
+            send(signal.SIGCONT)
 
     def _ended(self) -> bool:
         process = self._process

@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+from tests.harness import pauses
 from tests.harness.certificates import LOOPBACK, Authority
 from tests.harness.errors import HarnessError
 from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, STANDBY, Place, RaftNode
@@ -88,6 +89,8 @@ class RaftCluster(Running):
         for node, place in zip(self.nodes, places, strict=True):
             hosts = (*LOOPBACK, address, node.name, SERVER_NAME, *SERVICE_NAMES)
             node.configure([other for other in places if other is not place], hosts)
+        if count > 1:
+            pauses.expose(node.process for node in self.nodes)
         self.unseals_itself = bool(seal)
         self.root_token = ""
         #: With an automatic seal the one recovery key, which opens nothing.
