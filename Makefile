@@ -29,8 +29,8 @@ USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 
 PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
   $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
 SIDE_BY_SIDE = $(MAKE) --no-print-directory -j4 --output-sync=target
-PYTEST := $(BIN)/pytest -q --durations=20 $(PART)
-QUICK_TESTS := $(BIN)/pytest -q --part=quick -n auto --maxprocesses 4 --dist worksteal \
+PYTEST = $(BIN)/pytest -q --run-name=$@ --durations=20 $(PART)
+QUICK_TESTS = $(BIN)/pytest -q --run-name=$@ --part=quick -n auto --maxprocesses 4 --dist worksteal \
   -o tmp_path_retention_policy=failed
 # The tests on a control plane whose pods are played by a stand-in.
 WITH_STAND_IN := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
@@ -55,14 +55,22 @@ test: $(INSTALLED)
 	@$(BIN)/python -m tests.harness.build --quick
 	@$(QUICK_TESTS)
 
-test-all: packages
-	@$(MAKE) --no-print-directory test
-	@$(MAKE) --no-print-directory test-rest
-
 # Four parts at once, so that no core idles while tests wait. The fast ones begin while servers are installed.
 # The shorter parts take the places of those that end first.
-test-rest: packages $(INSTALLED)
-	@$(SIDE_BY_SIDE) PART=--part=rest lint test-fast test-servers test-node test-operator test-install
+REST := lint test-fast test-servers test-node test-operator test-install
+
+# Every part runs, whichever fails. Each one that passes leaves a file, and the last line names the others.
+test-all: FIRST := test
+test-all test-rest: packages $(INSTALLED)
+	@export PASSED=$$(mktemp -d); \
+	for part in $(FIRST); do $(MAKE) --no-print-directory passed-$$part; done; \
+	$(SIDE_BY_SIDE) --keep-going PART=--part=rest $(addprefix passed-,$(REST)); \
+	failed=$$(for part in $(FIRST) $(REST); do test -e "$$PASSED/$$part" || printf ' %s' $$part; done); \
+	rm -r "$$PASSED"; \
+	test -z "$$failed" || { echo "Failed parts:$$failed"; exit 1; }
+
+passed-%: %
+	@touch "$${PASSED:?}/$*"
 
 packages:
 	@$(PYTHON) -m tests.harness.debian

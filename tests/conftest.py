@@ -17,6 +17,7 @@ pytest_plugins = [
     "tests.random_order",
     "tests.durations",
     "tests.parts",
+    "tests.evidence",
     "tests.harness.pauses",
     "tests.harness.fixtures",
     "tests.harness.openbao.busy",

@@ -46,6 +46,9 @@ OBEYS_FILE_MODES = (sys.executable, "-I", "-S", "-c", _DROPS_CAPABILITIES)
 #: Tests name how long a wait may take on a quiet machine. A busy one gets so many times as long.
 SLOWER = 4
 
+#: The servers that ran during the current test, in order: `tests/evidence.py` keeps their logs.
+started: dict[ServerProcess, None] = {}
+
 
 class PatientEvent(threading.Event):
     """An event for which tests wait. Its limits count as those of `wait_until`."""
@@ -116,6 +119,8 @@ class ServerProcess(Running):
         self.forked = forked
         self.command = [str(part) for part in command]
         self.log = log
+        #: Further files or folders that may explain a failure.
+        self.other_logs: list[Path] = []
         self.variables = dict(variables or {})
         self._process: subprocess.Popen[bytes] | forks.Forked | None = None
 
@@ -137,6 +142,7 @@ class ServerProcess(Running):
             raise HarnessError(f"{self.name} runs already")
         self.log.parent.mkdir(parents=True, exist_ok=True)
         self._process = _starter.submit(self._spawn).result()
+        started[self] = None
 
     def _spawn(self) -> subprocess.Popen[bytes] | forks.Forked:
         wrapper = [sys.executable, "-I", "-S", "-c", DIES_WITH_PARENT, str(os.getpid())]

@@ -5,8 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.harness import environment, forks, isolation
-from tests.project.tree import ROOT
+from tests.harness import forks, isolation
+from tests.project.nested import run_pytest
 
 WHERE = "from bao_backup.managers.folders import default_state_directory; print(default_state_directory())"
 #: Each catches its error, as the program might. They run on a "machine" whose home is a temporary folder.
@@ -53,26 +53,16 @@ def test_the_guard_fails_each_test_that_tries(tmp_path):
     (home / "state").mkdir(parents=True)
     (home / ".vault-token").write_text("token")
     (home / "clusters.yaml").write_text(json.dumps({}))
-    (tmp_path / "test_offenders.py").write_text(OFFENDERS.format(home=str(home)))
-    machine = environment.for_another_run() | {
+    machine = {
         "HOME": str(home),
         "STATE_DIRECTORY": str(home / "state"),
         "BAO_BACKUP_CONFIG": str(home / "clusters.yaml"),
         "BAO_TOKEN": "token",
         "AWS_SECRET_ACCESS_KEY": "key",
     }
-    command = [
-        sys.executable,
-        "-m",
-        "pytest",
-        "-p",
-        "tests.conftest",
-        "-o",
-        f"cache_dir={tmp_path}/cache",
-        "-rfE",
-        tmp_path / "test_offenders.py",
-    ]
-    done = subprocess.run(command, cwd=ROOT, env=machine, capture_output=True, text=True, check=False)
+    done = run_pytest(
+        tmp_path, {"test_offenders.py": OFFENDERS.format(home=str(home))}, "-rfE", variables=machine
+    )
     blamed = {
         line.rpartition("::")[2].split()[0]
         for line in done.stdout.splitlines()

@@ -51,6 +51,7 @@ class Node(Running):
         # They get their commands when the sandbox runs.
         self.containerd = ServerProcess("containerd", (), log=folder / "containerd.log", variables=variables)
         self.kubelet = ServerProcess("kubelet", (), log=folder / "kubelet.log", variables=variables)
+        self.containerd.other_logs.append(self.places.logs)
 
     @staticmethod
     def missing() -> str:

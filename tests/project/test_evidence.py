@@ -1,0 +1,88 @@
+"""A failed run keeps its evidence, and one failed part hides no other."""
+
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+from tests.project.nested import run_pytest
+from tests.project.tree import ROOT
+
+PARTS = ("test", "lint", "test-fast", "test-servers", "test-node", "test-operator", "test-install")
+PASSING = "def test_passes(tmp_path): (tmp_path / 'of-a-passed-file').touch()"
+FAILING = """
+import pytest
+from tests.harness.process import ServerProcess, wait_until
+
+def start(name, folder):
+    command = ["sh", "-c", f"echo I am {name}; exec sleep 600"]
+    server = ServerProcess(name, command, log=folder / f"{name}.log")
+    server.start()
+    server.wait_ready(lambda: name in server.log.read_text())
+    return server
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    server = start("shared", tmp_path_factory.mktemp("shared"))
+    pods = server.log.with_name("pods")
+    pods.mkdir()
+    (pods / "pod.log").write_text("I am a pod")
+    server.other_logs.append(pods)
+    yield
+    server.stop()
+    (pods / "pod.log").unlink()
+
+def test_before(shared, tmp_path):
+    start("earlier", tmp_path).stop()
+
+def test_fails(shared, tmp_path):
+    start("own", tmp_path).stop()
+    assert False
+"""
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("workers", ["0", "1"])
+def test_a_failed_run_keeps_its_folder_and_the_logs_of_the_failed_test(tmp_path, workers):
+    """Also those of a shared server, and of one that has ended. A file that passed leaves nothing."""
+    done = run_pytest(
+        tmp_path, {"test_a.py": FAILING, "test_b.py": PASSING}, "--run-name=part", "-n", workers
+    )
+    folder = Path(re.search(r"the files of this run stay in (\S+)", done.stdout)[1])
+    try:
+        logs = Path(re.search(r"The logs are in (\S+)", done.stdout)[1])
+        assert (done.returncode, logs.is_relative_to(folder)) == (1, True)
+        kept = {file.read_text().strip() for file in logs.rglob("*") if file.is_file()}
+        assert kept == {"I am shared", "I am a pod", "I am own"}
+        assert "I am shared" in done.stdout.partition("Logs of the servers")[2]
+        assert list(folder.rglob("earlier.log"))
+        assert not list(folder.rglob("of-a-passed-file"))
+    finally:
+        shutil.rmtree(folder)
+
+
+@pytest.mark.thorough
+def test_a_run_that_passes_removes_its_folder(tmp_path):
+    """The folder is directly in the temporary one, since the path of a Unix socket must be short."""
+    test = "def test_passes(tmp_path): print('IN', tmp_path.parent)"
+    done = run_pytest(tmp_path, {"test_a.py": test}, "--run-name=part", "-s")
+    folder = Path(re.search(r"IN (\S+)", done.stdout)[1])
+    assert (done.returncode, folder.parent, folder.exists()) == (0, Path(tempfile.gettempdir()), False)
+    assert folder.name.startswith("part-")
+
+
+@pytest.mark.parametrize("failing", [(), ("test",), ("lint", "test-node")])
+def test_every_part_runs_and_the_failed_ones_are_named(tmp_path, failing):
+    """The project's Makefile, with other recipes for the parts."""
+    recipes = [f"{part}:\n\t@echo ran {part}; exit {int(part in failing)}" for part in PARTS]
+    recipes += ["servers packages:\n\t@true"]
+    (tmp_path / "Makefile").write_text("\n".join([f"include {ROOT / 'Makefile'}", *recipes, ""]))
+    command = ["make", "test-all", "INSTALLED=", f"PYTHON={sys.executable}"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    lines = done.stdout.splitlines()
+    assert sorted(lines[: len(PARTS)]) == sorted(f"ran {part}" for part in PARTS), done.stderr
+    assert lines[len(PARTS) :] == ([f"Failed parts: {' '.join(failing)}"] if failing else [])
+    assert (done.returncode != 0) == bool(failing)
