@@ -19,6 +19,7 @@ pytest_plugins = [
     "tests.parts",
     "tests.evidence",
     "tests.harness.pauses",
+    "tests.harness.openbao.deadlock",
     "tests.harness.fixtures",
     "tests.harness.openbao.busy",
     "tests.harness.openbao.lived_in",

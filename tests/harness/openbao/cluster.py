@@ -16,6 +16,7 @@ from typing import Any
 from tests.harness import pauses
 from tests.harness.certificates import LOOPBACK, Authority
 from tests.harness.errors import HarnessError
+from tests.harness.openbao import deadlock
 from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, STANDBY, Place, RaftNode
 from tests.harness.openbao.server_program import ServerProgram, of_binary
 from tests.harness.ports import free_ports
@@ -91,6 +92,8 @@ class RaftCluster(Running):
             node.configure([other for other in places if other is not place], hosts)
         if count > 1:
             pauses.expose(node.process for node in self.nodes)
+        if self.program.autopilot_can_hang:
+            deadlock.watch(node.process for node in self.nodes)
         self.unseals_itself = bool(seal)
         self.root_token = ""
         #: With an automatic seal the one recovery key, which opens nothing.

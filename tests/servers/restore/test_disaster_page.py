@@ -184,6 +184,8 @@ def test_a_file_into_a_server_of_the_pages_configuration(disaster: Disaster, ser
     port, cluster_port = map(str, free_ports(2))
     place = {"HOST": "127.0.0.1", "LISTEN": "127.0.0.1", "PORT": port, "CLUSTER_PORT": cluster_port}
     person.paste(NO_CONFIGURATION, 1, NAMES="IP:127.0.0.1", DATA=str(person.folder / "data"), **place)
+    # One server needs no autopilot, and the harness cannot watch this one for the deadlock.
+    person.run("export VAULT_RAFT_AUTOPILOT_DISABLE=true")
     for number in (2, 3, 4):
         person.paste(NO_CONFIGURATION, number)
     person.fill_in(FIRST=f"https://127.0.0.1:{port}", CA=str(person.folder / "tls.crt"))
