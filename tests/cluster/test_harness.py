@@ -194,7 +194,7 @@ def test_a_stand_in_that_was_called_lost_comes_back(plane: ControlPlane) -> None
         (condition,) = plane.get("node", "stand-in")["status"]["conditions"]
         return str(condition["status"])
 
-    wait_until("the node to be ready", lambda: ready() == "True", seconds=30)
+    wait_until("the node to be ready", ready, equals="True", seconds=30)
 
 
 def test_a_network_is_free_again_afterwards() -> None:
@@ -355,7 +355,8 @@ def test_a_lost_node_is_noticed(control_plane: ControlPlane, real_node: Node, op
     control_plane.apply(job("lost", operator_image, command=sleep))
     wait_until(
         "the pod to run",
-        lambda: [each["status"]["phase"] for each in jobs.pods(control_plane, "lost")] == ["Running"],
+        lambda: [each["status"]["phase"] for each in jobs.pods(control_plane, "lost")],
+        equals=["Running"],
         seconds=30,
         every=0.2,
     )

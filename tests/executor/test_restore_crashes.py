@@ -118,7 +118,7 @@ def test_killed(site: Site, where: str) -> None:
         assert restore.result is None
     assert site.data == ("old" if where in AFTER else "new")
     sent = int(where in AFTER or "restore-chunk" in where)  # begun, at least
-    wait_until("the server to see its end", lambda: site.cluster.submissions == sent, seconds=30)
+    wait_until("the server to see its end", lambda: site.cluster.submissions, equals=sent, seconds=30)
     with site.restore("never", "KILL") as again:
         assert again.wait() == 0, again.said
     assert (site.data, site.cluster.submissions) == ("old", sent + 1)

@@ -14,7 +14,7 @@ from queue import Empty, SimpleQueue
 from typing import Any
 from urllib.parse import urlsplit
 
-from tests.harness.errors import HarnessError
+from tests.harness.errors import HarnessError, RequestError
 
 #: How long a server may take to answer, in seconds.
 TIMEOUT = 120.0
@@ -110,4 +110,4 @@ def _exchange(
         return Answer(response.status, response.read(), named)
     except (OSError, HTTPException) as error:
         connection.close()
-        raise HarnessError(f"{method} {url}: {error or type(error).__name__}") from error
+        raise RequestError(f"{method} {url}: {error or type(error).__name__}") from error

@@ -15,7 +15,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.harness import forks
-from tests.harness.errors import HarnessError
+from tests.harness.errors import HarnessError, RequestError
 from tests.harness.running import Running
 
 #: Becomes the server after it asked Linux to kill it with its parent (prctl 1: PR_SET_PDEATHSIG).
@@ -45,6 +45,7 @@ OBEYS_FILE_MODES = (sys.executable, "-I", "-S", "-c", _DROPS_CAPABILITIES)
 
 #: Tests name how long a wait may take on a quiet machine. A busy one gets so many times as long.
 SLOWER = 4
+_ANY_TRUE_VALUE = object()
 
 #: The servers that ran during the current test, in order: `tests/evidence.py` keeps their logs.
 started: dict[ServerProcess, None] = {}
@@ -58,15 +59,33 @@ class PatientEvent(threading.Event):
 
 
 def wait_until(
-    what: str, probe: Callable[[], bool], *, seconds: float, every: float = 0.05, log: Path | None = None
+    what: str,
+    probe: Callable[[], object],
+    *,
+    seconds: float,
+    equals: object = _ANY_TRUE_VALUE,
+    every: float = 0.05,
+    log: Path | None = None,
 ) -> None:
-    """Call `probe` until it returns true; raises HarnessError with the end of the log at the limit."""
+    """Call `probe` until it returns a true value, or one that `equals` the given one.
+
+    A RequestError means "not yet"; any other error ends the wait. At the limit, it raises HarnessError with
+    the probe's last answer and the end of the log.
+    """
     begun = asked = time.monotonic()
     deadline = asked + seconds * SLOWER
-    while not probe():
+    while True:
+        try:
+            answer = probe()
+        except RequestError as error:
+            answer = error
+        else:
+            if answer if equals is _ANY_TRUE_VALUE else answer == equals:
+                return
         now = time.monotonic()
         if now > deadline:
-            raise HarnessError(f"{what}: not within {seconds * SLOWER:g} s{tail(log)}")
+            last = answer if isinstance(answer, RequestError) else repr(answer)
+            raise HarnessError(f"{what}: not within {seconds * SLOWER:g} s; last answer: {last}{tail(log)}")
         # Long waits ask less often. A shorter `every` is there to catch a moment, and stays.
         pause = max(every, min((now - begun) / 10, 4 * every)) if every >= 0.1 else every
         # A costly probe must not take the CPU from what it waits for.

@@ -12,9 +12,10 @@ from typing import NamedTuple
 
 from tests.deploy.test_alerts import DOWN, series_of
 from tests.harness import client
+from tests.harness.errors import RequestError
 from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.process import wait_until
-from tests.managers.serving import TIMEOUT, command
+from tests.managers.serving import PATIENT, TIMEOUT, command
 from tests.managers.site import SELDOM
 
 from bao_backup.core.documents.status import BackupStatus, Condition, MaintenanceStatus, ObservedSchedule
@@ -91,13 +92,13 @@ class Person:
         self.receiver = HttpServer(lambda _: HttpResponse())
         self.options = ("--notify", f"{self.receiver.url}/hook", "--ping", f"{self.receiver.url}/ping")
         self._expect = expect
-        self._health = command("health", "--output", "json", *health_options)
+        self._health = command("health", *PATIENT, "--output", "json", *health_options)
         self._scrape = ""
 
     def learns(self, url, namespace, expected, log):
         """Assert that each way shows exactly these findings of the manager at `url`."""
-        wait_until("the webhook", lambda: self._told() == expected, seconds=60, log=log)
-        wait_until("health", lambda: self._ask_health() == expected, seconds=60, log=log)
+        wait_until("the webhook", self._told, equals=expected, seconds=60, log=log)
+        wait_until("health", self._ask_health, equals=expected, seconds=60, log=log)
         wait_until("a ping", self._was_pinged, seconds=60, log=log)
         self._scrape = _get(f"{url}/metrics")
         labels = (
@@ -126,7 +127,9 @@ class Person:
 
     def _ask_health(self):
         done = subprocess.run(self._health, capture_output=True, text=True, check=False, timeout=TIMEOUT)
-        assert done.returncode == 2, done.stdout + done.stderr
+        assert "InternalError" not in done.stdout + done.stderr, done.stdout + done.stderr
+        if done.returncode != 2:
+            raise RequestError(f"health exited with {done.returncode}: {done.stdout}{done.stderr}")
         answer = json.loads(done.stdout)
         owners = [{"name": "", "findings": answer["findings"]}, *answer["clusters"]]
         return {(owner["name"], each["code"]) for owner in owners for each in owner["findings"]}

@@ -19,6 +19,8 @@ from tests.managers.site import Site
 LABELS = (("name", "bao"), ("namespace", "default"))
 #: How long a process may take to end, in seconds.
 TIMEOUT = 60 * SLOWER
+#: Stretches the time after which `health` gives up.
+PATIENT = ("--timeout", f"{25 * SLOWER}s")
 
 
 def command(*arguments: str | Path) -> list[str]:
@@ -29,7 +31,7 @@ def command(*arguments: str | Path) -> list[str]:
 def ask(site: Site, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a command that talks to the manager."""
     name, *rest = arguments
-    line = command(name, "--state", site.state, *rest)
+    line = command(name, "--state", site.state, *(PATIENT if name == "health" else ()), *rest)
     return forks.run(line, timeout=TIMEOUT)
 
 

@@ -194,7 +194,7 @@ class Site:
 
     def until(self, what: str, probe: Callable[[], object], *, seconds: float = 60.0) -> None:
         """Wait until `probe` returns true; otherwise raise an error with the end of the manager's log."""
-        wait_until(what, lambda: bool(probe()), seconds=seconds, every=0.02, log=self.log)
+        wait_until(what, probe, seconds=seconds, every=0.02, log=self.log)
 
     def until_it_ends_or(self, manager: ManagerProcess, probe: Callable[[], object]) -> None:
         """Wait for the manager's end, or for another condition."""

@@ -70,7 +70,7 @@ def test_a_signal_to_the_parent_ends_the_child(trap, sent, code):
     command = parent("command", "sh", "-c", f"{trap} echo $$; exec sleep 3600")
     with subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True) as process:
         child = int(process.stdout.readline())
-        wait_until("sleep", lambda: Path(f"/proc/{child}/comm").read_text() == "sleep\n", seconds=30)
+        wait_until("sleep", lambda: Path(f"/proc/{child}/comm").read_text(), equals="sleep\n", seconds=30)
         process.send_signal(sent)
         assert process.wait(300) == code
     wait_until("the child's end", lambda: has_ended(child), seconds=30)

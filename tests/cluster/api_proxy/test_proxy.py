@@ -104,7 +104,7 @@ def test_hundreds_of_requests_at_once(proxy: ApiProxy, stand_in: StandIn) -> Non
     rule = proxy.hold(Match(), None, times=None)
     with ThreadPoolExecutor(300) as pool:
         asked = [pool.submit(call, proxy, "GET", f"{JOB}-{n}") for n in range(300)]
-        wait_until("all to be under way", lambda: len(rule.befallen) == 300, seconds=30)
+        wait_until("all to be under way", lambda: len(rule.befallen), equals=300, seconds=30)
         assert stand_in.seen == []
         rule.remove()
         assert {each.result()[0] for each in asked} == {200}
@@ -159,7 +159,7 @@ def test_before_passes_on_for_a_client_that_is_gone(proxy: ApiProxy, stand_in: S
     rule = proxy.before(POST_JOB, lambda _: connection.close(), forward=True)
     connection.request("POST", JOBS, b"{}")
     wait_until("the action", rule.reached.is_set, seconds=30)
-    wait_until("it to arrive", lambda: len(stand_in.seen) == 1, seconds=10)
+    wait_until("it to arrive", lambda: len(stand_in.seen), equals=1, seconds=10)
 
 
 def test_after(proxy: ApiProxy, stand_in: StandIn) -> None:

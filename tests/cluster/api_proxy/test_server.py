@@ -132,7 +132,7 @@ def test_the_api_server_is_killed_and_comes_back(
             watching.rest()
     assert call(proxy, "POST", maps, config_map("one"))[0] == 502
     control_plane.start_api_server()
-    wait_until("it to answer", lambda: call(proxy, "GET", maps)[0] == 200, seconds=10)
+    wait_until("it to answer", lambda: call(proxy, "GET", maps)[0], equals=200, seconds=10)
     assert call(proxy, "POST", maps, config_map("one"))[0] == 201
     assert call(proxy, "PATCH", f"{maps}/one", b'{"data": {"a": "b"}}', MERGE)[0] == 200
     assert proxy.writes(named("one"))[-1].status == 200

@@ -61,7 +61,7 @@ def test_events_pass_at_once(proxy: ApiProxy, stand_in: StandIn, jobs: Watching)
     assert jobs.event()["type"] == "DELETED"
     stand_in.feed(None)
     assert jobs.rest() == b""
-    wait_until("it to be closed", lambda: proxy.open_watches() == [], seconds=5)
+    wait_until("it to be closed", proxy.open_watches, equals=[], seconds=5)
 
 
 def test_open_watches_are_known(proxy: ApiProxy, stand_in: StandIn, jobs: Watching) -> None:
@@ -69,8 +69,8 @@ def test_open_watches_are_known(proxy: ApiProxy, stand_in: StandIn, jobs: Watchi
     with contextlib.closing(Watching(proxy, WATCH_PODS)):
         assert [each.resource for each in proxy.open_watches()] == ["jobs", "pods"]
         assert [each.resource for each in proxy.open_watches(OF_JOBS)] == ["jobs"]
-    wait_until("it to be closed", lambda: len(proxy.open_watches()) == 1, seconds=5)
-    wait_until("it to be closed behind the proxy, too", lambda: stand_in.watches == 1, seconds=5)
+    wait_until("it to be closed", lambda: len(proxy.open_watches()), equals=1, seconds=5)
+    wait_until("it to be closed behind the proxy, too", lambda: stand_in.watches, equals=1, seconds=5)
     assert jobs.response.status == 200
 
 
@@ -159,4 +159,4 @@ def test_a_proxy_that_stops_ends_its_watches(stand_in: StandIn, authority: Autho
         watching = Watching(proxy, WATCH_JOBS)
     assert watching.rest() == b""
     watching.close()
-    wait_until("it to be closed behind the proxy, too", lambda: stand_in.watches == 0, seconds=5)
+    wait_until("it to be closed behind the proxy, too", lambda: stand_in.watches, equals=0, seconds=5)

@@ -17,6 +17,7 @@ from tests.cluster.operator.site import ACCOUNT, Site
 from tests.harness import forks
 from tests.harness.kubernetes.kubeconfig import write
 from tests.harness.kubernetes.pod_fates import SHA256, SIZE, Fails, Hangs, SaysNothing
+from tests.managers.serving import PATIENT
 
 from bao_backup.adapters.kubernetes.api.objects import KEY_ANNOTATION, TRIGGER_ANNOTATION
 
@@ -197,7 +198,9 @@ def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> No
     config = write(site.folder / "own", site.plane.url, site.plane.ca_file, admin, site.namespace)
 
     def judged():
-        answer = command("health", "--kubernetes", "--cluster", name, "--output", "json", kubeconfig=config)
+        answer = command(
+            "health", *PATIENT, "--kubernetes", "--cluster", name, "--output", "json", kubeconfig=config
+        )
         return [(each["namespace"], each["name"]) for each in json.loads(answer.out).get("clusters", ())]
 
     answer = command("trigger", name, "--kubernetes", kubeconfig=config)

@@ -66,7 +66,10 @@ def with_our_crds(plane: ControlPlane) -> Server:
             restore_document({S: {"latest": True}}),
         )
         wait_until(
-            "the schema", lambda: [server.create(each).status for each in probes] == [422, 201], seconds=30
+            "the schema",
+            lambda: [server.create(each).status for each in probes],
+            equals=[422, 201],
+            seconds=30,
         )
         wait_until("kubectl to know them", lambda: _published(plane), seconds=30)
     return server

@@ -50,9 +50,9 @@ def test_stored_objects_can_be_updated(control_plane):
         control_plane.kubectl("patch", "baoc", "stored", "--type=merge", "-p", json.dumps(change), *options)
 
     try:
-        wait_until("the earlier CRD", lambda: server.create(stored, keep=True).status == 201, seconds=30)
+        wait_until("the earlier CRD", lambda: server.create(stored, keep=True).status, equals=201, seconds=30)
         with_our_crds(control_plane)
-        wait_until("our CRD", lambda: server.create(document(wrong)).status == 422, seconds=30)
+        wait_until("our CRD", lambda: server.create(document(wrong)).status, equals=422, seconds=30)
         patch({"metadata": {"labels": {"team": "a"}}})
         patch({"spec": {"backup": {"suspend": True}}})
         patch({"status": {"backup": {"consecutiveFailures": 1}}}, "--subresource=status")

@@ -12,6 +12,7 @@ from tests.cluster.install.test_helm_release import CRDS, NAMESPACE, TAKE_OVER, 
 from tests.cluster.operator.site import CLUSTERS, RESTORES
 from tests.deploy.rendering import CHART, IMAGE, call_helm
 from tests.harness.process import wait_until
+from tests.managers.serving import PATIENT
 
 pytestmark = pytest.mark.servers
 
@@ -51,7 +52,7 @@ def test_the_printed_command_restores_a_lost_role(installed):
     """`check`, `status` and `restore` print it, and no restore is left to start later."""
     plane, cluster = installed.plane, ("--cluster", f"{TEAM}/bao")
     plane.kubectl("delete", "role,rolebinding", "bao-backup", "--namespace", TEAM)
-    wait_until("check to fail", lambda: ask(plane.kubeconfig, "check", *cluster).code == 1, seconds=60)
+    wait_until("check to fail", lambda: ask(plane.kubeconfig, "check", *cluster).code, equals=1, seconds=60)
 
     lines = json.loads(ask(plane.kubeconfig, "check", "--output", "json").out)["lines"]
     (failed,) = [line for line in lines if (line["name"], line["state"]) == ("manager", "Failed")]
@@ -66,14 +67,14 @@ def test_the_printed_command_restores_a_lost_role(installed):
 
     done = call_helm(*(CHART if word == "deploy/chart" else word for word in shlex.split(cure)[1:]))
     assert done.returncode == 0, done.stderr
-    wait_until("check to pass", lambda: ask(plane.kubeconfig, "check", *cluster).code == 0, seconds=60)
+    wait_until("check to pass", lambda: ask(plane.kubeconfig, "check", *cluster).code, equals=0, seconds=60)
 
 
 def test_health_after_an_uninstall(installed):
     """No Lease is left. Whoever may only read the clusters gets neither an alarm nor an OK."""
     plane = installed.plane
     assert installed.call("uninstall", "bao-backup")[0] == 0
-    health = ask(plane.kubeconfig, "health", "--namespace", TEAM)
+    health = ask(plane.kubeconfig, "health", *PATIENT, "--namespace", TEAM)
     assert (health.code, f"the manager's release {NAMESPACE}/bao-backup was uninstalled" in health.out) == (
         2,
         True,
@@ -93,7 +94,7 @@ def test_health_after_an_uninstall(installed):
     )
     reader = plane.service_account_kubeconfig("reader", TEAM)
     for words, code in (
-        (("health", *where), 3),
+        (("health", *PATIENT, *where), 3),
         (("status", *where), 0),
         (("check", "--cluster", f"{TEAM}/bao"), 0),
     ):

@@ -10,7 +10,7 @@ from typing import Any
 
 from tests.harness import client
 from tests.harness.certificates import Authority
-from tests.harness.errors import HarnessError
+from tests.harness.errors import RequestError
 from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.process import wait_until
 
@@ -88,11 +88,11 @@ class PodServers:
         return {"apiVersion": version, "kind": kind, "metadata": metadata, **content}
 
     def ask(self, pod: str, method: str, path: str, body: Any = None, *, token: str = "") -> Any:
-        """The JSON of one server's response. Raises HarnessError if it refuses, or does not run."""
+        """The JSON of one server's response. Raises RequestError if it refuses, or does not run."""
         found = self._plane.request("GET", f"/api/v1/namespaces/{self._namespace}/pods/{pod}")
         address = found.json()["status"].get("podIP") if found.status == 200 else None
         if not address:
-            raise HarnessError(f"{pod} has no address")
+            raise RequestError(f"{pod} has no address")
         response = client.request(
             method,
             f"https://{address}:8200/v1/{path}",
@@ -101,7 +101,7 @@ class PodServers:
             context=self._authority.client_context(),
         )
         if response.status >= 300:
-            raise HarnessError(f"{pod}: {method} {path}: {response.status} {response.body.decode()[:500]}")
+            raise RequestError(f"{pod}: {method} {path}: {response.status} {response.body.decode()[:500]}")
         return response.json()
 
     def until_answers(self, pod: str, path: str, *, token: str = "") -> Any:
@@ -109,10 +109,7 @@ class PodServers:
         responses = []
 
         def answers() -> bool:
-            try:
-                responses.append(self.ask(pod, "GET", path, token=token))
-            except HarnessError:
-                return False
+            responses.append(self.ask(pod, "GET", path, token=token))
             return True
 
         wait_until(f"{pod} to answer {path}", answers, seconds=120, every=0.2)

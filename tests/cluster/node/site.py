@@ -200,7 +200,7 @@ class NodeSite:
 
     def until(self, what: str, probe: Callable[[], object], *, seconds: float = PATIENCE) -> None:
         """Wait until `probe` returns true."""
-        wait_until(what, lambda: bool(probe()), seconds=seconds, every=0.2)
+        wait_until(what, probe, seconds=seconds, every=0.2)
 
     def until_over(self, name: str, *, runs: int = 1, seconds: float = 120) -> Json:
         """Wait until this number of runs is recorded, and the lock is free. Returns `status.backup`."""

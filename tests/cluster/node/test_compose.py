@@ -211,7 +211,7 @@ def fail_a_backup(reader):
     """The health check fails with the one code that Docker allows."""
     (reader.project / "config/secrets/login/secret_id").write_text("revoked")
     assert reader.terminal.paste("docker compose exec backup bao-backup trigger vault --wait").failed
-    wait_until("the health check to fail", lambda: reader.health_check() == 1, seconds=10)
+    wait_until("the health check to fail", reader.health_check, equals=1, seconds=10)
 
 
 def replace_the_host(reader, drawer):

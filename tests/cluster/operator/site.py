@@ -299,7 +299,7 @@ class Site:
     ) -> None:
         """Wait until `probe` returns true. The error has the end of the newest manager's log."""
         log = self._operators[-1].log if self._operators else None
-        wait_until(what, lambda: bool(probe()), seconds=seconds, every=every, log=log)
+        wait_until(what, probe, seconds=seconds, every=every, log=log)
 
     def until_settled(self, name: str = "bao", *, runs: int = 1) -> Json:
         """Wait until this number of runs is recorded. Returns `status.backup`."""

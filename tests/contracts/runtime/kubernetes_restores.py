@@ -234,7 +234,9 @@ class OnKubernetes(_Stage):
         }
         answer = self._plane.request("DELETE", place, {"propagationPolicy": "Background"})
         assert answer.status in (200, 202), answer.body
-        wait_until(f"{name} to be gone", lambda: self._plane.request("GET", place).status == 404, seconds=30)
+        wait_until(
+            f"{name} to be gone", lambda: self._plane.request("GET", place).status, equals=404, seconds=30
+        )
         wait_until(
             f"what {name} owned to be gone",
             lambda: not owned & {job["metadata"]["name"] for job in self._items(JOBS_PATH)},

@@ -25,7 +25,7 @@ def killed(place: Place) -> Place:
         assert program.stdout is not None
         assert program.stdout.readline() == b"held\n"
         # What is on its way then is not yet there.
-        wait_until("what it leaves", lambda: len(list(place.hidden())) == place.leaves, seconds=20)
+        wait_until("what it leaves", lambda: len(list(place.hidden())), equals=place.leaves, seconds=20)
         program.kill()
     return place
 
@@ -70,7 +70,7 @@ def test_sweep_beside(place: Place) -> None:
         try:
             assert program.stdout is not None
             assert program.stdout.readline() == b"held\n"
-            wait_until("what it has sent", lambda: len(list(place.hidden())) == place.leaves, seconds=20)
+            wait_until("what it has sent", lambda: len(list(place.hidden())), equals=place.leaves, seconds=20)
             assert place.store.sweep(KEY.rpartition("/")[0]) == place.store.sweep("") == 0
             assert len(list(place.hidden())) == place.leaves
         finally:

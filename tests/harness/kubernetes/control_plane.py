@@ -19,7 +19,7 @@ from urllib.parse import quote
 
 from tests.harness import build, client
 from tests.harness.certificates import LOOPBACK, Authority
-from tests.harness.errors import HarnessError
+from tests.harness.errors import HarnessError, RequestError
 from tests.harness.kubernetes import control_plane_commands, kubeconfig
 from tests.harness.kubernetes.control_plane_commands import Settings
 from tests.harness.node.network import Network
@@ -176,7 +176,8 @@ class ControlPlane(Running):
         path = f"/api/v1/namespaces/{namespace}/serviceaccounts/default"
         wait_until(
             f"the ServiceAccount default of {namespace}",
-            lambda: self.request("GET", path).status == 200,
+            lambda: self.request("GET", path).status,
+            equals=200,
             seconds=60,
             log=self.folder / "kube-controller-manager.log",
         )
@@ -235,7 +236,7 @@ class ControlPlane(Running):
             check=False,
         )
         if done.returncode != 0:
-            raise HarnessError(f"kubectl {' '.join(arguments)}: {done.stderr.strip()}")
+            raise RequestError(f"kubectl {' '.join(arguments)}: {done.stderr.strip()}")
         return done.stdout
 
     def apply(self, what: Mapping[str, Any] | Sequence[Mapping[str, Any]] | str) -> None:
@@ -258,7 +259,7 @@ class ControlPlane(Running):
         """An object; raises HarnessError if there is none."""
         found = self.find(kind, name, namespace)
         if found is None:
-            raise HarnessError(f"{kind} {namespace}/{name}: not found")
+            raise RequestError(f"{kind} {namespace}/{name}: not found")
         return found
 
     def find(self, kind: str, name: str, namespace: str = "default") -> dict[str, Any] | None:
@@ -354,7 +355,7 @@ class ControlPlane(Running):
 def _body_of(answer: client.Answer, what: str) -> str:
     text = answer.body.decode(errors="replace")
     if answer.status != 200:
-        raise HarnessError(f"{what}: {answer.status} {text[:500]}")
+        raise RequestError(f"{what}: {answer.status} {text[:500]}")
     return text
 
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from tests.harness import pauses
 from tests.harness.certificates import LOOPBACK, Authority
-from tests.harness.errors import HarnessError
+from tests.harness.errors import HarnessError, RequestError
 from tests.harness.openbao import deadlock
 from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, STANDBY, Place, RaftNode
 from tests.harness.openbao.server_program import ServerProgram, of_binary
@@ -117,9 +117,7 @@ class RaftCluster(Running):
         if self.program.autopilot_can_hang and not rest:
             first.disable_autopilot()
         first.start()
-        wait_until(
-            "the first node", lambda: first.health() == NOT_INITIALISED, seconds=30, log=first.process.log
-        )
+        wait_until("the first node", first.health, equals=NOT_INITIALISED, seconds=30, log=first.process.log)
         of = "recovery" if self.unseals_itself else "secret"
         shares = {f"{of}_shares": 1, f"{of}_threshold": 1}
         keys = first.ask("PUT", "sys/init", shares)
@@ -138,7 +136,7 @@ class RaftCluster(Running):
         for node in followers:
             node.start()
         self._unseal_all()
-        wait_until("all nodes to vote", lambda: self.voters() == len(self.nodes), seconds=60, every=0.2)
+        wait_until("all nodes to vote", self.voters, equals=len(self.nodes), seconds=60, every=0.2)
         if self.program.autopilot_can_hang:
             # Not earlier: without autopilot a node counts for the quorum before it can answer.
             for node in self.nodes:
@@ -208,7 +206,7 @@ class RaftCluster(Running):
         wait_until("a leader", is_decided, seconds=30, log=self.nodes[0].process.log)
         if found is None:
             logs = "".join(tail(node.process.log) for node in self.nodes)
-            raise HarnessError(f"no node of {self.addresses} leads{logs}")
+            raise RequestError(f"no node of {self.addresses} leads{logs}")
         return found
 
     def _has_quorum(self) -> bool:

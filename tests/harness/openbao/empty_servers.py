@@ -20,7 +20,7 @@ def empty_servers(folder, name, authority, *, count=1, seal="", retry_join=True,
                 node.process.variables |= cluster.program.variables({"API_ADDR": api_addr})
             node.process.start()
         for node in cluster.nodes:
-            wait_until("a new server", lambda node=node: node.health() == NOT_INITIALISED, seconds=60)
+            wait_until("a new server", node.health, equals=NOT_INITIALISED, seconds=60)
         yield cluster
     finally:
         cluster.stop()

@@ -44,7 +44,8 @@ def wait_for(cluster: RaftCluster, method: str, path: str, body: Any = None) -> 
     leader = cluster.leader()
     wait_until(
         f"{method} {path}",
-        lambda: leader.request(method, path, body, token=cluster.root_token).status == 200,
+        lambda: leader.request(method, path, body, token=cluster.root_token).status,
+        equals=200,
         seconds=60,
         log=leader.process.log,
     )

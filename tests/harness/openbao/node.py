@@ -11,7 +11,7 @@ from typing import Any
 
 from tests.harness import client
 from tests.harness.certificates import Authority
-from tests.harness.errors import HarnessError
+from tests.harness.errors import HarnessError, RequestError
 from tests.harness.openbao.server_program import ServerProgram
 from tests.harness.process import ServerProcess, tail
 
@@ -171,7 +171,7 @@ class RaftNode:
         """The JSON of one of its answers; raises HarnessError with the end of its log for a refusal."""
         if answer.status >= 300:
             said = answer.body.decode(errors="replace").strip()[:500]
-            raise HarnessError(f"{doing}: {answer.status} {said}{tail(self.process.log)}")
+            raise RequestError(f"{doing}: {answer.status} {said}{tail(self.process.log)}")
         return answer.json()
 
     def request(

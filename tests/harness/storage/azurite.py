@@ -20,7 +20,7 @@ from xml.etree import ElementTree as ET
 
 from tests.harness import client
 from tests.harness.certificates import Authority
-from tests.harness.errors import HarnessError
+from tests.harness.errors import HarnessError, RequestError
 from tests.harness.ports import free_ports
 from tests.harness.process import ServerProcess
 from tests.harness.running import Running
@@ -70,7 +70,7 @@ class Blobs:
         """One request; raises HarnessError unless it succeeds."""
         answer = self.request(method, path, query, body, headers)
         if answer.status >= 300:
-            raise HarnessError(f"{method} {path}: {answer.status} {answer.body.decode()[:500]}")
+            raise RequestError(f"{method} {path}: {answer.status} {answer.body.decode()[:500]}")
         return answer
 
     def make_container(self, container: str) -> None:

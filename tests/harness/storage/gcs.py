@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from tests.harness import client
-from tests.harness.errors import HarnessError
+from tests.harness.errors import HarnessError, RequestError
 from tests.harness.ports import free_ports
 from tests.harness.process import ServerProcess
 from tests.harness.running import Running
@@ -50,7 +50,7 @@ class FakeGcs(Running):
         headers = {"Content-Type": "application/json"}
         answer = client.request(method, self.url + path, body=body, headers=headers)
         if answer.status >= 300:
-            raise HarnessError(f"{method} {path}: {answer.status} {answer.body.decode()[:500]}")
+            raise RequestError(f"{method} {path}: {answer.status} {answer.body.decode()[:500]}")
         return answer
 
     def make_bucket(self, bucket: str) -> None:

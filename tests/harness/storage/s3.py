@@ -16,7 +16,7 @@ from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree as ET
 
 from tests.harness import client
-from tests.harness.errors import HarnessError
+from tests.harness.errors import RequestError
 
 REGION = "us-east-1"
 NAMESPACE = {"s3": "http://s3.amazonaws.com/doc/2006-03-01/"}
@@ -79,7 +79,7 @@ class S3:
         """One signed request; raises HarnessError unless it succeeds."""
         answer = self.request(method, path, query, body, headers)
         if answer.status >= 300:
-            raise HarnessError(
+            raise RequestError(
                 f"{method} {path}: {answer.status} {answer.body.decode(errors='replace')[:500]}"
             )
         return answer

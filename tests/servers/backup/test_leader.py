@@ -63,7 +63,7 @@ def in_mid_stream(
     site.describe("failover", full_cluster, in_bucket.target(site), addresses=addresses(proxies))
     run = site.begin_job(site.job("failover"))
     assert holding.reached.wait(60)
-    wait_until("an upload is under way", lambda: len(in_bucket.leftovers()) == 1, seconds=20)
+    wait_until("an upload is under way", lambda: len(in_bucket.leftovers()), equals=1, seconds=20)
     assert in_bucket.visible() == []
     holding.throttle(SLOWLY)
     return run
@@ -129,7 +129,7 @@ def test_sealed_and_unreachable_nodes_are_passed_over(
     """One of three nodes leads with another; the third is sealed, a fourth address is unused."""
     sealed = full_cluster.standbys()[0]
     full_cluster.seal(sealed)
-    wait_until("it is sealed", lambda: sealed.health() == SEALED, seconds=10)
+    wait_until("it is sealed", sealed.health, equals=SEALED, seconds=10)
     nobody = f"https://127.0.0.1:{free_ports(1)[0]}"
     unknown = "https://no-such-host.invalid:8200"
     others = [node.url for node in full_cluster.nodes if node is not sealed]

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from tests.harness import client
 from tests.harness.certificates import Authority
+from tests.harness.errors import RequestError
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.ports import free_ports
 from tests.harness.process import children_of, wait_until
@@ -35,10 +36,10 @@ class Manager:
         )
 
     def status(self) -> Mapping[str, Any]:
-        """`status --output json`: cluster -> its backups; empty before there are any."""
+        """`status --output json`: cluster -> its backups."""
         ended = self._site.begin("status", "--state", self._state, "--output", "json").wait()
         if ended.code != 0:
-            return {}
+            raise RequestError(f"status exited with {ended.code}: {ended.err}")
         return {each["name"]: each["status"]["backup"] for each in ended.json["clusters"]}
 
     def has_failed(self, reason: str) -> bool:
@@ -137,14 +138,17 @@ def test_failing_slots_are_counted_and_recovered_from(
     # A run that is under way may still fail; then it is the preflight that waits for a leader.
     wait_until(
         "it waits for a leader",
-        lambda: (manager.status()[name].get("waiting") or {}).get("reason") == "NoLeader",
+        lambda: (manager.status()[name].get("waiting") or {}).get("reason"),
+        equals="NoLeader",
         seconds=60,
         every=1,
     )
     before = proven(place)
     openbao_cluster.heal()
     wait_until("another backup", lambda: len(proven(place)) > len(before), seconds=30)
-    wait_until("it says so", lambda: manager.status()[name].get("consecutiveFailures", 0) == 0, seconds=30)
+    wait_until(
+        "it says so", lambda: manager.status()[name].get("consecutiveFailures", 0), equals=0, seconds=30
+    )
     no_failure = f'openbao_backup_consecutive_failures{{name="{name}",namespace="default"}} 0.0'
     wait_until("the metrics say so", lambda: no_failure in manager.metrics(), seconds=30)
     manager.running.signal(signal.SIGTERM)

@@ -36,7 +36,7 @@ def begin(site: Site, cluster: RaftCluster, proxy: TcpProxy, place: Place, name:
     assert proxy.reached.wait(60)
     proxy.throttle(SLOWLY)
     proxy.release()
-    wait_until("an upload is under way", lambda: len(place.leftovers()) == 1, seconds=10)
+    wait_until("an upload is under way", lambda: len(place.leftovers()), equals=1, seconds=10)
     assert place.visible() == []
     return run
 

@@ -40,7 +40,7 @@ def test_concurrency(
         target = in_bucket.target(site, endpoint=proxy.url, concurrency=concurrency)
         site.describe("parts", full_cluster, target)
         run = site.begin_job(site.job("parts"))
-        wait_until("parts are under way", lambda: proxy.count(Call.PART) == concurrency, seconds=30)
+        wait_until("parts are under way", lambda: proxy.count(Call.PART), equals=concurrency, seconds=30)
         time.sleep(0.5)  # more would come now
         assert proxy.count(Call.PART) == concurrency
         proxy.set()

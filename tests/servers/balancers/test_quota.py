@@ -21,7 +21,8 @@ def test_a_quota(name: str, cluster_of, shell_of) -> None:
     finally:
         wait_until(
             "the quota to go",  # it counts this call, too
-            lambda: leader.request("DELETE", QUOTA, token=cluster.root_token).status == 204,
+            lambda: leader.request("DELETE", QUOTA, token=cluster.root_token).status,
+            equals=204,
             seconds=60,
             every=0.2,
         )

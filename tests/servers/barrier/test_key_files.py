@@ -37,7 +37,7 @@ def fresh(request, tmp_path):
     [node] = cluster.nodes
     try:
         node.start()
-        wait_until("the node", lambda: node.health() == NOT_INITIALISED, seconds=60, log=node.process.log)
+        wait_until("the node", node.health, equals=NOT_INITIALISED, seconds=60, log=node.process.log)
         yield cluster
     finally:
         cluster.stop()

@@ -42,7 +42,7 @@ def test_three_servers_take_the_copy(
     with RaftCluster(tmp_path / "fresh", program(filled.server), count=3, authority=authority) as cluster:
         restore(cluster, copy, shares)
         cluster.root_token = filled.root_token
-        wait_until("three voters", lambda: cluster.voters() == 3, seconds=60, every=0.5)
+        wait_until("three voters", cluster.voters, equals=3, seconds=60, every=0.5)
         cluster.settle()
         cluster.kill(cluster.leader())
         cluster.wait_for_leader()
@@ -78,4 +78,4 @@ def restore(cluster: RaftCluster, copy: Path, shares: Sequence[str]) -> None:
 
 def wait_for(node: RaftNode, health: int) -> None:
     """Wait until the node is sealed, or leads."""
-    wait_until(f"the answer {health}", lambda: node.health() == health, seconds=60, log=node.process.log)
+    wait_until(f"the answer {health}", node.health, equals=health, seconds=60, log=node.process.log)

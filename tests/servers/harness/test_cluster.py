@@ -112,7 +112,7 @@ def test_step_down(openbao_cluster: RaftCluster) -> None:
     """A leader that steps down becomes a standby, and another one leads."""
     old = openbao_cluster.leader()
     openbao_cluster.step_down()
-    wait_until("the leader to be a standby", lambda: old.health() == STANDBY, seconds=10)
+    wait_until("the leader to be a standby", old.health, equals=STANDBY, seconds=10)
     assert openbao_cluster.wait_for_leader() is not old
 
 

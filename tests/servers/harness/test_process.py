@@ -11,7 +11,8 @@ import threading
 from pathlib import Path
 
 import pytest
-from tests.harness.errors import HarnessError
+from tests.harness import client
+from tests.harness.errors import HarnessError, RequestError
 from tests.harness.ports import free_ports
 from tests.harness.process import ServerProcess, children_of, complete_lines, wait_until
 
@@ -65,6 +66,40 @@ def test_never_ready(tmp_path: Path) -> None:
         wait_until("the program", lambda: is_up(process), seconds=10)
         with pytest.raises(HarnessError, match=r"not within 0.8 s(.|\n)*up"):
             process.wait_ready(lambda: False, seconds=0.2)
+
+
+def test_a_failed_request_in_a_wait_means_not_yet() -> None:
+    """The wait goes on, and at its limit it reports the failure."""
+    answers = [RequestError("307"), "new", "old"]
+
+    def probe() -> object:
+        if isinstance(answer := answers.pop(0), RequestError):
+            raise answer
+        return answer
+
+    wait_until("the old value", probe, equals="old", seconds=10, every=0.001)
+    assert answers == []
+    nobody = f"http://127.0.0.1:{free_ports(1)[0]}"
+    with pytest.raises(HarnessError, match=f"not within .* last answer: GET {nobody}: .*refused"):
+        wait_until("nobody", lambda: client.request("GET", nobody), seconds=0.01)
+
+
+def test_a_wait_reports_the_last_value() -> None:
+    """A true value does not end a wait for another one."""
+    with pytest.raises(HarnessError, match="last answer: 429"):
+        wait_until("a leader", lambda: 429, equals=200, seconds=0.01)
+
+
+@pytest.mark.parametrize("error", [AssertionError("a leak"), HarnessError("it has ended")])
+def test_any_other_error_ends_a_wait(error: Exception) -> None:
+    """It is not hidden behind a timeout."""
+
+    def probe() -> bool:
+        raise error
+
+    with pytest.raises(type(error)) as caught:
+        wait_until("anything", probe, seconds=0.01)
+    assert caught.value is error
 
 
 @pytest.mark.system

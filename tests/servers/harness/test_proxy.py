@@ -104,7 +104,7 @@ def test_passes(proxy: TcpProxy, source: Source) -> None:
     with connect(proxy) as client:
         assert read(client) == CONTENT
         client.sendall(b"x" * 100_000)
-    wait_until("the bytes to arrive", lambda: source.received == 100_000, seconds=5)
+    wait_until("the bytes to arrive", lambda: source.received, equals=100_000, seconds=5)
     # It counts what it has passed on, so a moment later than that arrives.
     wait_until("all to be counted", lambda: proxy.passed[Way.UP] >= 100_000, seconds=5)
     assert proxy.passed == {Way.DOWN: len(CONTENT), Way.UP: 100_000}
@@ -134,7 +134,7 @@ def test_fault_upwards(proxy: TcpProxy, source: Source) -> None:
         assert read(client) == CONTENT
         client.sendall(b"x" * 6_000)
         assert proxy.reached.wait(5)
-    wait_until("the bytes before it to arrive", lambda: source.received == 5_000, seconds=5)
+    wait_until("the bytes before it to arrive", lambda: source.received, equals=5_000, seconds=5)
 
 
 def test_stall(proxy: TcpProxy) -> None:
@@ -165,7 +165,7 @@ def test_discard(proxy: TcpProxy) -> None:
     assert not proxy.reached.is_set()
     with connect(proxy) as client:
         assert read(client, 50_000) == CONTENT[:50_000]
-        wait_until("the server's last byte", lambda: proxy.passed[Way.DOWN] == len(CONTENT), seconds=30)
+        wait_until("the server's last byte", lambda: proxy.passed[Way.DOWN], equals=len(CONTENT), seconds=30)
         assert_silent(client)
     assert proxy.reached.is_set()
 

@@ -213,7 +213,7 @@ def test_without_bao_backup(disaster: Disaster) -> None:
         person.paste(BY_HAND, 4)
     for node in nodes:
         person.console.go_to(node)
-        wait_until("a node that takes keys", lambda node=node: node.health() == SEALED, seconds=60)
+        wait_until("a node that takes keys", node.health, equals=SEALED, seconds=60)
         for key in old.keys:
             person.paste(BY_HAND, 5, [(KEY_ASKED, key)])
         person.cluster.wait_for_leader(60)
@@ -231,7 +231,7 @@ def unseal_as_told(person: Person, step: str) -> None:
     """Run the printed unseal command with each key, once the node's `retry_join` lets it take keys."""
     [command] = re.findall(r"`(\w+ operator unseal [^`]*)`", step)
     [node] = person.nodes_in(command)
-    wait_until("a node that takes keys", lambda: node.health() == SEALED, seconds=60)
+    wait_until("a node that takes keys", node.health, equals=SEALED, seconds=60)
     for key in person.old.keys:
         person.run(command, [(KEY_ASKED, key)])
 

@@ -52,7 +52,7 @@ def test_another_seal(tmp_path: Path, site: Site, in_folder: FolderPlace, backup
         new.unseal_key, new.root_token = old.unseal_key, old.root_token
         new.unseal(new.nodes[0])
         new.wait_for_leader()
-        wait_until("the old data", lambda: new.read_secret("x") == OLD, seconds=30)
+        wait_until("the old data", lambda: new.read_secret("x"), equals=OLD, seconds=30)
 
 
 def test_a_backup_of_a_newer_series(tmp_path: Path, site: Site, in_folder: FolderPlace) -> None:

@@ -13,7 +13,6 @@ from pathlib import Path
 import pytest
 from tests.harness.certificates import Authority
 from tests.harness.client import connect
-from tests.harness.errors import HarnessError
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import create_token
 from tests.harness.process import wait_until
@@ -63,14 +62,14 @@ class Site:
 
     def read(self) -> str:
         """The stored value, as soon as a leader returns it."""
-        wait_until("a leader that answers", lambda: self._read() is not None, seconds=60)
-        return self._read() or ""
+        found: dict[str, str] = {}
 
-    def _read(self) -> str | None:
-        try:
-            return (self.target.read_secret("value") or {}).get("value")
-        except HarnessError:
-            return None
+        def answers() -> bool:
+            found.update(self.target.read_secret("value") or {})
+            return "value" in found
+
+        wait_until("a leader that answers", answers, seconds=60)
+        return found["value"]
 
     def knows_login(self) -> bool:
         """The leader's answer, as soon as there is one."""
@@ -181,7 +180,7 @@ def test_a_snapshot_without_its_last_bytes_is_applied(site: Site) -> None:
     with pytest.raises((OSError, HTTPException)):
         connection.getresponse()
     connection.close()
-    wait_until("the old value", lambda: site.read() == "old", seconds=60)
+    wait_until("the old value", site.read, equals="old", seconds=60)
     assert not site.knows_login()
 
 
@@ -203,7 +202,8 @@ def test_other_keys_seal_three_nodes(site: Site) -> None:
     site.bao.restore(leader, pieces(archive), len(archive), force=True)
     wait_until(
         "all nodes to seal",
-        lambda: {node.state for node in site.bao.nodes()} == {NodeState.SEALED},
+        lambda: {node.state for node in site.bao.nodes()},
+        equals={NodeState.SEALED},
         seconds=60,
     )
     assert site.bao.seal(leader).threshold == 1

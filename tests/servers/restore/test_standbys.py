@@ -80,7 +80,7 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
         change_memory(cluster)
     for node in cluster.nodes:
         wait_until(
-            "the bad change", lambda node=node: answers_of(node, cluster, app) == (200, 404), seconds=30
+            "the bad change", lambda node=node: answers_of(node, cluster, app), equals=(200, 404), seconds=30
         )
 
     restore = f"bao-backup restore {target} --latest {' '.join(f'--to {each}' for each in cluster.addresses)}"
@@ -105,7 +105,9 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
         assert "restart" not in asked + printed
         assert find_out(console, former, *cluster.nodes) == []
     for node in cluster.nodes:
-        wait_until("the old data", lambda node=node: answers_of(node, cluster, app) == (403, 200), seconds=60)
+        wait_until(
+            "the old data", lambda node=node: answers_of(node, cluster, app), equals=(403, 200), seconds=60
+        )
 
 
 def fill_memory(cluster: RaftCluster) -> None:
@@ -249,4 +251,4 @@ def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp
         shutil.rmtree(node.folder / "data")
         (node.folder / "data").mkdir()
     cluster.settle()
-    wait_until("all nodes to vote", lambda: cluster.voters() == 3, seconds=60, every=0.2)
+    wait_until("all nodes to vote", cluster.voters, equals=3, seconds=60, every=0.2)

@@ -201,7 +201,7 @@ def test_a_standby_of_vault_redirects_to_an_address_that_was_not_given(
 
 def _step_down_when_restored(desk: Desk, address: str) -> None:
     """The leader steps down as soon as it has the backup's data. The restore waits, or it might end first."""
-    wait_until("the old value", lambda: desk.data() == "old", seconds=60, every=0.1)
+    wait_until("the old value", desk.data, equals="old", seconds=60, every=0.1)
     old = desk.cluster.leader()
     if old.url == address:  # on a busy machine, the restore itself may have caused an election
         desk.cluster.step_down()

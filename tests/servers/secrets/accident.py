@@ -79,7 +79,7 @@ class Accident:
         self.ask("PUT", f"{namespace}sys/mounts/{name}", {"type": "kv", "options": {"version": str(version)}})
         path, token = f"{namespace}{name}/metadata/none", self.cluster.root_token
         wait_until(
-            "the engine", lambda: self._node.request("GET", path, token=token).status == 404, seconds=30
+            "the engine", lambda: self._node.request("GET", path, token=token).status, equals=404, seconds=30
         )
 
     def put(self, name: str, data: dict, settings: dict | None = None, engine: str = "two/") -> None:

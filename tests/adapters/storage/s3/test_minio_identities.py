@@ -286,7 +286,7 @@ def test_rotation_in_mid_upload(
 
     def source() -> Iterator[bytes]:
         yield from blocks(11)
-        wait_until("both parts", lambda: count_parts() == 2, seconds=30)
+        wait_until("both parts", count_parts, equals=2, seconds=30)
         clock.shift(181)  # a quarter of their life is left
         time.sleep(0.2)  # the library keeps an answer for 0.1 s of its own clock
         minio.remove_user("rotated-1")

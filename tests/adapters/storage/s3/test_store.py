@@ -57,7 +57,7 @@ def test_concurrency(s3_settings: Target, proxy: FaultyProxy, minio: Minio, conc
     proxy.set(CallFault(CallFaultKind.HOLD, Call.PART, times=None))
     with ThreadPoolExecutor(1) as pool:
         upload = pool.submit(store.put, KEY, blocks(44))
-        wait_until("parts are under way", lambda: proxy.count(Call.PART) == concurrency, seconds=60)
+        wait_until("parts are under way", lambda: proxy.count(Call.PART), equals=concurrency, seconds=60)
         time.sleep(0.3)  # more would come now
         assert proxy.count(Call.PART) == concurrency
         proxy.release()
