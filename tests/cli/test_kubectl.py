@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 from tests.cli.world import plain_environment
+from tests.harness.process import SLOWER
 
 
 def test_the_plugin_asks_the_manager_on_kubernetes(tmp_path: Path) -> None:
@@ -14,6 +15,8 @@ def test_the_plugin_asks_the_manager_on_kubernetes(tmp_path: Path) -> None:
     program = "from bao_backup.cli.main import run_for_kubectl; run_for_kubectl()"
     environment = plain_environment(HOME=str(tmp_path), KUBECONFIG=str(tmp_path / "none"))
     command = [sys.executable, "-c", program, "status"]
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False, timeout=60)
+    done = subprocess.run(
+        command, env=environment, capture_output=True, text=True, check=False, timeout=60 * SLOWER
+    )
     assert done.returncode == 1
     assert "kubeconfig" in done.stderr

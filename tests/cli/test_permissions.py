@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from tests.cli.world import Answer, World
-from tests.harness.process import OBEYS_FILE_MODES
+from tests.harness.process import OBEYS_FILE_MODES, SLOWER
 from tests.harness.storage.azure_identities import Machine
 
 pytestmark = pytest.mark.servers  # a process for each case
@@ -27,7 +27,7 @@ def closed(world: World) -> Iterator[Path]:
 def run(line: str) -> Answer:
     """Run a command without root's right to open every file."""
     command = [*OBEYS_FILE_MODES, sys.executable, "-m", "bao_backup", *line.split()]
-    done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=120)
+    done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=120 * SLOWER)
     return Answer(done.returncode, done.stdout, done.stderr)
 
 

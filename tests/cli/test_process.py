@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from tests.cli.world import TIMEOUT, Answer, World, finish, plain_environment, start
 from tests.core.snapshot.archives import GENUINE
+from tests.harness.process import SLOWER
 
 from bao_backup.adapters.devserver import DevelopmentServer
 
@@ -73,7 +74,7 @@ def test_a_stream_that_is_closed_from_the_start(world: World, closed: int) -> No
     command = [sys.executable, "-m", "bao_backup", "list", "--config", str(world.config)]
     shell = ["sh", "-c", f'exec "$@" {closed}>&-', "sh", *command]
     done = subprocess.run(
-        shell, env=plain_environment(), capture_output=True, text=True, timeout=60, check=False
+        shell, env=plain_environment(), capture_output=True, text=True, timeout=60 * SLOWER, check=False
     )
     assert done.returncode == 0
     assert (done.stdout == "") == (closed == 1)
@@ -144,7 +145,7 @@ def on_terminal(columns: int, *arguments: str) -> tuple[int, str]:
             break
         shown += part
     os.close(ours)
-    return process.wait(60), shown.decode()
+    return process.wait(60 * SLOWER), shown.decode()
 
 
 @pytest.mark.parametrize("columns", [40, 80, 300])

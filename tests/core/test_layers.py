@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.harness.process import SLOWER
 from tests.project.tree import PACKAGE, source_files
 
 CORE = PACKAGE / "core"
@@ -61,7 +62,7 @@ def test_importing_the_core_loads_the_standard_library_msgspec_cronsim_and_isal_
         check=True,
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=60 * SLOWER,
     )
     loaded = set(json.loads(answer.stdout))
     assert "msgspec" in loaded

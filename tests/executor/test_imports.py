@@ -14,6 +14,7 @@ from tests.cli.world import World, finish, plain_environment, start
 from tests.contracts.storage.stores import s3_credentials
 from tests.core.snapshot.archives import GENUINE
 from tests.harness.modules import DECRYPTING, ModuleRecorder
+from tests.harness.process import SLOWER
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.adapters.keys.ed25519 import generate_key
@@ -118,7 +119,7 @@ def loaded_by(command, variables):
         env=plain_environment(**variables),
         capture_output=True,
         text=True,
-        timeout=120,
+        timeout=120 * SLOWER,
         check=True,
     )
     code, loaded, at_first = json.loads(done.stdout.splitlines()[-1])

@@ -11,6 +11,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.harness.process import SLOWER
+
 SOURCES = Path("src/bao_backup")
 
 NEW = {
@@ -112,7 +114,7 @@ def test_a_new_provider(tmp_path: Path) -> None:
             env=environment,
             capture_output=True,
             text=True,
-            timeout=120,
+            timeout=120 * SLOWER,
             check=True,
         ).stdout
 

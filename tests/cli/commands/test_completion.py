@@ -11,6 +11,7 @@ import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import plain_environment
 from tests.harness import build
+from tests.harness.process import SLOWER
 
 #: Click runs bash, and warns if it is missing or as old as that of macOS.
 BASH = pytest.param("bash", marks=pytest.mark.system)
@@ -49,7 +50,7 @@ def test_fish_completes(command: Command, tmp_path: Path) -> None:
         env=plain_environment(PATH=path, HOME=str(tmp_path)),
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=60 * SLOWER,
         check=True,
     )
     assert done.stdout.startswith("download\tDownload a backup")
@@ -82,7 +83,7 @@ def test_what_is_completed(words: str, expected: str) -> None:
         env=plain_environment(_BAO_BACKUP_COMPLETE="bash_complete", **variables),
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=60 * SLOWER,
         check=True,
     )
     assert done.stdout.splitlines() == [f"plain,{expected}"]

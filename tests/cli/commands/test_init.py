@@ -19,6 +19,7 @@ from tests.cli.conftest import Command
 from tests.cli.world import World, plain_environment, start
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.page import Terminal
+from tests.harness.process import SLOWER
 from tests.harness.receivers import SECRET, Hook
 from tests.harness.storage.gcs_identities import GoogleMetadata
 from tests.harness.storage.s3 import listing
@@ -239,7 +240,7 @@ def test_a_person_corrects_an_answer(world: World, server: DevelopmentServer) ->
         except OSError:  # the other side is closed
             break
     os.close(ours)
-    assert process.wait(60) == 0, shown.decode()
+    assert process.wait(60 * SLOWER) == 0, shown.decode()
     for reason in (b"NoLeader", b"enter an answer", b"(BucketNotFound)"):
         assert shown.count(reason) == 1, shown.decode()
     assert not re.search(rb"\[(http://127.0.0.1:1|file:///nowhere)\]", shown), "a refused answer is offered"
@@ -370,5 +371,5 @@ def test_a_person_gives_up(world: World, key: str) -> None:
                 terminal.write(b"\n")
         else:
             terminal.write(b"\x04")
-        assert process.wait(60) == 7
+        assert process.wait(60 * SLOWER) == 7
     assert not (world.folder / FILE).exists()

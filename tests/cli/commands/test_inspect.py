@@ -12,6 +12,7 @@ import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World, finish, plain_environment, start
 from tests.core.snapshot.archives import GENUINE
+from tests.harness.process import SLOWER
 
 from bao_backup.core.snapshot.writer import build_archive
 
@@ -93,7 +94,7 @@ def test_the_memory_does_not_grow_with_the_keys(tmp_path: Path, output: str) -> 
     peaks = []
     for asked in ([], ["--keys"]):
         command = [sys.executable, str(script), "inspect", str(file), "--quiet", "--output", output, *asked]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120 * SLOWER, check=True)
         peaks.append(int(done.stderr))
     if output == "json":
         keys = [key["key"] for key in json.loads(done.stdout)["keys"]]

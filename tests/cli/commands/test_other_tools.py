@@ -18,6 +18,7 @@ from tests.cli.conftest import Command
 from tests.cli.world import Answer, World
 from tests.core.snapshot.archives import GENUINE
 from tests.harness import debian
+from tests.harness.process import SLOWER
 
 from bao_backup.adapters.devserver import DevelopmentServer
 from bao_backup.adapters.devserver.archive import take_snapshot
@@ -59,7 +60,7 @@ SCRIPTS = {
 
 def shell(script: str) -> None:
     """Run a script in the current folder."""
-    subprocess.run(["sh", "-c", script], check=True, capture_output=True, timeout=120)
+    subprocess.run(["sh", "-c", script], check=True, capture_output=True, timeout=120 * SLOWER)
 
 
 def advice(answer: Answer) -> tuple[str, str]:

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World, plain_environment
+from tests.harness.process import SLOWER
 
 from bao_backup.core.policies.registry import SUBJECTS
 
@@ -158,7 +159,7 @@ def test_the_script_says_to_a_shell_what_it_says_as_json(
         for script in scripts:
             variables = plain_environment(CALLS=str(log), PATH=f"{tools}:{os.environ['PATH']}")
             subprocess.run(
-                ["sh", "-e", "-u", "-c", script], cwd=pasted, env=variables, check=True, timeout=60
+                ["sh", "-e", "-u", "-c", script], cwd=pasted, env=variables, check=True, timeout=60 * SLOWER
             )
         return log.read_text().split("\0\0")
 

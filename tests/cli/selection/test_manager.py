@@ -10,6 +10,7 @@ import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World, plain_environment
 from tests.harness.ports import free_ports
+from tests.harness.process import SLOWER
 
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_for_reason
 from bao_backup.cli.selection.manager import import_with_operator_extra
@@ -49,7 +50,7 @@ def test_libraries_that_are_not_installed_are_named(command: tuple[str, ...], li
         env=plain_environment(),
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=60 * SLOWER,
         check=False,
     )
     assert (done.returncode, done.stdout) == (1, "")
@@ -67,7 +68,7 @@ def test_nothing_of_kubernetes_is_loaded_without_need() -> None:
         env=plain_environment(),
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=60 * SLOWER,
         check=False,
     )
     assert done.returncode == 1
@@ -83,7 +84,7 @@ def test_the_operators_help_needs_nothing(library: str) -> None:
         env=plain_environment(),
         capture_output=True,
         text=True,
-        timeout=60,
+        timeout=60 * SLOWER,
         check=False,
     )
     assert (done.returncode, done.stderr) == (0, "")

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 from tests.harness.fixtures import every_server
 from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.process import SLOWER
 
 from bao_backup.adapters.openbao import HttpBao
 from bao_backup.adapters.openbao.root_token import RootTokenGenerator
@@ -136,7 +137,7 @@ def test_an_interrupted_command_leaves_no_attempt_open(cluster: RaftCluster) -> 
         with suppress(OSError):  # the other end is closed
             while data := os.read(ours, 65536):
                 shown += data.decode()
-        assert process.wait(60) == InterruptedRunError.exit_code
+        assert process.wait(60 * SLOWER) == InterruptedRunError.exit_code
     os.close(ours)
     assert "no token was generated; run the command again" in shown
     assert attempt(cluster)["started"] is False

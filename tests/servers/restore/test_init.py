@@ -16,7 +16,7 @@ from tests.harness.openbao.empty_servers import empty_servers
 from tests.harness.openbao.node import ACTIVE, NOT_INITIALISED, SEALED, STANDBY
 from tests.harness.openbao.seals import static_seal, transit_seal
 from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT
-from tests.harness.process import wait_until
+from tests.harness.process import SLOWER, wait_until
 from tests.harness.proxies.tcp_proxy import TcpProxy
 from tests.servers.program import Site, Witness
 from tests.terminal.keyboard import Keyboard
@@ -182,7 +182,7 @@ def test_the_printed_commands_work_with_client_certificates(site, lost, new, aut
     for command in re.findall(r"^next: [^`\n]*`\w+ ([^`]*)`", ended.out, re.MULTILINE):
         for keys in [[key] for key in lost.keys[:3]] if "unseal" in command else [[]]:
             words = [cluster.binary, *shlex.split(command), *keys]
-            subprocess.run(words, env={"HOME": str(tmp_path)}, check=True, timeout=60)
+            subprocess.run(words, env={"HOME": str(tmp_path)}, check=True, timeout=60 * SLOWER)
         cluster.wait_for_leader(60)
     assert_serves(cluster, lost)
 

@@ -10,6 +10,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 from tests.harness.http_server import HANG_UP, json_response
 from tests.harness.openbao.server_program import OPENBAO, VAULT
+from tests.harness.process import SLOWER
 from tests.servers.secrets.accident import Accident
 from tests.servers.secrets.authority import (
     WEB,
@@ -429,7 +430,7 @@ def test_revocations_do_not_rebuild_the_crl_one_by_one(ca, config):
         files = ("--token-file", ca.token, "--unseal-keys", ca.keys, "--to", proxy.url, "--enable", "--yes")
         command = [sys.executable, "-m", "bao_backup", "secrets", "restore", ca.snapshot, *WHOLE, *files]
         running.append(subprocess.Popen(command, stdin=subprocess.DEVNULL))
-        assert running[0].wait(60) == -signal.SIGKILL
+        assert running[0].wait(60 * SLOWER) == -signal.SIGKILL
     assert set(flags) == {True}
     assert ca.status("LIST", "ca/keys") == 404
 

@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 from tests.harness.http_server import HANG_UP, json_response
+from tests.harness.process import SLOWER
 from tests.servers.secrets.test_transit import JSON, RIGHTS, TEXT, decrypts, delete, encrypt
 
 pytestmark = pytest.mark.servers
@@ -84,7 +85,7 @@ def test_a_second_run_puts_it_back_after_a_kill_at_each_write(site):
         running = []
         with site.front(partial(stop, last, sign, [], running)) as front:
             running.append(subprocess.Popen([*command, "--to", front.url, "--yes"], stderr=subprocess.PIPE))
-            said = running[0].communicate(timeout=100)[1].decode()
+            said = running[0].communicate(timeout=100 * SLOWER)[1].decode()
         assert running[0].returncode != 0, said
         if last in (3, 5):
             assert is_closed(site)
