@@ -102,6 +102,15 @@ def children_of(pid: int) -> list[int]:
     return found
 
 
+def is_asleep(pid: int) -> bool:
+    """Whether every thread of a process waits for something. One that only lacks a CPU is not asleep."""
+    states = set()
+    for thread in Path(f"/proc/{pid}/task").glob("*"):
+        with contextlib.suppress(OSError):  # the thread has just ended
+            states.add((thread / "stat").read_text(encoding="utf-8").rpartition(")")[2].split()[0])
+    return states == {"S"}
+
+
 def complete_lines(log: Path) -> list[str]:
     """The lines of a log that a process still writes to. A line without its end is left out.
 

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from tests.flows.site import Time
+from tests.harness.process import is_asleep
 from tests.managers.site import UID, Site
 
 from bao_backup.adapters.devserver import DevelopmentServer
@@ -129,16 +130,26 @@ def test_rest(site: Site) -> None:
         site.until(
             "all to be seen", lambda: all(site.status(f"bao-{n}").next_scheduled_backup for n in range(20))
         )
-        time.sleep(1)
-        # SQLite's readers leave marks in its shared memory.
-        files = {path: path.stat() for path in site.state.rglob("*") if not path.name.endswith("-shm")}
+        looks = []
+
+        def has_settled() -> bool:
+            # Looks are counted, not seconds: a manager that waits for a CPU has not settled.
+            if is_asleep(manager.pid):
+                looks.append(written_files(site))
+            return len(looks) >= 50 and all(look == looks[-1] for look in looks[-50:])
+
+        site.until("the first round to end", has_settled)
         before = cpu_seconds(manager.pid)
         time.sleep(4)
         used = cpu_seconds(manager.pid) - before
-        for path, then in files.items():
-            now = path.stat()
-            assert (now.st_mtime_ns, now.st_size) == (then.st_mtime_ns, then.st_size), path
+        assert written_files(site) == looks[-1]
     assert used < 0.4
+
+
+def written_files(site: Site) -> dict[Path, tuple[int, int]]:
+    """The time and size of each file of the state, except the shared memory that SQLite's readers mark."""
+    files = {path: path.stat() for path in site.state.rglob("*") if not path.name.endswith("-shm")}
+    return {path: (stat.st_mtime_ns, stat.st_size) for path, stat in files.items()}
 
 
 def cpu_seconds(pid: int) -> float:

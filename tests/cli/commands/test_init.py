@@ -8,7 +8,6 @@ import re
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -19,7 +18,7 @@ from tests.cli.conftest import Command
 from tests.cli.world import World, plain_environment, start
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.page import Terminal
-from tests.harness.process import SLOWER
+from tests.harness.process import SLOWER, is_asleep, wait_until
 from tests.harness.receivers import SECRET, Hook
 from tests.harness.storage.gcs_identities import GoogleMetadata
 from tests.harness.storage.s3 import listing
@@ -352,7 +351,7 @@ def test_a_person_chooses_login_and_retention(
     assert command("backup", config=Path("new", FILE)).code == 0
 
 
-@pytest.mark.parametrize("key", ["Ctrl-C", "Ctrl-D"])
+@pytest.mark.parametrize("key", [pytest.param("Ctrl-C", marks=pytest.mark.system), "Ctrl-D"])
 def test_a_person_gives_up(world: World, key: str) -> None:
     """That is an interruption, and no defect of the program."""
     ours, theirs = pty.openpty()
@@ -364,7 +363,7 @@ def test_a_person_gives_up(world: World, key: str) -> None:
             shown += terminal.read(4096)
         if key == "Ctrl-C":
             # input() drops an interrupt that comes while it flushes the streams, right after the prompt.
-            time.sleep(1)
+            wait_until("it to read", lambda: is_asleep(process.pid), seconds=30)
             process.send_signal(signal.SIGINT)
             # Python sees a signal that comes between the prompt and its read only when the read ends.
             with suppress(OSError):  # it has exited already

@@ -14,7 +14,7 @@ import pytest
 from tests.harness import client
 from tests.harness.errors import HarnessError, RequestError
 from tests.harness.ports import free_ports
-from tests.harness.process import ServerProcess, children_of, complete_lines, wait_until
+from tests.harness.process import ServerProcess, children_of, complete_lines, is_asleep, wait_until
 
 FOREVER = "import time\nprint('up', flush=True)\ntime.sleep(600)"
 STUBBORN = f"import signal\nsignal.signal(signal.SIGTERM, signal.SIG_IGN)\n{FOREVER}"
@@ -157,6 +157,17 @@ def test_outlives_the_thread(tmp_path: Path) -> None:
     process.wait_ready(lambda: is_up(process), seconds=10)
     assert process.running
     process.stop()
+
+
+@pytest.mark.system
+def test_only_a_process_that_waits_is_asleep(tmp_path: Path) -> None:
+    """One that computes is not."""
+    with (
+        python(FOREVER, tmp_path / "a") as idle,
+        python("print('up', flush=True)\nwhile 1: 0", tmp_path) as busy,
+    ):
+        wait_until("both", lambda: is_up(idle) and is_up(busy) and is_asleep(idle.pid), seconds=10)
+        assert not is_asleep(busy.pid)
 
 
 def test_a_log_is_read_in_complete_lines(tmp_path: Path) -> None:
