@@ -5,6 +5,9 @@ from __future__ import annotations
 import subprocess
 import sys
 
+import pytest
+from tests.harness.process import SLOWER
+
 #: For each line that is executed while the block is left, of ours and of the libraries': a process that
 #: gets SIGINT there. Prints how many there were; one that hangs ends by itself, and tells where.
 PROGRAM = """
@@ -38,6 +41,45 @@ while code == 0:
     code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 print(number, code)
 """
+
+#: SIGINT comes while the second fetch waits for a lock inside SQLite, where no handler of Python runs.
+BLOCKED_WATCH = """
+import os, signal, sqlite3, sys, threading, time
+from bao_backup.cli.commands.manager.status import poll_and_show
+from bao_backup.host.signals import handling_interrupts
+
+holder, waiter = (sqlite3.connect(sys.argv[1], timeout=200) for _ in range(2))
+holder.execute("BEGIN EXCLUSIVE")
+
+def wait_for_lock():
+    waiter.execute("BEGIN EXCLUSIVE")
+
+def interrupt():
+    main, line = threading.main_thread().ident, wait_for_lock.__code__.co_firstlineno + 1
+    while sys._current_frames()[main].f_lineno != line:
+        time.sleep(0.01)
+    os.kill(os.getpid(), signal.SIGINT)
+
+def block():
+    threading.Thread(target=interrupt).start()
+    wait_for_lock()
+
+fetches = iter([lambda: "table", block])
+with handling_interrupts():
+    if sys.argv[2] == "watch":
+        poll_and_show(lambda: next(fetches)(), print, str, interval=0, redraw=False)
+    else:
+        block()
+"""
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(("command", "code"), [("watch", 0), ("other", 7)])
+def test_ctrl_c_ends_a_blocked_watch_without_an_error(tmp_path, command, code):
+    """Ctrl-C is how a watch ends, wherever it is then. Any other command was interrupted."""
+    words = [sys.executable, "-c", BLOCKED_WATCH, tmp_path / "state.db", command]
+    done = subprocess.run(words, capture_output=True, text=True, timeout=60 * SLOWER, check=False)
+    assert (done.returncode, "Interrupted" in done.stderr) == (code, bool(code)), done.stderr
 
 
 def test_ctrl_c_in_any_instant_of_the_end() -> None:

@@ -32,6 +32,7 @@ class _InterruptState:
 
     def reset(self) -> None:
         """Forget earlier interrupts."""
+        self.is_expected = False
         self._acknowledged = False
         self._wakeup: SimpleQueue[None] = SimpleQueue()
 
@@ -80,6 +81,17 @@ def handling_interrupts() -> Iterator[None]:
         os.close(read_fd)
 
 
+@contextmanager
+def until_interrupted() -> Iterator[None]:
+    """Within this context, SIGINT is the command's normal end, even if the main thread is blocked."""
+    _interrupt_state.is_expected = True
+    try:
+        with suppress(KeyboardInterrupt):
+            yield
+    finally:
+        _interrupt_state.is_expected = False
+
+
 def _raise_interrupt(_number: int, _frame: FrameType | None) -> NoReturn:
     acknowledge_interrupt()
     raise KeyboardInterrupt
@@ -89,5 +101,7 @@ def _watch_signals(read_fd: int) -> None:
     """Exit the process if a SIGINT is not acknowledged in time. Runs until the wakeup pipe is closed."""
     while numbers := os.read(read_fd, 64):
         if signal.SIGINT in numbers and not _interrupt_state.wait(ACKNOWLEDGE_TIMEOUT):
+            if _interrupt_state.is_expected:
+                os._exit(0)
             os.write(2, INTERRUPTED_MESSAGE.encode())
             os._exit(7)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import closing
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -40,6 +40,7 @@ from bao_backup.core.health.state import TargetState, summarize_state, target_st
 from bao_backup.core.reconcile.backup.conditions import find_pending_pods_condition
 from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.values import Value
+from bao_backup.host.signals import until_interrupted
 from bao_backup.terminal.output import (
     output_option,
     print_error,
@@ -402,7 +403,7 @@ def poll_and_show(
     """
     result: T | BaoBackupError = fetch()
     previous_key: object = None
-    with suppress(KeyboardInterrupt):
+    with until_interrupted():
         while True:
             key = result.message if isinstance(result, BaoBackupError) else change_key(result)
             if redraw:
