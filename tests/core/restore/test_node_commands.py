@@ -19,3 +19,12 @@ def test_a_node_without_the_restores_ca_file_uses_its_own(tmp_path, product, pro
     assert subprocess.check_output(script, env={variable: "own"}, text=True) == "own status\n"
     file.touch()
     assert subprocess.check_output(script, env={}, text=True) == f"{file} status\n"
+
+
+def test_a_node_that_its_shell_does_not_trust_keeps_running():
+    """It would stay sealed, and the next one would cost the quorum."""
+    commands = restart_service_commands("", OPENBAO, ClientTls(ca_file="/nowhere"), needs_keys=True)
+    error = "tls: failed to verify certificate: x509: certificate signed by unknown authority"
+    programs = f"systemctl() {{ echo restarted; }}; sleep() {{ :; }}; bao() {{ echo {error} >&2; return 1; }}"
+    script = ["/bin/sh", "-c", "\n".join((programs, *commands))]
+    assert subprocess.run(script, capture_output=True, text=True, check=False).stdout == f"{error}\n"

@@ -158,7 +158,7 @@ def test_a_failed_login_of_the_safe_points_to_a_token(site):
 
 
 def test_a_new_identity_must_be_first_and_a_recipient(site, tmp_path):
-    """Safety backups are then encrypted to it. An old key that is gone is reported."""
+    """Safety backups are then encrypted to it. The old key must stay."""
     new, file = person(tmp_path / "new"), site.safe / "identity.txt"
     old = file.read_text()
     file.write_text(new.identity.read_text() + old)
@@ -174,7 +174,9 @@ def test_a_new_identity_must_be_first_and_a_recipient(site, tmp_path):
     assert in_safe(site, "restore.yaml")["backup"]["target"]["encryption"]["recipients"] == [new.recipient]
     assert "safety backup, which" not in try_the_safe(site).stderr
     shutil.copy(new.identity, overwritten / "identity.txt")
-    assert "no longer has the key" in update(site, "--safe", overwritten).stderr
+    assert "no longer has the key" in update(site, "--safe", overwritten, code=1).stderr
+    (overwritten / "restore.yaml").unlink()
+    update(site, "--safe", overwritten)
 
 
 def test_other_servers_need_consent_and_another_cluster_is_refused(site, tmp_path, server_binary, authority):

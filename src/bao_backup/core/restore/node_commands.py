@@ -108,9 +108,11 @@ def restart_service_commands(
     )
     status = f"{program} status{flags}"
     unseal = [_unseal_loop(status, f"{program} operator unseal{flags}")] if needs_keys else []
+    # A node whose shell lacks the CA could not be unsealed from there.
+    unless_untrusted = f"{status} 2>&1 | grep x509 || " if tls.ca_file else ""
     return (
         *use_files,
-        f"systemctl restart {'vault' if product == VAULT else 'openbao'}",
+        f"{unless_untrusted}systemctl restart {'vault' if product == VAULT else 'openbao'}",
         *unseal,
         _WAIT_FOR_REJOIN,
         status,

@@ -10,7 +10,10 @@ from bao_backup.core.setup.document import Fields
 
 #: The fields whose text is shown. Others may hold anything, such as the variables of a `jobTemplate`.
 _PUBLIC_FIELDS = frozenset(
-    ("addresses", "bucket", "endpoint", "maxAge", "path", "pathPrefix", "recipients", "schedule", "timeZone")
+    (
+        *("addresses", "bucket", "endpoint", "path", "pathPrefix", "provider", "recipients"),
+        *("maxAge", "schedule", "timeZone"),
+    )
 )
 #: What a new host gets from `init`, and so the safe lacks on purpose. The CA is copied.
 _OF_HOST = (

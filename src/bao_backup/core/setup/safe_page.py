@@ -27,6 +27,8 @@ _PAGE = _Page("""\
 
 **Keep this folder away from the backup host, the bucket and the cluster.** It decrypts every backup, and
 its login can overwrite the cluster. The backups are in `@target`.
+If that is lost, and `clusters.yaml` has `secondaryTargets`, put the location of one of them into the `target`
+of `restore.yaml`, and use its keys.
 
 | file | what it is |
 |---|---|
@@ -39,6 +41,7 @@ its login can overwrite the cluster. The backups are in `@target`.
 
 These are copies. After any change, bring the safe to the host, log in as an administrator, and run
 `bao-backup init --production --update-safe --safe . --file @document` in it.
+That writes this page anew, so keep your own notes in another file.
 
 You also need the seal's keys, access to the store, and the programs `bao-backup` and `@client`.
 

@@ -68,8 +68,6 @@ class Update:
     other_addresses: tuple[str, ...]
     #: The Secrets and files that the document needs and the safe lacks.
     lacking: Sequence[str]
-    #: The safe's former recipients whose keys it no longer has.
-    lost_recipients: Sequence[str]
 
     @property
     def renews_login(self) -> bool:
@@ -84,6 +82,9 @@ class Update:
 
 def read_own_recipient(safe: Path, host: HostFiles) -> str:
     """Return the safe's first key. Raises ConfigurationError unless the host encrypts to it."""
+    if not os.path.exists(safe / layout.SAFE_IDENTITY):
+        why = f"{safe} has no {layout.SAFE_IDENTITY}"
+        raise ConfigurationError(UPDATE_ACTION, why, hint="give --safe the folder of this set-up's safe")
     recipient = read_recipient(safe / layout.SAFE_IDENTITY)
     if recipient not in host.target.recipients:
         why = f"the first key of its {layout.SAFE_IDENTITY}, {recipient}, is no recipient of {host.file}"
@@ -92,6 +93,7 @@ def read_own_recipient(safe: Path, host: HostFiles) -> str:
             " that file, keep the old ones below it, and add the new public key to the document's recipients"
         )
         raise ConfigurationError(UPDATE_ACTION, why, hint=hint)
+    _check_keeps_former_key(safe)
     return recipient
 
 
@@ -142,13 +144,15 @@ def plan_update(safe: Path, host: HostFiles, cluster: Cluster, role_prefix: str 
         new_login=new_login,
         other_addresses=_unknown_servers(host, list(former.values())),
         lacking=list(_lacking(safe, host)),
-        lost_recipients=_lost_recipients(safe, former[layout.SAFE_RESTORE_DOCUMENT]),
     )
 
 
 def apply_update(update: Update, now: datetime) -> Path | None:
     """Carry out the plan. Returns the folder with the former files, if there were any."""
     safe = update.safe
+    if not os.access(safe, os.W_OK):
+        hint = "copy it to a writable folder, and update that copy"
+        raise ConfigurationError(UPDATE_ACTION, f"{safe} is read-only", hint=hint)
     stamp = f"{now:%Y-%m-%dT%H-%M-%SZ}"
     folders = (safe / layout.SAFE_REPLACED / f"{stamp}-{number}" for number in count(1))
     folder = next(each for each in folders if not os.path.lexists(each))
@@ -215,8 +219,17 @@ def _lacking(safe: Path, host: HostFiles) -> Iterator[str]:
             yield file
 
 
-def _lost_recipients(safe: Path, for_restores: Fields) -> list[str]:
+def _check_keeps_former_key(safe: Path) -> None:
+    """Refuse an overwritten identity. After the update, nothing would show which key the safe has lost."""
+    for_restores = _read_former(safe / layout.SAFE_RESTORE_DOCUMENT)
     target = for_restores.get("spec", {}).get("backup", {}).get("target", {})
-    identities = read_identities([safe / layout.SAFE_IDENTITY])
-    recipients = target.get("encryption", {}).get("recipients", ())
-    return [recipient for recipient in recipients if not can_decrypt(identities, [recipient])]
+    recipients = target.get("encryption", {}).get("recipients")
+    if recipients and not can_decrypt(read_identities([safe / layout.SAFE_IDENTITY]), recipients):
+        why = (
+            f"its {layout.SAFE_IDENTITY} no longer has the key of {recipients[0]}, which earlier backups need"
+        )
+        hint = (
+            "add that key below the new one, from another copy of the safe; if every copy is lost,"
+            f" move {layout.SAFE_RESTORE_DOCUMENT} out of the safe, and keep the host's drill identity"
+        )
+        raise ConfigurationError(UPDATE_ACTION, why, hint=hint)

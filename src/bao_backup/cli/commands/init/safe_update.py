@@ -81,11 +81,6 @@ def _warnings(update: Update, host: HostFiles) -> Iterator[str]:
     if update.lacking:
         needs = ", ".join(update.lacking)
         yield f"the document also needs {needs}, which the safe lacks: a new host must get that elsewhere"
-    for recipient in update.lost_recipients:
-        yield (
-            f"{layout.SAFE_IDENTITY} no longer has the key of {recipient}, which the earlier backups need:"
-            " add it below the new key, from another copy of the safe"
-        )
     if update.other_addresses:
         yield "the safe names none of the document's servers: a copy of production must never get its safe"
 
