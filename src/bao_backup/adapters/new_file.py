@@ -111,7 +111,7 @@ class NewFiles:
             raise ConfigurationError(f"write {file}", why, hint=hint)
         self._files[file] = text.encode(), mode
 
-    def put(self, file: Path, content: bytes) -> None:
+    def add_or_replace(self, file: Path, content: bytes) -> None:
         """Add a private file that may exist. It is replaced atomically, and stays after a later failure."""
         self._files[file] = content, SECRET_FILE_MODE
         if file.exists():

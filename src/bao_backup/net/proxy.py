@@ -15,6 +15,9 @@ from bao_backup.core.errors.configuration import ConfigurationError
 DEFAULT_PORTS = {"http": 80, "https": 443} | dict.fromkeys(("socks5", "socks5h", "socks4", "socks4a"), 1080)
 #: Proxy variables for the server only, in the precedence order of OpenBao's client. NO_PROXY does not apply.
 SERVER_PROXY_VARIABLES = ("BAO_PROXY_ADDR", "VAULT_PROXY_ADDR", "BAO_HTTP_PROXY", "VAULT_HTTP_PROXY")
+_GENERAL_VARIABLES = ("http_proxy", "https_proxy", "all_proxy", "no_proxy")
+#: All variables that decide on a proxy.
+PROXY_VARIABLES = (*_GENERAL_VARIABLES, *map(str.upper, _GENERAL_VARIABLES), *SERVER_PROXY_VARIABLES)
 #: RFC 1929 encodes a length in one byte.
 _MAX_SOCKS_FIELD_BYTES = 255
 

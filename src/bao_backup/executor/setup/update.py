@@ -159,11 +159,11 @@ def apply_update(update: Update, now: datetime) -> Path | None:
     copies = NewFiles()
     for name in (*update.written, *update.removed):
         if (content := read_existing(safe / name)) is not None:
-            copies.put(folder / name, content)
+            copies.add_or_replace(folder / name, content)
     copies.write()
     files = NewFiles()
     for name, text in update.written.items():
-        files.put(safe / name, text.encode())
+        files.add_or_replace(safe / name, text.encode())
     files.write()
     for name in update.removed:
         remove_file(safe / name)

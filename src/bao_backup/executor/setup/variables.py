@@ -6,10 +6,9 @@ import os
 from collections.abc import Iterable
 
 from bao_backup.core.documents.target import Target
-from bao_backup.net.proxy import SERVER_PROXY_VARIABLES, find_server_proxy, proxy_for
+from bao_backup.net.proxy import PROXY_VARIABLES, find_server_proxy, proxy_for
 
 _CA_VARIABLES = ("SSL_CERT_FILE", "SSL_CERT_DIR")
-_PROXY_VARIABLES = ("http_proxy", "https_proxy", "all_proxy", "no_proxy")
 #: Stands for a service whose host is not in its URL: a cloud's store, or a chat.
 _ANY_HOST = "https://"
 
@@ -27,8 +26,7 @@ def find_proxy_variables(target: Target, receivers: Iterable[str]) -> tuple[str,
         urls.append(_http_url(target.endpoint))
     if not any((find_server_proxy(), *map(proxy_for, urls))):
         return ()
-    names = (*_PROXY_VARIABLES, *map(str.upper, _PROXY_VARIABLES), *SERVER_PROXY_VARIABLES)
-    return tuple(name for name in names if name in os.environ)
+    return tuple(name for name in PROXY_VARIABLES if name in os.environ)
 
 
 def find_login_variables(target: Target) -> tuple[str, ...]:
