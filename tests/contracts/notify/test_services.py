@@ -142,7 +142,7 @@ def test_a_long_message_fits_and_keeps_its_remedy(service, url, limit, text_of):
     (request,) = service.requests
     text = text_of(json.loads(request.body))
     assert len(text.encode()) <= limit
-    assert FAILING.remedy in text
+    assert FAILING.remedy in text.replace("\\-", "-")
     assert "https://page/" in text
     assert ("<b> é" in text) == ("ntfy" in url or "pagerduty" in url)
 

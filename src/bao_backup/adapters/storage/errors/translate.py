@@ -288,7 +288,8 @@ class ErrorTranslator:
         # These credentials may lack it on purpose. Google also asks for it to overwrite an object.
         if verb == "delete" or permission == self._store.permissions.get("delete"):
             return f"this needs {permission}; if there is a prune Secret, use that, and let only that delete"
-        return f"grant these credentials {permission}"
+        whole = "bao-backup policy store prints the whole policy, and with --for prune that of a prune Secret"
+        return f"grant these credentials {permission}; {whole}"
 
 
 def _first_group(pattern: re.Pattern[str], text: str) -> str:
