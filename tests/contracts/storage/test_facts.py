@@ -118,7 +118,7 @@ def test_all_of_s3(locking: Minio) -> None:
     assert isinstance(facts.lifecycle, tuple)
     assert set(facts.lifecycle) == {
         ExpiryRule(id="old", prefix="team/", days=30),
-        ExpiryRule(id="tagged", prefix="team/a", days=7, conditional=True),
+        ExpiryRule(id="tagged", prefix="team/a", days=7, conditional=True, tags=frozenset({("k", "v")})),
     }
     assert facts.abandoned == ()
     assert facts.version_expiry_prefixes == ("",)

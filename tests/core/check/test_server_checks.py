@@ -143,3 +143,16 @@ def test_a_dead_address_stands_for_no_voter(others, state, route) -> None:
     """It may be that of a replaced node. Beside the addresses of all voters, it does no harm."""
     nodes = [ACTIVE, *(replace(STANDBY, state=other) for other in others)]
     assert evaluate_nodes(nodes, None, LEADER, route, BY_NAME).state is state
+
+
+@pytest.mark.parametrize(
+    ("follows", "state"), [(LEADER.address, LineState.PASSED), ("https://gone", LineState.WARNING)]
+)
+def test_a_standby_of_a_former_leader_stands_for_no_voter(follows, state) -> None:
+    """It was removed from the cluster, and still runs."""
+    nodes = [
+        replace(ACTIVE, leader_address=LEADER.address),
+        STANDBY,
+        replace(STANDBY, leader_address=follows),
+    ]
+    assert evaluate_nodes(nodes, None, LEADER, SAME, BY_NAME).state is state

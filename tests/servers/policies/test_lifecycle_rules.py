@@ -62,7 +62,11 @@ def test_a_scrub_warns_only_of_a_conflict_that_it_can_read(aging):
     aging.add_rule("--noncurrent-expire-days", "30", "--expire-delete-marker")
     aging.add_rule("--expire-days", "1", "--prefix", "logs/")
     aging.add_rule("--expire-days", "400")
+    aging.add_rule("--expire-days", "3", "--tags", "temporary=yes")
     assert aging.scrub_warnings() == []
+    aging.describe(aging.target | {"tags": {"temporary": "yes"}}, retention=YEAR, schedule="@daily")
+    assert len(aging.scrub_warnings()) == 1
+    aging.describe(retention=YEAR, prune=PRUNE, schedule="@daily")
     aging.add_rule("--expire-days", "30")
     (warning,) = aging.scrub_warnings()
     assert "30 days" in warning

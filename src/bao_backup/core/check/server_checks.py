@@ -128,7 +128,10 @@ def evaluate_nodes(
         if members is None and route.balancing is Balancing.NONE:
             remedy += " (unless the cluster has only one node)"
         remedies.append(remedy)
-    member_count = _count_nodes([node for node in nodes if node.state in _MEMBER_STATES])
+    # A node that was removed from the cluster may still run, and follow a leader of the past.
+    leaders = {"", *(node.leader_address for node in nodes if node.state is NodeState.ACTIVE)}
+    following = [node for node in nodes if leaders == {""} or node.leader_address in leaders]
+    member_count = _count_nodes([node for node in following if node.state in _MEMBER_STATES])
     if member_count >= len(voters) or route.balancing is not Balancing.NONE:
         return passed_line("nodes", message, "; ".join(remedies))
     message += f"; the cluster has {len(voters)} voters"

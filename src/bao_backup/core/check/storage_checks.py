@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 
 from bao_backup.core.catalog.backups import StoredBackup
@@ -195,11 +195,18 @@ def _lifecycle_risks(rules: Sequence[ExpiryRule], expected: StoreExpectations) -
             yield conflict, _CONFLICT_REMEDY
 
 
-def describe_lifecycle_conflicts(facts: StoreFacts, expected: StoreExpectations) -> Iterator[str]:
-    """Yield a warning wherever a lifecycle rule deletes what retention keeps. Unknown rules yield none."""
+def describe_lifecycle_conflicts(
+    facts: StoreFacts, expected: StoreExpectations, tags: Mapping[str, str]
+) -> Iterator[str]:
+    """Yield a warning wherever a lifecycle rule deletes what retention keeps. Unknown rules yield none.
+
+    `tags` are those of the backups. A rule for other tags is somebody else's.
+    """
     if isinstance(facts.lifecycle, UnknownFact):
         return
     for rule in facts.lifecycle:
+        if not rule.tags <= tags.items():
+            continue
         for conflict in _retention_conflicts(rule, expected):
             yield f"in the store's lifecycle rules, {rule.description}, but {conflict}: {_CONFLICT_REMEDY}"
 

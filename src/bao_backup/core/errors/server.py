@@ -127,8 +127,7 @@ class NoSnapshotsError(SnapshotError):
 
 #: Behind a load balancer, the nodes often have only its name in their certificate.
 SHARED_CERTIFICATE_HINT = (
-    "if the nodes share a certificate, give its name in spec.connection.serverName; without a document, "
-    "with --server-name"
+    "if the nodes share a certificate, also give its name with --server-name or in spec.connection.serverName"
 )
 
 

@@ -42,6 +42,8 @@ class ExpiryRule(Value, frozen=True, kw_only=True):
     days: int
     #: Whether the rule only applies to some tags, sizes or classes.
     conditional: bool = False
+    #: The tags that an object must have, as keys and values.
+    tags: frozenset[tuple[str, str]] = frozenset()
     #: The date on which the rule acts, regardless of an object's age. If it is set, `days` is 0.
     date: str = ""
     #: The archive class that it moves objects to. Empty: it deletes them.

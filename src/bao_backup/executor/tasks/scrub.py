@@ -76,9 +76,10 @@ def execute(request: ScrubRequest, planned: ScrubPlan, context: RunContext) -> S
 
 def _warn_of_lifecycle_conflicts(selected: SelectedBackups, context: RunContext) -> None:
     """Warn of lifecycle rules that delete what retention keeps: one may be added long after `check` ran."""
-    retention = selected.settings.expected_retention if selected.settings else None
-    if retention is None:
+    settings = selected.settings
+    if settings is None or settings.expected_retention is None:
         return
+    retention = settings.expected_retention
     try:
         facts = selected.store.describe()
     except StorageError as error:
@@ -86,7 +87,7 @@ def _warn_of_lifecycle_conflicts(selected: SelectedBackups, context: RunContext)
         return
     interval = Schedule.parse(retention.schedule, retention.time_zone).average_interval(context.clock.now())
     expected = StoreExpectations(prefix=selected.prefix, retention=retention.policy, backup_interval=interval)
-    for warning in describe_lifecycle_conflicts(facts, expected):
+    for warning in describe_lifecycle_conflicts(facts, expected, settings.target.tags):
         context.reporter.report(WARNING_PREFIX + warning)
 
 

@@ -11,7 +11,7 @@ from contextlib import closing
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreCutOffError, RestoreError, RestoreUnknownError
-from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
+from bao_backup.core.errors.server import SHARED_CERTIFICATE_HINT, LeaderLostError, ServerThrottledError
 from bao_backup.core.restore.compatibility import compare_versions, has_automatic_seal
 from bao_backup.core.restore.preconditions import always_reaches_leader, uncertain_node_error
 from bao_backup.core.restore.proposal import Proposal, seal_after_restore
@@ -168,8 +168,12 @@ def find_direct_leader(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
         bao.prefer_address(route.leader_address)
     except ConfigurationError as error:
         raise uncertain_node_error(leader, route, follow_failure=error.summary) from error
-    if direct := _prefer_direct_address(bao, leader, members):
-        return direct
+    try:
+        if direct := _prefer_direct_address(bao, leader, members):
+            return direct
+    except LeaderLostError as error:  # the load balancer chose a standby, and the leader did not answer
+        error.hint = f"check that {route.leader_address} answers here; {SHARED_CERTIFICATE_HINT}"
+        raise
     node = bao.nodes()[0]
     reason = "it may reach other nodes than this cluster's leader" if node.leader else node.description
     raise uncertain_node_error(leader, route, follow_failure=f"{node.address}: {reason}")

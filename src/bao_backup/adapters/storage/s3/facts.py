@@ -142,7 +142,7 @@ def _parse_rules(lifecycle: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]
         prefixes = (rule.findtext(path) for path in ("Filter/And/Prefix", "Filter/Prefix", "Prefix"))
         prefix = next((text for text in prefixes if text), "")
         conditions = {part.tag for part in rule.iterfind("Filter//*")} - {"And", "Prefix"}
-        tags = {(tag.findtext("Key"), tag.findtext("Value")) for tag in rule.iter("Tag")}
+        tags = {(tag.findtext("Key", ""), tag.findtext("Value", "")) for tag in rule.iter("Tag")}
         for action in (child for child in rule if child.tag in actions):
             days = (
                 action.findtext("Days")
@@ -159,6 +159,7 @@ def _parse_rules(lifecycle: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]
                         prefix=prefix,
                         days=int(days) if days.isdecimal() else 0,
                         conditional=bool(conditions),
+                        tags=frozenset(tags),
                         date=date,
                         archive=storage_class,
                         spares=SparedPins.ALL
