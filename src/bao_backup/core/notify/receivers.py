@@ -87,7 +87,7 @@ def with_unique_names(receivers: Iterable[Receiver]) -> list[Receiver]:
         name = receiver.name
         if name in named:
             numbered = (f"{receiver.name}-{number}" for number in count(2))
-            name = next(each for each in numbered if each not in {*given, *named})
+            name = next(free for free in numbered if free not in {*given, *named})
         named[name] = Receiver(name, receiver.url)
     return list(named.values())
 

@@ -120,7 +120,8 @@ def systemd_unit(
     command = [executable, *(argument.replace("$", "$$") for argument in arguments)]
     folders = dict.fromkeys([_DEFAULT_TARGET_FOLDER, *writable])
     path = [_path_variable(environment.path)] if environment.path else []
-    settings = [f"\nEnvironment={_quote_for_systemd(each)}" for each in (*path, *environment.variables)]
+    assignments = (*path, *environment.variables)
+    settings = [f"\nEnvironment={_quote_for_systemd(assignment)}" for assignment in assignments]
     # Always, since the package's unit is made without a set-up. This setting knows no quotes.
     file = _require_printable(_proxy_file(config)).replace("%", "%%")
     settings.append(f"\nEnvironmentFile=-{file}")
@@ -155,7 +156,8 @@ def crontab(
     """
     notify = ["--notify-file", notify_folder] if notify_folder else []
     user_field = [user] if user else []
-    variables = (each.partition("=") for each in (_path_variable(environment.path), *environment.variables))
+    assignments = (_path_variable(environment.path), *environment.variables)
+    variables = (assignment.partition("=") for assignment in assignments)
     prefix = [f"{name}={_quote_for_cron(value)}" for name, _, value in variables]
     if environment.needs_proxy:
         file = _quote_for_cron(_proxy_file(config))

@@ -95,7 +95,7 @@ def find_cluster(given: ConnectionSpec, token: str, *, only_nodes: bool = False)
     if only_nodes and len(confirmed) == len(advertised) > 1:
         # One that does not answer may be a node in maintenance.
         others = missing_from(confirmed, kept)
-        aliases = [each for each in others if _doubt_address(given, each, status["cluster_id"]) is None]
+        aliases = [other for other in others if _doubt_address(given, other, status["cluster_id"]) is None]
         kept = missing_from(aliases, kept)
     connection = replace(given, addresses=choose_addresses(kept, confirmed, len(advertised)))
     leader = connect(_access(connection)).find_leader()

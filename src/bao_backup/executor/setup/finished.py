@@ -36,7 +36,7 @@ def is_finished(document: Path) -> bool:
 
 def read_finished(document: Path) -> FinishedSetup:
     """Read the host's document, which may have been edited since. Raises ConfigurationError."""
-    contents = [each.content for each in read_documents(document)]
+    contents = [entry.content for entry in read_documents(document)]
     clusters = [
         parse_cluster(content, strict=False) for content in contents if content.get("kind") == CLUSTER_KIND
     ]

@@ -73,7 +73,7 @@ def own_parts(path: Path, own: Collection[Path]) -> Iterator[Path]:
     """Yield the largest files and folders at or below `path` that hold nothing but the `own` paths."""
     if path in own:
         yield path
-    elif any(path in each.parents for each in own):
+    elif any(path in file.parents for file in own):
         entries = sorted(path.iterdir())
         parts = [part for entry in entries for part in own_parts(entry, own)]
         yield from [path] if parts == entries else parts

@@ -47,7 +47,7 @@ class HostFiles:
 def read_host_files(file: Path) -> HostFiles:
     """Read the document and its Secrets. Raises ConfigurationError."""
     documents = read_documents(file)
-    clusters = [each for each in documents if each.content.get("kind") == CLUSTER_KIND]
+    clusters = [entry for entry in documents if entry.content.get("kind") == CLUSTER_KIND]
     if len(clusters) != 1:
         why = f"{file} must describe exactly one cluster"
         raise ConfigurationError(layout.UPDATE_ACTION, why, hint="give each cluster a file of its own")
@@ -60,6 +60,7 @@ def read_host_files(file: Path) -> HostFiles:
     if "caCert" in credentials:
         credentials["caCert"] = read_ca(Path(folder, "caCert"))
     lines = Receivers(path=file.parent / RECEIVERS, optional=True).read_lines()
+    receivers = with_unique_names(parse_receivers(lines))
     return HostFiles(
         file=file,
         content=cluster.content,
@@ -69,5 +70,5 @@ def read_host_files(file: Path) -> HostFiles:
         own_connection=replace(document.spec.connection or connection, service=None, ca_secret_ref=None),
         target=settings.target,
         credentials=credentials,
-        receivers={each.name: each.url for each in with_unique_names(parse_receivers(lines))},
+        receivers={receiver.name: receiver.url for receiver in receivers},
     )

@@ -155,7 +155,7 @@ def apply_update(update: Update, now: datetime) -> Path | None:
         raise ConfigurationError(UPDATE_ACTION, f"{safe} is read-only", hint=hint)
     stamp = f"{now:%Y-%m-%dT%H-%M-%SZ}"
     folders = (safe / layout.SAFE_REPLACED / f"{stamp}-{number}" for number in count(1))
-    folder = next(each for each in folders if not os.path.lexists(each))
+    folder = next(free for free in folders if not os.path.lexists(free))
     copies = NewFiles()
     for name in (*update.written, *update.removed):
         if (content := read_existing(safe / name)) is not None:
