@@ -127,7 +127,8 @@ class NoSnapshotsError(SnapshotError):
 
 #: Behind a load balancer, the nodes often have only its name in their certificate.
 SHARED_CERTIFICATE_HINT = (
-    "if the nodes share a certificate, also give its name with --server-name or in spec.connection.serverName"
+    "if the nodes share a certificate, give its name in spec.connection.serverName; without a document or in"
+    " a restore, with --server-name"
 )
 
 
