@@ -135,8 +135,8 @@ class Minio(Running):
     def answers(self) -> bool:
         """Whether it serves now: its health check succeeds before it has loaded its users and buckets."""
         try:
-            # Policies come last, after the issuer of tokens was asked for its keys.
-            asked = ("/", f"{ADMIN}/list-canned-policies")
+            # Listing users waits for the first load of all policies, which drops any added meanwhile.
+            asked = ("/", f"{ADMIN}/list-users")
             return all(self.root.request("GET", path).status == 200 for path in asked)
         except HarnessError:
             return False
