@@ -1,4 +1,4 @@
-"""The slow tests: the committed list of those that `make test` leaves out, and the slowest files of a run.
+"""The slow tests: the committed list of those that `make test` leaves out, and the CPU time of each test.
 
 `make slow-tests` measures the tests without servers, and writes `slow_tests.txt` anew.
 """
@@ -6,15 +6,18 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Generator
 from pathlib import Path
 
 import pytest
+from tests.harness import cpu_time
 
 _LIST = Path(__file__).with_name("slow_tests.txt")
 #: A case that takes more seconds than this is slow.
 _SLOW_CASE = 0.02
 #: The list has the functions whose slow cases take more seconds than this together.
 _SLOW_FUNCTION = 0.3
+_cpu_before = pytest.StashKey[float]()
 
 
 def slow_functions() -> frozenset[str]:
@@ -38,15 +41,41 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(_Durations(config), "durations-of-tests")
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """With `--durations`, a test's last report has the CPU time since the previous test."""
+    report = yield
+    if report.when == "teardown" and item.config.option.durations:
+        now = cpu_time.seconds()
+        report.cpu_seconds = now - item.config.stash[_cpu_before]
+        item.config.stash[_cpu_before] = now
+    return report
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    """The first test does not pay for the collection."""
+    session.config.stash[_cpu_before] = cpu_time.seconds()
+
+
 class _Durations:
-    """The seconds that each test of this run took, with its fixtures."""
+    """The seconds that each test of this run took, with its fixtures: by the clock, and of CPU time."""
 
     def __init__(self, config: pytest.Config) -> None:
         self._options = config.option
         self._seconds: Counter[str] = Counter()
+        self._cpu_seconds: Counter[str] = Counter()
+        self._table = config.rootpath / f"build/times/{config.option.run_name or 'pytest'}.tsv"
+        if config.option.durations:
+            self._table.parent.mkdir(parents=True, exist_ok=True)
+            self._table.write_text("cpu\tclock\ttest\n", encoding="utf-8")
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        self._seconds[report.nodeid] += report.duration
+        test = report.nodeid
+        self._seconds[test] += report.duration
+        if hasattr(report, "cpu_seconds"):
+            self._cpu_seconds[test] += report.cpu_seconds
+            with self._table.open("a", encoding="utf-8") as table:
+                print(f"{report.cpu_seconds:.2f}\t{self._seconds[test]:.2f}\t{test}", file=table)
 
     def pytest_sessionfinish(self, exitstatus: int) -> None:
         """Write the list, unless the run failed or was interrupted."""
@@ -60,12 +89,13 @@ class _Durations:
         _LIST.write_text("".join(f"{name}\n" for name in slow), encoding="utf-8")
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
-        """Add the slowest files to the slowest tests that `--durations` prints."""
+        """Add the files with the most CPU time to the slowest tests that `--durations` prints."""
         if not self._options.durations:
             return
         files: Counter[str] = Counter()
-        for test, seconds in self._seconds.items():
+        for test, seconds in self._cpu_seconds.items():
             files[test.partition("::")[0]] += seconds
-        terminalreporter.write_sep("=", f"slowest files, of {files.total():.0f}s in all")
+        terminalreporter.write_sep("=", f"files with the most CPU time, of {files.total():.0f}s in all")
         for file, seconds in files.most_common(self._options.durations):
             terminalreporter.write_line(f"{seconds:6.1f}s {file}")
+        terminalreporter.write_line(f"the times of all tests are in {self._table}")
