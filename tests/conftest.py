@@ -18,6 +18,7 @@ pytest_plugins = [
     "tests.durations",
     "tests.parts",
     "tests.evidence",
+    "tests.branch_coverage",
     "tests.harness.pauses",
     "tests.harness.openbao.deadlock",
     "tests.harness.fixtures",

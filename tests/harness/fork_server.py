@@ -19,6 +19,7 @@ import time
 from contextlib import suppress
 from multiprocessing.connection import Connection
 
+import coverage
 from tests.harness import isolation
 
 import bao_backup
@@ -57,17 +58,23 @@ def prepare():
 
 def serve(requests):
     """Returns only in the process of a program, with the descriptors of its request."""
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     while descriptors := socket.recv_fds(requests, 1, 4)[1]:
+        reap()
         if os.fork() == 0:
             requests.close()
-            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
             if pid := os.fork():
                 watch(pid, *descriptors)
             return descriptors
         for each in descriptors:
             os.close(each)
     os._exit(0)
+
+
+def reap():
+    """Collect the watchers that have ended. Ignoring SIGCHLD would discard the programs' CPU time."""
+    with suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
 
 
 def watch(pid, line, *streams):
@@ -105,6 +112,8 @@ def become(line, *streams):
         os.environ.update(variables)
         time.tzset()
         test.send(("pid", os.getpid()))
+    if measurement := coverage.Coverage.current():
+        measurement.switch_context(variables.get(isolation.COVERAGE_LABEL, ""))
     if words[0] == "-m":
         sys.path[0], sys.argv = folder, words[1:]
         runpy.run_module(words[1], run_name="__main__", alter_sys=True)
@@ -129,6 +138,8 @@ if __name__ == "__main__":
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     gc.disable()
     prepare()
+    if measurement := coverage.Coverage.current():
+        measurement.switch_context("fork server")  # or each fork would save the imports again
     gc.freeze()
     gc.enable()
     if sys.argv[2:]:

@@ -36,7 +36,7 @@ def start(command, *, stdout, stderr, stdin=None, env=None, cwd=None):
             return Forked(
                 words,
                 (stdin, stdout, stderr),
-                os.environ if env is None else isolation.with_own_state(env),
+                os.environ if env is None else isolation.with_coverage(isolation.with_own_state(env)),
                 cwd,
             )
         streams = {"stdin": stdin, "stdout": stdout, "stderr": stderr}
@@ -134,7 +134,13 @@ def _server():
             ],
             cwd=_ROOT,
             # Output is buffered, as for users, and no test's variable lasts.
-            env={"LANG": "C.UTF-8", "HOME": os.devnull, "PYTHONPATH": _PATH, **trust.OF_TESTS},
+            env={
+                "LANG": "C.UTF-8",
+                "HOME": os.devnull,
+                "PYTHONPATH": _PATH,
+                **trust.OF_TESTS,
+                isolation.COVERAGE_LABEL: "",
+            },
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             pass_fds=[theirs.fileno()],

@@ -46,6 +46,9 @@ _EVENTS = frozenset(
     )
 )
 
+#: Names the current test to coverage.py.
+COVERAGE_LABEL = "COVERAGE_LABEL"
+
 #: The machine's paths that the guard protects, and the file in which it notes each access.
 _protected: list[str] = []
 _log: list[str] = []
@@ -126,13 +129,19 @@ def with_own_state(variables):
     return {**variables, "STATE_DIRECTORY": state}
 
 
+def with_coverage(variables):
+    """A program's variables with those that make it measure its coverage, if this process does."""
+    settings = {name: value for name, value in os.environ.items() if name.startswith("COVERAGE_")}
+    return {**settings, **variables}
+
+
 def _give_children_a_state() -> None:
     """Many tests give a shell only a few variables, and any shell may run bao-backup."""
     start = subprocess.Popen.__init__
 
     def start_isolated(self, *arguments, env=None, **options):
         if env is not None and not _called_by_product():
-            env = with_own_state(env)
+            env = with_coverage(with_own_state(env))
         start(self, *arguments, env=env, **options)
 
     subprocess.Popen.__init__ = start_isolated
