@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shlex
-import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -16,6 +15,7 @@ import pytest
 import yaml
 from pyrage import x25519
 from tests.cli.world import plain_environment
+from tests.harness import forks
 from tests.harness.page import Terminal, blocks_of
 from tests.project.tree import ROOT, pages
 
@@ -113,7 +113,7 @@ def test_the_first_commands_of_the_readme(tmp_path: Path) -> None:
     with DevelopmentServer(DevelopmentCluster()) as server:
         environment = plain_environment(
             HOME=str(tmp_path),
-            PATH=f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+            PATH=f"{forks.path_for_shells()}:{os.environ['PATH']}",
             BAO_ADDR=server.address,
             BAO_TOKEN=server.cluster.root_token,
         )

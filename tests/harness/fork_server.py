@@ -1,7 +1,8 @@
 """A Python that has imported all of bao-backup, and forks a process for each request of `forks`.
 
 A request is four descriptors: a connection, and the three standard streams. Over the connection come the
-arguments, variables and folder; back go the pid, and later the exit code.
+arguments, variables, folder and umask; back go the pid, and later the exit code. Requests come from `forks`
+and from `fork_client`. The server ends with the tests.
 """
 
 import atexit
@@ -56,12 +57,13 @@ def prepare():
     struct_info(OpenBaoCluster)
 
 
-def serve(requests):
+def serve(*sockets):
     """Returns only in the process of a program, with the descriptors of its request."""
-    while descriptors := socket.recv_fds(requests, 1, 4)[1]:
+    while descriptors := socket.recv_fds(select.select(sockets, (), ())[0][0], 1, 4)[1]:
         reap()
         if os.fork() == 0:
-            requests.close()
+            for requests in sockets:
+                requests.close()
             if pid := os.fork():
                 watch(pid, *descriptors)
             return descriptors
@@ -102,12 +104,14 @@ def watch(pid, line, *streams):
 def become(line, *streams):
     """Run the requested program, as Python's command line would."""
     with Connection(line) as test:
-        words, variables, folder = test.recv()
+        words, variables, folder, umask = test.recv()
         for number, stream in enumerate(streams):
             os.dup2(stream, number)
             os.close(stream)
         os.setsid()
         os.chdir(folder)
+        os.umask(umask)
+        sys.stdout.reconfigure(line_buffering=os.isatty(1))
         os.environ.clear()
         os.environ.update(variables)
         time.tzset()
@@ -142,9 +146,9 @@ if __name__ == "__main__":
         measurement.switch_context("fork server")  # or each fork would save the imports again
     gc.freeze()
     gc.enable()
-    if sys.argv[2:]:
-        isolation.guard(*sys.argv[2:])
-    request = serve(socket.socket(fileno=int(sys.argv[1])))
+    if sys.argv[3:]:
+        isolation.guard(*sys.argv[3:])
+    request = serve(*(socket.socket(fileno=int(number)) for number in sys.argv[1:3]))
     try:
         become(*request)
     except SystemExit as end:

@@ -8,6 +8,7 @@ import atexit
 import functools
 import math
 import os
+import shlex
 import signal
 import socket
 import subprocess
@@ -24,6 +25,11 @@ from tests.harness.errors import HarnessError
 
 _ROOT = Path(__file__).parents[2]
 _PATH = os.environ.get("PYTHONPATH", "")
+_UMASK = 0o022
+_CLIENT = Path(__file__).with_name("fork_client.py")
+#: The folder of the program that users start.
+INSTALLED = Path(sys.executable).parent
+_PROGRAM = INSTALLED / "bao-backup"
 _first_use = threading.Lock()
 
 
@@ -58,6 +64,15 @@ def run(command, *, typed="", timeout=None, **options):
         return subprocess.CompletedProcess(command, code, out.read_text("utf-8"), err.read_text("utf-8"))
 
 
+def path_for_shells():
+    """Folders for a shell's PATH, in which `bao-backup` is forked. The other programs are this Python's."""
+    if sys.platform != "linux":
+        return str(INSTALLED)
+    with _first_use:
+        _server()
+    return f"{_client_folder()}:{INSTALLED}"
+
+
 def can_fork(words):
     """Whether the command is this Python with bao-backup or a script, and no option for Python."""
     is_ours = words[1:3] == ["-m", "bao_backup"] or "".join(words[1:2]).endswith(".py")
@@ -76,7 +91,7 @@ class Forked:
         with theirs, _first_use:
             numbers = [each if isinstance(each, int) else each.fileno() for each in (theirs, *streams)]
             socket.send_fds(_server(), [b"."], numbers)
-        self._line.send((words[1:], dict(variables), os.path.abspath(folder or ".")))
+        self._line.send((words[1:], dict(variables), os.path.abspath(folder or "."), _UMASK))
         kind, self.pid = self._line.recv()
         if kind != "pid":
             self._line.close()
@@ -121,15 +136,27 @@ class Forked:
 
 
 @functools.cache
+def _client_folder():
+    folder = Path(tempfile.mkdtemp(prefix="forks-"))
+    atexit.register(isolation.remove_unless_forked, folder, os.getpid())
+    command = shlex.join([sys.executable, "-I", "-S", *map(str, (_CLIENT, folder / "requests", _PROGRAM))])
+    (folder / _PROGRAM.name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
+    (folder / _PROGRAM.name).chmod(0o700)
+    return folder
+
+
+@functools.cache
 def _server():
     ours, theirs = socket.socketpair()
-    with theirs:
+    with theirs, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as of_clients:
+        of_clients.bind(str(_client_folder() / "requests"))
         server = subprocess.Popen(
             [
                 sys.executable,
                 "-m",
                 "tests.harness.fork_server",
                 str(theirs.fileno()),
+                str(of_clients.fileno()),
                 *isolation.guard_arguments(),
             ],
             cwd=_ROOT,
@@ -143,7 +170,7 @@ def _server():
             },
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
-            pass_fds=[theirs.fileno()],
+            pass_fds=[theirs.fileno(), of_clients.fileno()],
             start_new_session=True,
         )
     atexit.register(server.wait)

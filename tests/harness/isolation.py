@@ -59,7 +59,7 @@ def isolate() -> None:
     environment.reset()
     machine = environment.of_shell()
     folder = Path(tempfile.mkdtemp(prefix="bao-backup-tests-"))
-    atexit.register(_remove, folder, os.getpid())
+    atexit.register(remove_unless_forked, folder, os.getpid())
     (folder / "home").mkdir()
     os.environ.update(HOME=f"{folder}/home", STATE_DIRECTORY=f"{folder}/state")
     os.environ.setdefault("XDG_CACHE_HOME", f"{machine['HOME']}/.cache")
@@ -72,8 +72,9 @@ def isolate() -> None:
     _give_children_a_state()
 
 
-def _remove(folder: Path, pid: int) -> None:
-    if os.getpid() == pid:  # not in a fork
+def remove_unless_forked(folder: Path, pid: int) -> None:
+    """Remove a folder at the exit of the process that made it."""
+    if os.getpid() == pid:
         shutil.rmtree(folder, ignore_errors=True)
 
 

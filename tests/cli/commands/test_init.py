@@ -7,7 +7,6 @@ import pty
 import re
 import signal
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +15,7 @@ import pytest
 import yaml
 from tests.cli.conftest import Command
 from tests.cli.world import World, plain_environment, start
+from tests.harness import forks
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 from tests.harness.page import Terminal
 from tests.harness.process import SLOWER, is_asleep, wait_until
@@ -146,7 +146,7 @@ def test_the_region_of_the_shell(
 def test_a_person_types_the_keys_of_a_store(world: World, server: DevelopmentServer) -> None:
     """They go into a Secret that the document names, and are not shown."""
     environment = plain_environment(
-        PATH=f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+        PATH=f"{forks.path_for_shells()}:{os.environ['PATH']}",
         BAO_ADDR=server.address,
         BAO_TOKEN=server.cluster.root_token,
     )
@@ -327,7 +327,7 @@ def test_a_person_chooses_login_and_retention(
     command: Command, world: World, server: DevelopmentServer
 ) -> None:
     """A refused login is asked for again. Only the one that works is stored, and none is shown."""
-    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    path = f"{forks.path_for_shells()}:{os.environ['PATH']}"
     environment = plain_environment(PATH=path, BAO_ADDR=server.address, BAO_TOKEN="s.expired")
     (world.folder / "new" / "secrets" / "openbao-approle").mkdir(parents=True)  # empty, so it asks
     role_id, secret_id = next(iter(server.cluster.logins.app_roles.items()))

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 from pathlib import Path
 
 import pytest
 from tests.cluster.operator.site import Site
-from tests.harness import build
+from tests.harness import build, forks
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.page import Terminal, blocks_of
 from tests.project.tree import ROOT
@@ -59,7 +58,7 @@ def _environment(site: Site, cluster: RaftCluster, home: Path) -> dict[str, str]
     (programs / "bao").symlink_to(cluster.program.binary)
     (programs / "kubectl").symlink_to(build.binary("kubectl"))
     return {
-        "PATH": f"{programs}:{Path(sys.executable).parent}:{os.environ['PATH']}",
+        "PATH": f"{programs}:{forks.path_for_shells()}:{os.environ['PATH']}",
         "KUBECONFIG": str(site.plane.kubeconfig),
         "BAO_ADDR": cluster.addresses[0],
         "BAO_CACERT": str(cluster.ca_file),

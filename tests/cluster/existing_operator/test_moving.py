@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import json
-import sys
 from contextlib import redirect_stdout
 from io import StringIO
-from pathlib import Path
 
 import pytest
 from tests.cluster.existing_operator.test_later_releases import NEW, add, path, read
 from tests.cluster.node.before_upgrade import environment
 from tests.cluster.operator.site import ACCOUNT
+from tests.harness import forks
 from tests.harness.kubernetes.later_operator import new_group, secret_policy
 from tests.harness.page import Terminal, blocks_of
 from tests.project.tree import ROOT
@@ -49,7 +48,7 @@ def check(site, kubeconfig=None, *, everywhere=False):
 def test_there_and_back(site, tmp_path) -> None:
     """With the CRDs of 0.7 beside ours. The manager is a process here, since no pod runs."""
     own, shell = site.namespace, environment(tmp_path, site)
-    shell["PATH"] = f"{Path(sys.executable).parent}:{shell['PATH']}"
+    shell["PATH"] = f"{forks.path_for_shells()}:{shell['PATH']}"
     with (
         new_group(site.plane),
         secret_policy(site.plane, own),

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -85,3 +86,27 @@ time.sleep(600)
         assert is_there(pid)
         os.kill(parent.pid, signal.SIGKILL)
     wait_until("the program to end", lambda: not is_there(pid), seconds=5)
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    "line",
+    [
+        "bao-backup nonsense; echo $?",
+        "cd sub; umask 077; bao-backup crds --output-folder . && ls -l | cut -c-10",
+        "echo 'kind: [' | bao-backup check --config /dev/stdin",
+        "bao-backup check --config <(echo 'kind: [')",
+    ],
+)
+def test_a_pasted_command(tmp_path, line):
+    """The same output, exit code and files."""
+    ends = []
+    for path in (forks.path_for_shells(), forks.INSTALLED):
+        shutil.rmtree(tmp_path / "sub", ignore_errors=True)
+        (tmp_path / "sub").mkdir()
+        variables = VARIABLES | {"PATH": f"{path}:{os.defpath}"}
+        done = subprocess.run(
+            ["bash", "-c", line], env=variables, cwd=tmp_path, capture_output=True, check=False
+        )
+        ends.append(vars(done))
+    assert ends[0] == ends[1]

@@ -1,7 +1,7 @@
 """The reader, and the servers of the reader's site."""
 
 import pytest
-from tests.harness import build
+from tests.harness import build, forks
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.receivers import Hook
 from tests.harness.storage.minio import Minio
@@ -16,7 +16,13 @@ def node_count():
 
 
 @pytest.fixture
-def reader(tmp_path, server_binary, authority, witness, node_count):
+def programs():
+    """Pasted commands are forked, unless a file overrides this with `forks.INSTALLED`."""
+    return forks.path_for_shells()
+
+
+@pytest.fixture
+def reader(tmp_path, server_binary, authority, witness, node_count, programs):
     """A reader in an empty folder, before a new OpenBao and a new MinIO."""
     with (
         RaftCluster(
@@ -25,6 +31,6 @@ def reader(tmp_path, server_binary, authority, witness, node_count):
         Minio(tmp_path / "minio", build.binary("minio"), authority) as minio,
         Hook() as hook,
         Hook() as pings,
-        Reader(ManualSite(tmp_path, cluster, minio, hook, pings), witness) as reader,
+        Reader(ManualSite(tmp_path, cluster, minio, hook, pings, programs), witness) as reader,
     ):
         yield reader

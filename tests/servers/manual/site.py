@@ -2,10 +2,8 @@
 
 import os
 import re
-import sys
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from pathlib import Path
 
 import yaml
 from tests.harness import debian, trust
@@ -31,7 +29,9 @@ esac
 class ManualSite:
     """An OpenBao and a MinIO with TLS, a webhook, a dead man's switch, and the folder with the document."""
 
-    def __init__(self, home, cluster, minio, hook, pings):
+    def __init__(self, home, cluster, minio, hook, pings, programs):
+        """`programs` is the part of the reader's PATH that has bao-backup."""
+        self._programs = programs
         self.home, self.cluster, self.minio = home, cluster, minio
         self.hook, self.pings = hook, pings
         self.folder = home / "work"
@@ -81,7 +81,7 @@ class ManualSite:
         return {
             **trust.OF_TESTS,
             **self.bare_variables(),
-            "PATH": f"{self.home / 'bin'}:{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "PATH": f"{self.home / 'bin'}:{self._programs}:{os.environ['PATH']}",
             "LANG": "C.UTF-8",
             "TERM": "dumb",
             "COLUMNS": "1000",  # no line is wrapped

@@ -4,6 +4,7 @@ import re
 import shutil
 
 import pytest
+from tests.harness import forks
 from tests.harness.age import person
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
@@ -21,6 +22,12 @@ pytestmark = pytest.mark.servers
 PAGE = how_to("keep-it-working")
 SAFE_OF_0_6 = RELEASES / "a13638f8/production/safe"
 LATER = "a-year-later"
+
+
+@pytest.fixture
+def programs():
+    """The real program."""
+    return forks.INSTALLED
 
 
 @pytest.fixture

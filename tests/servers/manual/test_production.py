@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from tests.harness import forks
 from tests.harness.openbao.node import SEALED
 from tests.harness.process import wait_until
 from tests.servers.manual import disaster
@@ -14,6 +15,12 @@ from tests.servers.manual.route import PRODUCTION, how_to, production_steps
 from tests.servers.manual.safe_page import SafePage
 from tests.servers.manual.site import BUCKET, PASSWORD
 from tests.servers.manual.walk import walk
+
+
+@pytest.fixture
+def programs():
+    """The real program."""
+    return forks.INSTALLED
 
 
 def test_production_takes_six_commands():

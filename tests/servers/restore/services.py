@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import os
 import re
-import sys
 import threading
 from pathlib import Path
 
-from tests.harness import trust
+from tests.harness import forks, trust
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.node import RaftNode
 from tests.harness.page import Terminal
@@ -33,7 +32,7 @@ class Console:
             os.mkfifo(folder / name)
         threading.Thread(target=self._serve, daemon=True).start()
         login = {"CACERT": str(cluster.ca_file), "TOKEN": cluster.root_token}
-        path = f"{folder / 'bin'}:{Path(sys.executable).parent}:{os.environ['PATH']}"
+        path = f"{folder / 'bin'}:{forks.path_for_shells()}:{os.environ['PATH']}"
         variables = {"PATH": path, "HOME": str(folder), "LANG": "C.UTF-8", "TERM": "dumb", "NO_COLOR": "1"}
         variables |= trust.OF_TESTS
         self.terminal = Terminal(folder / "pasted", variables | cluster.program.variables(login))
