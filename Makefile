@@ -1,7 +1,9 @@
 # make demo    the main job on this machine, in less than a minute
 # make test    the quick tests, and the main paths on a real OpenBao and MinIO; needs no root and no package
 # make test-all  the linters and every test; installs the other servers, and names missing system packages
-# make test-rest  what test-all runs after test
+# make test-rest  what test-all runs besides test
+# make test-ci  what .ci/run runs: test-all without the repeats
+# make coverage  the tests without pods under coverage.py, and how much of that test-ci covers
 # make check   lint, types, layers, and the quick tests without servers
 # make slow-tests  measure the tests without servers, and write tests/slow_tests.txt anew
 # make test-store STORE=URL  the suite of all stores on a bucket of yours, in a new folder
@@ -29,9 +31,9 @@ USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 
 PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
   $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
 SIDE_BY_SIDE = $(MAKE) --no-print-directory -j4 --output-sync=target
-PYTEST = $(BIN)/pytest -q --run-name=$@ --durations=20 $(PART)
+PYTEST = $(BIN)/pytest -q --run-name=$@ --durations=20 $(PART) $(OPTIONS)
 QUICK_TESTS = $(BIN)/pytest -q --run-name=$@ --part=quick -n auto --maxprocesses 4 --dist worksteal \
-  -o tmp_path_retention_policy=failed
+  -o tmp_path_retention_policy=failed $(OPTIONS)
 # The tests on a control plane whose pods are played by a stand-in.
 WITH_STAND_IN := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
   tests/cluster/install/test_rollout.py \
@@ -46,7 +48,7 @@ CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/bao-backup
 export PIP_CACHE_DIR ?= $(CACHE)/pip
 export UV_CACHE_DIR ?= $(CACHE)/uv
 
-.PHONY: demo test test-all test-rest packages slow-tests test-fast test-servers test-store test-cluster test-operator test-node test-install check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
+.PHONY: demo test test-all test-ci test-rest coverage packages slow-tests test-fast test-servers test-store test-cluster test-operator test-node test-install check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
 
 demo: $(INSTALLED)
 	@$(BIN)/python -m demo
@@ -59,12 +61,16 @@ test: $(INSTALLED)
 # The shorter parts take the places of those that end first.
 REST := lint test-fast test-servers test-node test-operator test-install
 
+OF_REPEATS := "repeats, which \"make test-all\" runs."
+
 # Every part runs, whichever fails. Each one that passes leaves a file, and the last line names the others.
-test-all: FIRST := test
-test-all test-rest: packages $(INSTALLED)
+test-all test-ci: FIRST := test
+test-ci: NO_REPEATS = --no-repeats=$$PASSED/repeats
+test-all test-ci test-rest: packages $(INSTALLED)
 	@export PASSED=$$(mktemp -d); \
 	for part in $(FIRST); do $(MAKE) --no-print-directory passed-$$part; done; \
-	$(SIDE_BY_SIDE) --keep-going PART=--part=rest $(addprefix passed-,$(REST)); \
+	$(SIDE_BY_SIDE) --keep-going PART="--part=rest $(NO_REPEATS)" $(addprefix passed-,$(REST)); \
+	test ! -e "$$PASSED/repeats" || awk '{ n += $$1 } END { print "Left out", n, $(OF_REPEATS) }' "$$PASSED/repeats"; \
 	failed=$$(for part in $(FIRST) $(REST); do test -e "$$PASSED/$$part" || printf ' %s' $$part; done); \
 	rm -r "$$PASSED"; \
 	test -z "$$failed" || { echo "Failed parts:$$failed"; exit 1; }
@@ -72,15 +78,23 @@ test-all test-rest: packages $(INSTALLED)
 passed-%: %
 	@touch "$${PASSED:?}/$*"
 
+# Another Python has other branches, so its test is left out. A failed test does not hide the figure.
+coverage: packages servers
+	rm -rf build/coverage && mkdir -p -m 777 build/coverage
+	-COVERAGE_PROJECT=$(CURDIR) COVERAGE_PROCESS_START=$(CURDIR)/pyproject.toml \
+	  $(MAKE) test-all REST="$(filter-out lint test-node,$(REST))" \
+	  OPTIONS="--label-coverage --timeout=3000 --ignore tests/deploy/test_newest_python.py"
+	$(BIN)/python -m tools.kept_coverage
+
 packages:
 	@$(PYTHON) -m tests.harness.debian
 
 test-fast: $(INSTALLED)
-	$(PYTEST) -m "not servers" -n 2 --dist worksteal
+	$(PYTEST) --files without-servers --ignore tests/cluster -n 2 --dist worksteal
 
 # More processes than cores, since these mostly wait. Each starts servers of its own, so a file stays in one.
 test-servers: servers
-	$(PYTEST) -m servers --ignore tests/cluster -n 6 --dist loadfile --no-loadscope-reorder
+	$(PYTEST) --files with-servers --ignore tests/cluster -n 6 --dist loadfile --no-loadscope-reorder
 
 test-store: $(INSTALLED)
 	$(BIN)/pytest -q tests/contracts/storage --store="$$STORE"
@@ -88,14 +102,14 @@ test-store: $(INSTALLED)
 test-cluster: test-operator test-node test-install
 
 test-operator: servers
-	$(PYTEST) -m servers $(WITH_STAND_IN)
+	$(PYTEST) $(WITH_STAND_IN)
 
 test-node: servers
-	$(PYTEST) -m servers $(WITH_NODE)
+	$(PYTEST) $(WITH_NODE)
 
 # All other tests on Kubernetes: the CRDs, the chart and the manifests.
 test-install: servers
-	$(PYTEST) -m servers tests/cluster $(addprefix --ignore ,$(WITH_STAND_IN) $(WITH_NODE))
+	$(PYTEST) tests/cluster $(addprefix --ignore ,$(WITH_STAND_IN) $(WITH_NODE))
 
 check: lint
 	$(QUICK_TESTS) -m "not servers"

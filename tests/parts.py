@@ -1,11 +1,13 @@
 """Splits the tests in two: `--part quick` is what `make test` runs, and `--part rest` is all the others.
 
-Only marks and `slow_tests.txt` decide, so a commit runs the same tests on every machine.
+Only marks and `slow_tests.txt` decide, so a commit runs the same tests on every machine. `--files` splits the
+rest again, before anything is imported.
 """
 
 from __future__ import annotations
 
 import os
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -14,12 +16,18 @@ from tests.harness import build, quick
 
 _NOT_QUICK = ("servers", "system", "thorough")
 _MINIO_FIXTURES = frozenset(("minio", "minio_tls", "minio_roles"))
+#: Their tests get the mark `servers` from shared parameters, which a file's own text does not show.
+_CONTRACTS = Path(__file__).with_name("contracts")
 _left_out = pytest.StashKey[int]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """The option `--part`."""
+    """The options that choose tests."""
     parser.addoption("--part", choices=("quick", "rest"), help="the tests of `make test`, or all the others")
+    parser.addoption("--files", choices=("with-servers", "without-servers"), help="collect only these files")
+    parser.addoption(
+        "--no-repeats", metavar="FILE", help="leave the repeats out of the rest; append how many"
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -30,9 +38,18 @@ def pytest_configure(config: pytest.Config) -> None:
             raise pytest.UsageError("no MinIO is locked for this platform: see requirements/minio.lock")
 
 
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Each file belongs to exactly one value of `--files`, so a wrong guess only moves its tests."""
+    if config.option.files is None or not collection_path.match("test_*.py"):
+        return None
+    has_servers = _CONTRACTS in collection_path.parents or b"mark.servers" in collection_path.read_bytes()
+    # False would overrule `--ignore`.
+    return True if has_servers != (config.option.files == "with-servers") else None
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Deselect the other part."""
+    """Deselect the other part, and count what only `make test-all` would run."""
     if config.option.part is None:
         return
     slow, has_minio = durations.slow_functions(), build.MINIO.is_locked_here()
@@ -42,8 +59,18 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     wants_quick = config.option.part == "quick"
     items[:], others = parts[wants_quick], parts[not wants_quick]
     config.hook.pytest_deselected(items=others)
-    config.stash[_left_out] = len(others)
-    getattr(config, "workeroutput", {})["left_out"] = len(others)
+    if wants_quick:
+        _count(config, others)
+    elif config.option.no_repeats:
+        repeats = [item for item in items if item.get_closest_marker("repeat")]
+        items[:] = [item for item in items if not item.get_closest_marker("repeat")]
+        config.hook.pytest_deselected(items=repeats)
+        _count(config, repeats)
+
+
+def _count(config: pytest.Config, left_out: list[pytest.Item]) -> None:
+    config.stash[_left_out] = len(left_out)
+    getattr(config, "workeroutput", {})["left_out"] = len(left_out)
 
 
 def _is_quick(item: pytest.Item, slow: frozenset[str], *, has_minio: bool) -> bool:
@@ -61,8 +88,12 @@ def pytest_testnodedown(node: Any) -> None:
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:
-    """End the quick part with what it left out, below pytest's own summary."""
-    if config.option.part != "quick" or _left_out not in config.stash or hasattr(config, "workerinput"):
+    """End the quick part with what it left out, below pytest's own summary. `make` adds up the repeats."""
+    if _left_out not in config.stash or hasattr(config, "workerinput"):
+        return
+    if config.option.part == "rest":
+        with open(config.option.no_repeats, "a", encoding="utf-8") as counts:
+            print(config.stash[_left_out], file=counts)
         return
     line = f'Left out {config.stash[_left_out]:,} tests, which "make test-all" runs.'
     if not build.MINIO.is_locked_here():

@@ -10,7 +10,13 @@ env:
   PYTHON: python3 # that of setup-python, not the system's
 
 jobs:
+  test-all:
+    uses: $/.github/workflows/test-all.yml
+    permissions:
+      contents: read
+
   build:
+    needs: test-all
     name: packages, chart, image, SBOM, signatures
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -1,0 +1,64 @@
+"""The parts of a run have every test once, and only `.ci/run` leaves out the repeats."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+from tests.project.nested import run_pytest
+from tests.project.tree import ROOT
+
+FILES = {
+    "test_quick.py": "def test_quick(): pass",
+    "test_mixed.py": """
+import pytest
+@pytest.mark.thorough
+def test_slow(): pass
+@pytest.mark.servers
+@pytest.mark.parametrize("server", ["first", pytest.param("further", marks=pytest.mark.repeat)])
+def test_on(server): pass
+""",
+    "test_marked_otherwise.py": "import pytest\n@getattr(pytest.mark, 'servers')\ndef test_hidden(): pass",
+}
+
+
+def passed(folder, *options):
+    """The names of the tests that ran. It names the folder: pytest ignores no file that is named."""
+    for name, text in FILES.items():
+        (folder / name).write_text(text)
+    done = run_pytest(folder, {}, "-rp", *options, folder)
+    assert done.returncode == 0, done.stdout
+    return sorted(re.findall(r"^PASSED \S*::(\S+)", done.stdout, re.MULTILINE))
+
+
+@pytest.mark.thorough
+def test_each_test_is_in_one_part(tmp_path):
+    """Also one whose file does not show that it needs a server."""
+    assert passed(tmp_path, "--part=quick") == ["test_quick"]
+    assert passed(tmp_path, "--part=rest", "--files=without-servers") == ["test_hidden"]
+    with_servers = passed(tmp_path, "--part=rest", "--files=with-servers")
+    assert with_servers == ["test_on[first]", "test_on[further]", "test_slow"]
+
+
+@pytest.mark.thorough
+def test_repeats_are_left_out_and_counted(tmp_path):
+    """Once, though each worker deselects them."""
+    counts = tmp_path / "counts"
+    ran = passed(tmp_path, "--part=rest", f"--no-repeats={counts}", "-n", "2")
+    assert (ran, counts.read_text()) == (["test_hidden", "test_on[first]", "test_slow"], "1\n")
+
+
+@pytest.mark.parametrize(
+    ("target", "said"), [("test-all", ""), ("test-ci", 'Left out 10 repeats, which "make test-all" runs.\n')]
+)
+def test_make_adds_up_the_repeats(tmp_path, target, said):
+    """The project's Makefile, with a pytest that finds two repeats in each of the five parts."""
+    program = tmp_path / "pytest"
+    program.write_text(
+        '#!/bin/sh\nfor word; do case $word in --no-repeats=*) echo 2 >> "${word#*=}";; esac; done\n'
+    )
+    program.chmod(0o700)
+    (tmp_path / "Makefile").write_text(f"include {ROOT / 'Makefile'}\nservers packages lint test:\n\t@true\n")
+    command = ["make", "--silent", target, "INSTALLED=", f"BIN={tmp_path}", f"PYTHON={sys.executable}"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (0, said), done.stderr
