@@ -111,7 +111,7 @@ def become(line, *streams):
         os.setsid()
         os.chdir(folder)
         os.umask(umask)
-        sys.stdout.reconfigure(line_buffering=os.isatty(1))
+        reopen_streams()
         os.environ.clear()
         os.environ.update(variables)
         time.tzset()
@@ -124,6 +124,16 @@ def become(line, *streams):
     else:
         sys.path[0], sys.argv = os.path.dirname(words[0]), words
         runpy.run_path(words[0], run_name="__main__")
+
+
+def reopen_streams():
+    """Python's objects remember that the server's streams were seekable, and no terminal."""
+    for number, name in enumerate(("stdin", "stdout", "stderr")):
+        old = getattr(sys, name)
+        buffering = 1 if name == "stderr" else -1
+        new = open(number, old.mode, buffering, old.encoding, old.errors, "\n", closefd=False)  # noqa: SIM115
+        setattr(sys, name, new)
+        setattr(sys, f"__{name}__", new)
 
 
 def leave(code):
