@@ -6,6 +6,7 @@ pytest-xdist, every worker starts its own.
 
 from __future__ import annotations
 
+import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -13,7 +14,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 import pytest
-from tests.harness import build
+from tests.harness import build, forks, isolation
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, PROGRAMS, program
@@ -39,6 +40,13 @@ def sockets() -> Iterator[Path]:
     """A folder for Unix sockets. Its path is short: a socket's has at most 107 bytes."""
     with tempfile.TemporaryDirectory(prefix="s-", dir="/tmp") as folder:
         yield Path(folder)
+
+
+@pytest.fixture
+def forked_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Managers fork their runs. It is for tests that need many runs, and are not about processes."""
+    if sys.platform == "linux":
+        monkeypatch.setenv(isolation.FORKED_RUNS, forks.client())
 
 
 @pytest.fixture(scope="session")

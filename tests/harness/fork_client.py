@@ -1,8 +1,8 @@
-"""Stands for `bao-backup` on a shell's PATH: `fork_server` runs the command, with this process's streams.
+"""Stands for Python in a command of bao-backup: `fork_server` runs it, with this process's descriptors.
 
-    python -I -S fork_client.py SOCKET PROGRAM [ARGUMENT]...
+    python -I -S fork_client.py SOCKET (SCRIPT | -m MODULE) [ARGUMENT]...
 
-The fork is not the shell's child, so it has no controlling terminal. It imports nothing of the project.
+The fork is not the caller's child, so it has no controlling terminal. This imports nothing of the project.
 """
 
 import os
@@ -15,23 +15,29 @@ _FORWARDED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def main(address, *words):
-    """Returns the program's exit code as a shell shows it. If this process is killed, so is the program."""
-    # The listing has a descriptor of its own. A further one, as of `<(command)`, would not reach the fork.
-    if len(os.listdir("/proc/self/fd")) != 4:
-        os.execv(words[0], words)
+    """Ends as the program does. If this process is killed, so is the program."""
+    # The listing's own descriptor is closed by now.
+    numbers = [int(name) for name in os.listdir("/proc/self/fd") if os.path.lexists(f"/proc/self/fd/{name}")]
+    signal.pthread_sigmask(signal.SIG_BLOCK, _FORWARDED)
     ours, theirs = socket.socketpair()
     with theirs, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as requests:
         requests.connect(address)
-        socket.send_fds(requests, [b"."], [theirs.fileno(), 0, 1, 2])
-    signal.pthread_sigmask(signal.SIG_BLOCK, _FORWARDED)
+        socket.send_fds(requests, [b"."], [theirs.fileno(), *numbers])
+    # A run's claim must end with the run.
+    for number in set(numbers) - {0, 1, 2}:
+        os.close(number)
     with Connection(ours.detach()) as line:
-        line.send((list(words), dict(os.environ), os.getcwd(), os.umask(0)))
+        line.send((list(words), dict(os.environ), os.getcwd(), os.umask(0), numbers))
         _, pid = line.recv()
         for number in _FORWARDED:
             signal.signal(number, lambda number, _: os.kill(pid, number))
         signal.pthread_sigmask(signal.SIG_UNBLOCK, _FORWARDED)
         _, code = line.recv()
-    return code if code >= 0 else 128 - code
+        for number in _FORWARDED:
+            signal.signal(number, signal.SIG_DFL)
+    if code < 0:
+        signal.raise_signal(-code)
+    return code
 
 
 if __name__ == "__main__":

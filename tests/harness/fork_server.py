@@ -1,11 +1,12 @@
 """A Python that has imported all of bao-backup, and forks a process for each request of `forks`.
 
-A request is four descriptors: a connection, and the three standard streams. Over the connection come the
-arguments, variables, folder and umask; back go the pid, and later the exit code. Requests come from `forks`
-and from `fork_client`. The server ends with the tests.
+A request is a connection, and the program's descriptors. Over the connection come the arguments, variables,
+folder, umask and the descriptors' numbers; back go the pid, and later the exit code. Requests come from
+`forks` and from `fork_client`. The server ends with the tests.
 """
 
 import atexit
+import fcntl
 import gc
 import importlib
 import os
@@ -59,7 +60,7 @@ def prepare():
 
 def serve(*sockets):
     """Returns only in the process of a program, with the descriptors of its request."""
-    while descriptors := socket.recv_fds(select.select(sockets, (), ())[0][0], 1, 4)[1]:
+    while descriptors := socket.recv_fds(select.select(sockets, (), ())[0][0], 1, 32)[1]:
         reap()
         if os.fork() == 0:
             for requests in sockets:
@@ -104,18 +105,16 @@ def watch(pid, line, *streams):
 def become(line, *streams):
     """Run the requested program, as Python's command line would."""
     with Connection(line) as test:
-        words, variables, folder, umask = test.recv()
-        for number, stream in enumerate(streams):
-            os.dup2(stream, number)
-            os.close(stream)
+        words, variables, folder, umask, numbers = test.recv()
         os.setsid()
         os.chdir(folder)
         os.umask(umask)
-        reopen_streams()
         os.environ.clear()
         os.environ.update(variables)
         time.tzset()
         test.send(("pid", os.getpid()))
+    renumber(streams, numbers)
+    reopen_streams()
     if measurement := coverage.Coverage.current():
         measurement.switch_context(variables.get(isolation.COVERAGE_LABEL, ""))
     if words[0] == "-m":
@@ -124,6 +123,16 @@ def become(line, *streams):
     else:
         sys.path[0], sys.argv = os.path.dirname(words[0]), words
         runpy.run_path(words[0], run_name="__main__")
+
+
+def renumber(descriptors, numbers):
+    """Give each descriptor its number. They are moved out of the way first, since one may have another's."""
+    moved = [fcntl.fcntl(each, fcntl.F_DUPFD, max(numbers) + 1) for each in descriptors]
+    for each in descriptors:
+        os.close(each)
+    for each, number in zip(moved, numbers, strict=True):
+        os.dup2(each, number)
+        os.close(each)
 
 
 def reopen_streams():
@@ -150,6 +159,7 @@ if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
+    isolation.let_runs_fork()
     gc.disable()
     prepare()
     if measurement := coverage.Coverage.current():

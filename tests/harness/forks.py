@@ -42,7 +42,7 @@ def start(command, *, stdout, stderr, stdin=None, env=None, cwd=None):
             return Forked(
                 words,
                 (stdin, stdout, stderr),
-                os.environ if env is None else isolation.with_coverage(isolation.with_own_state(env)),
+                os.environ if env is None else isolation.with_test_settings(isolation.with_own_state(env)),
                 cwd,
             )
         streams = {"stdin": stdin, "stdout": stdout, "stderr": stderr}
@@ -68,9 +68,18 @@ def path_for_shells():
     """Folders for a shell's PATH, in which `bao-backup` is forked. The other programs are this Python's."""
     if sys.platform != "linux":
         return str(INSTALLED)
+    script = _client_folder() / _PROGRAM.name
+    if not script.exists():
+        script.write_text(f'#!/bin/sh\nexec {client()} {shlex.quote(str(_PROGRAM))} "$@"\n')
+        script.chmod(0o700)
+    return f"{script.parent}:{INSTALLED}"
+
+
+def client():
+    """A command line that takes the arguments of Python, and forks the program."""
     with _first_use:
         _server()
-    return f"{_client_folder()}:{INSTALLED}"
+    return shlex.join([sys.executable, "-I", "-S", str(_CLIENT), str(_client_folder() / "requests")])
 
 
 def can_fork(words):
@@ -91,7 +100,7 @@ class Forked:
         with theirs, _first_use:
             numbers = [each if isinstance(each, int) else each.fileno() for each in (theirs, *streams)]
             socket.send_fds(_server(), [b"."], numbers)
-        self._line.send((words[1:], dict(variables), os.path.abspath(folder or "."), _UMASK))
+        self._line.send((words[1:], dict(variables), os.path.abspath(folder or "."), _UMASK, (0, 1, 2)))
         kind, self.pid = self._line.recv()
         if kind != "pid":
             self._line.close()
@@ -139,9 +148,6 @@ class Forked:
 def _client_folder():
     folder = Path(tempfile.mkdtemp(prefix="forks-"))
     atexit.register(isolation.remove_unless_forked, folder, os.getpid())
-    command = shlex.join([sys.executable, "-I", "-S", *map(str, (_CLIENT, folder / "requests", _PROGRAM))])
-    (folder / _PROGRAM.name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
-    (folder / _PROGRAM.name).chmod(0o700)
     return folder
 
 

@@ -6,6 +6,7 @@ refuses every access to the real files, in this process and in forked programs, 
 
 import atexit
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -48,6 +49,9 @@ _EVENTS = frozenset(
 
 #: Names the current test to coverage.py.
 COVERAGE_LABEL = "COVERAGE_LABEL"
+#: Has the command through which a forked manager forks its runs: see `forks.client`.
+FORKED_RUNS = "TESTS_FORKED_RUNS"
+_RUN = [sys.executable, "-P", "-m", "bao_backup"]
 
 #: The machine's paths that the guard protects, and the file in which it notes each access.
 _protected: list[str] = []
@@ -69,6 +73,7 @@ def isolate() -> None:
     # A variable may name /dev/null, or a folder that holds the project or the temporary files.
     needed = (os.devnull, __file__, str(folder))
     guard(str(folder / "accesses"), *(path for path in paths if not any(_is_below(n, path) for n in needed)))
+    let_runs_fork()
     _give_children_a_state()
 
 
@@ -130,9 +135,11 @@ def with_own_state(variables):
     return {**variables, "STATE_DIRECTORY": state}
 
 
-def with_coverage(variables):
-    """A program's variables with those that make it measure its coverage, if this process does."""
-    settings = {name: value for name, value in os.environ.items() if name.startswith("COVERAGE_")}
+def with_test_settings(variables):
+    """A program's variables with those that make it measure its coverage or fork its runs."""
+    settings = {
+        name: value for name, value in os.environ.items() if name.startswith(("COVERAGE_", FORKED_RUNS))
+    }
     return {**settings, **variables}
 
 
@@ -142,10 +149,22 @@ def _give_children_a_state() -> None:
 
     def start_isolated(self, *arguments, env=None, **options):
         if env is not None and not _called_by_product():
-            env = with_coverage(with_own_state(env))
+            env = with_test_settings(with_own_state(env))
         start(self, *arguments, env=env, **options)
 
     subprocess.Popen.__init__ = start_isolated
+
+
+def let_runs_fork() -> None:
+    """While `FORKED_RUNS` is set, a manager in this process starts its runs through that command."""
+    start = subprocess.Popen.__init__
+
+    def start_forked(self, args, *arguments, **options):
+        if FORKED_RUNS in os.environ and isinstance(args, list) and args[:4] == _RUN:
+            args = [*shlex.split(os.environ[FORKED_RUNS]), *args[2:]]
+        start(self, args, *arguments, **options)
+
+    subprocess.Popen.__init__ = start_forked
 
 
 def _called_by_product() -> bool:

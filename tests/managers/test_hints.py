@@ -4,7 +4,7 @@ import pytest
 from tests.harness.receivers import Hook
 from tests.managers.serving import serving
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
 def test_a_failed_backup_offers_no_option(site):

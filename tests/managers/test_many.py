@@ -24,7 +24,7 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.ports import Clock
 
-pytestmark = pytest.mark.servers  # processes of their own, by the dozen
+pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
 def processes_of(site: Site) -> int:

@@ -12,7 +12,7 @@ from tests.managers.serving import serving
 from bao_backup.adapters.local.clusters import ClusterTable
 from bao_backup.adapters.local.database import DATABASE_FILE, Database
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
 def test_every_situation_reaches_a_person(site, expect):  # noqa: F811

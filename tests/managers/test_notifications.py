@@ -10,7 +10,7 @@ import pytest
 from tests.harness.receivers import SECRET, Hook, Mailbox
 from tests.managers.serving import ask, command, serving
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
 def run(site, *arguments):

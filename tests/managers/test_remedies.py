@@ -434,6 +434,7 @@ def a_failing_receiver(person):
 
 
 @pytest.mark.servers
+@pytest.mark.usefixtures("forked_runs")
 @pytest.mark.parametrize(("code", "story"), SCENARIOS)
 def test_the_remedy_ends_the_finding(code, story, site, request):
     """The commands are pasted as they are, without the manager's folder and variables."""

@@ -9,7 +9,7 @@ from tests.managers.site import Site
 from bao_backup.core.documents.status import Condition
 from bao_backup.core.reconcile.backup.config_check import CONFIGURATION_PROVEN
 
-pytestmark = pytest.mark.servers  # processes of their own, several a test
+pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 
 def condition(site: Site) -> Condition | None:

@@ -10,7 +10,7 @@ from tests.harness.age import person
 from tests.managers.serving import ask, serving
 from tests.managers.site import Site
 
-pytestmark = pytest.mark.servers  # processes of their own, several a test
+pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 #: Each backup is due at once, since one a day is read in time.
 SCRUB = {"schedule": "@every 2s", "everyDays": 1}

@@ -15,7 +15,7 @@ from tests.servers.backup.test_disk import remount, small_disk  # noqa: F401 - a
 from tests.servers.backup.test_schedule import Manager, proven
 from tests.servers.places import FolderPlace
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.usefixtures("forked_runs")]
 
 NAME = "several"
 FAULTS = {

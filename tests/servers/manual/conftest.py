@@ -16,8 +16,9 @@ def node_count():
 
 
 @pytest.fixture
-def programs():
-    """Pasted commands are forked, unless a file overrides this with `forks.INSTALLED`."""
+def programs(request):
+    """Pasted commands and their runs are forked, unless a file overrides this with `forks.INSTALLED`."""
+    request.getfixturevalue("forked_runs")
     return forks.path_for_shells()
 
 
