@@ -87,6 +87,21 @@ def test_a_prune_secret_ends_the_permission_to_delete(tmp_path, case, upgraded):
         assert (call and code) or (code, cloud.grants()) == (0, needed)
 
 
+@pytest.mark.parametrize("has_prune_secret", [False, True])
+def test_a_secondary_target_on_azure_gains_or_loses_its_retention(cloud, has_prune_secret):
+    """Azure keeps an assignment's condition, so the script warns until the assignment is deleted."""
+    before, after = (
+        script("azure", ["store"], purpose=Purpose.COPY, has_prune_secret=has_secret)
+        for has_secret in (not has_prune_secret, has_prune_secret)
+    )
+    assert cloud.run(before) == QUIET
+    code, warning = cloud.run(after)
+    assert (code, bool(warning)) == (0, True)
+    cloud.bindings.clear()
+    assert cloud.run(after) == QUIET
+    assert [bool(condition) for *_, condition in deleting(cloud)] == [has_prune_secret]
+
+
 @pytest.mark.parametrize("case", ["gcs", "azure"])
 @pytest.mark.parametrize("name", ["prod", "x" * 63])
 def test_namesakes_keep_their_roles(cloud, case, name):

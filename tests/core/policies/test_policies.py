@@ -31,9 +31,14 @@ from bao_backup.core.errors.configuration import ConfigurationError, DocumentErr
 from bao_backup.core.policies import gcs, lifecycle, openbao, s3, s3_policy
 from bao_backup.core.policies.azure import assignment_condition, azure_bundle, role_definition
 from bao_backup.core.policies.bundle import PLACEHOLDERS, shell_command, to_json_value, to_script
-from bao_backup.core.policies.from_document import policy_request_for_document
+from bao_backup.core.policies.from_document import (
+    policy_request_for_document,
+    policy_request_for_run,
+    policy_request_for_target,
+)
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
+from bao_backup.core.resolve.run import POD_SECRET_FILES, run_settings, with_copies
 from bao_backup.core.server.auth_methods import AuthMethod
 
 DROPS = {"retention": {"maxCount": 3}}
@@ -166,6 +171,47 @@ def test_beside_a_prune_secret_copies_at_google_delete_only_marks() -> None:
     request = replace(asked(cluster(target, **DROPS, prune=PRUNE)), purpose=Purpose.COPY)
     deleting = [grant for grant in gcs.build_grants(request) if "storage.objects.delete" in grant.permissions]
     assert [(grant.suffix, ".pinned-" in grant.expression) for grant in deleting] == [("delete", True)]
+
+
+def with_secondary(target, **more):
+    """A document with the secondary target "offsite". The primary's retention and Secret must not count."""
+    offsite = {"name": "offsite", "target": target | KEYS, **more}
+    document = cluster({"bucket": "first"}, **DROPS, prune=PRUNE, secondaryTargets=[offsite])
+    return parse_cluster(document, strict=True)
+
+
+def secondary(target, **more):
+    """The rights of copies in that target."""
+    document = with_secondary(target, **more)
+    return policy_request_for_target(document, "offsite", Purpose.COPY, Accounts("", ""))
+
+
+#: What a secondary target says of its retention, and whether the copies apply it.
+SECONDARY_RETENTION = [({}, False), (DROPS, True), (DROPS | {"prune": PRUNE}, False)]
+
+
+@pytest.mark.parametrize(("more", "deletes"), SECONDARY_RETENTION)
+def test_the_settings_of_a_copy_run_give_the_same_rights(more, deletes):
+    """As in the environment of its Job, where there is no document."""
+    document = with_secondary({"bucket": "b"}, **more)
+    settings = with_copies(run_settings(document, POD_SECRET_FILES), document, POD_SECRET_FILES)
+    assert policy_request_for_run(settings, Purpose.COPY, Accounts("", "")).deletes_backups == deletes
+
+
+@pytest.mark.parametrize("fallback", [False, True])
+@pytest.mark.parametrize(("more", "deletes"), SECONDARY_RETENTION)
+def test_copies_delete_backups_only_if_they_apply_the_retention(more, deletes, fallback):
+    """On every store. Google also asks for that permission to replace a damaged copy."""
+    more = more | {"fallback": fallback}
+    for policy in (s3_policy.aws_policy, s3_policy.minio_policy):
+        found = statements(policy(secondary({"bucket": "b"}, **more)))
+        assert ("s3:DeleteObject" in found["Backups"]["Action"], "Holds" in found) == (deletes, not deletes)
+    google = secondary({"provider": "gcs", "bucket": "backups"}, **more)
+    assert ("storage.objects.delete" in gcs.object_permissions(google)) == ("prune" not in more)
+    azure = secondary({"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "acme"}}, **more)
+    assert any(action.endswith("/delete") for action in role_definition(azure)["DataActions"])
+    patterns = re.findall(r"StringLike 'openbao/prod/(.*?)'", assignment_condition(azure))
+    assert patterns == ([] if deletes else ["*.pinned-*.json", "*.shrunk-*.json", "*.forked-*.json"])
 
 
 def test_who_verifies_writes_receipts_and_results_alone() -> None:

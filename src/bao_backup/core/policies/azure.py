@@ -241,7 +241,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             "The condition limits writes to receipts and check results, and deletes to damage records. "
             "Remove both permissions if you only need list, show and download."
         )
-    if request.purpose is Purpose.COPY:
+    if request.purpose is Purpose.COPY and not request.deletes_backups:
         notes.append(
             "The condition limits deletes to pins and marks, because copy replicates unpin and accept."
         )

@@ -106,7 +106,8 @@ def policy_request_for_run(settings: RunSettings, purpose: Purpose, accounts: Ac
             raise _missing_copy_error(settings.namespace, settings.name)
         target = settings.copies.target
         credentials = settings.copies.credentials
-        retention = None
+        rules = settings.secondary
+        retention = rules.policy if rules and rules.prunes else None
     request = PolicyRequest(
         namespace=settings.namespace,
         name=settings.name,

@@ -67,7 +67,7 @@ class Operations(NamedTuple):
     #: Allowed only on the objects below the prefix that match `restricted_patterns`.
     restricted: AbstractSet[Operation] = frozenset()
     restricted_patterns: tuple[str, ...] = ()
-    #: Patterns of further objects that may be deleted.
+    #: Patterns of the only objects that may be deleted. Empty if `unrestricted` allows deleting.
     deletable_patterns: tuple[str, ...] = ()
 
     @property
@@ -198,9 +198,8 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         replaces = {Operation.REPLACE} if self.may_replace else set()
         deletes = {Operation.DELETE} if self.deletes_backups else set()
         # Copying replicates `accept` and `unpin`, by deleting the attestations that those commands removed.
-        deletable_patterns = (
-            _attestation_patterns("pinned", "shrunk", "forked") if self.purpose is Purpose.COPY else ()
-        )
+        deletes_only_marks = self.purpose is Purpose.COPY and not self.deletes_backups
+        deletable_patterns = _attestation_patterns("pinned", "shrunk", "forked") if deletes_only_marks else ()
         return Operations(
             {Operation.UPLOAD, *read, *replaces, *deletes, *write}, deletable_patterns=deletable_patterns
         )
