@@ -187,6 +187,12 @@ GOOGLE = (
         "403 forbidden: Forbidden",
         "403 insufficientPermissions",
     ),
+    *_all(
+        *("gs", "StorageDenied", "devstorage.read_write"),
+        "403 AccessDenied: Provided scope(s) are not authorized",
+        "403 forbidden: Provided scope(s) are not authorized",
+        "403 insufficientPermissions: Request had insufficient authentication scopes.",
+    ),
     *_all("gs", "StorageDenied", "enable the Cloud Storage API", "403 accessNotConfigured"),
     *_all("gs", "StorageDenied", "an organization policy", "412 orgPolicyConstraintFailed"),
     *_all("gs", "BucketNotFound", "create it", "404 notFound: The specified bucket does not exist."),

@@ -24,6 +24,12 @@ _REQUESTER_PAYS = ErrorMeaning(
     "disabled",
     "turn off Requester Pays for the bucket, or check the project's billing",
 )
+# No role can lift this limit. Source: Compute Engine documentation, "Service accounts".
+_SCOPE_TOO_NARROW = ErrorMeaning(
+    StorageDeniedError,
+    "the token's access scopes do not allow this, and a VM's default scope for storage is read-only",
+    "give the VM or node pool the access scope devstorage.read_write, or devstorage.full_control for holds",
+)
 
 _CODES: tuple[CodeRow, ...] = (
     CodeRow(401, "authError", m.EXPIRED, "expired"),
@@ -34,6 +40,9 @@ _CODES: tuple[CodeRow, ...] = (
     CodeRow(403, "AccessDenied", m.KEY_DENIED, "Cloud KMS key"),
     CodeRow(403, "forbidden", m.KEY_DENIED, "Cloud KMS key"),
     CodeRow(403, "forbidden", m.ACCOUNT_DISABLED, "billing account"),
+    CodeRow(403, "AccessDenied", _SCOPE_TOO_NARROW, "Provided scope(s) are not authorized"),
+    CodeRow(403, "forbidden", _SCOPE_TOO_NARROW, "Provided scope(s) are not authorized"),
+    CodeRow(403, "insufficientPermissions", _SCOPE_TOO_NARROW, "insufficient authentication scopes"),
     *rows(403, m.DENIED, "forbidden", "insufficientPermissions"),
     row(
         403,
