@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 from pathlib import Path
 
 import pytest
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import Terminal, blocks_of, not_printed, with_values
 from tests.harness.ports import free_ports
 from tests.project.tree import ROOT
@@ -25,11 +27,12 @@ def port_with_a_free_neighbour() -> int:
     return next(port for port in ports if port + 1 in ports)
 
 
-def test_the_page(tmp_path: Path, server_binary: Path) -> None:
+@pytest.mark.parametrize(("server", "client"), [(OPENBAO, "bao"), (VAULT, "vault")])
+def test_the_page(tmp_path: Path, server: str, client: str) -> None:
     """Every block succeeds and prints what the page says; at the end nothing is left."""
     programs = tmp_path / "bin"
     programs.mkdir()
-    (programs / "bao").symlink_to(server_binary)
+    (programs / client).symlink_to(program(server).binary)
     environment = {
         "PATH": f"{programs}:{Path(sys.executable).parent}:{os.environ['PATH']}",
         "HOME": str(tmp_path),
@@ -41,7 +44,7 @@ def test_the_page(tmp_path: Path, server_binary: Path) -> None:
         for block in blocks_of(PAGE):
             if block.heading == INSTALL:
                 continue
-            text = block.text
+            text = re.sub(r"\bbao(?= )", client, block.text)
             if "PORT=" in text:
                 text = with_values(text, {"PORT": str(port_with_a_free_neighbour())})
             answers = [(ASKED, "default/openbao")] if "bao-backup restore" in text else []
