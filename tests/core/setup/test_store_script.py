@@ -4,8 +4,10 @@ import json
 import subprocess
 
 import pytest
+from tests.project.tree import ROOT
 
 from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.policies.bundle import ACCESS_TABLE
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup.document import new_document
 from bao_backup.core.setup.store_script import store_script
@@ -44,6 +46,14 @@ def test_nothing_is_left_to_edit(target, variables):
     script = script_for(target)
     assert (list(script.variables), script.placeholders) == (variables, ())
     assert script.text.rindex("maker") < script.text.index("for prune") < script.text.index("pruner")
+
+
+@pytest.mark.parametrize("target", [AMAZON, MINIO, GOOGLE, AZURE])
+def test_it_leads_to_a_section_of_the_manual(target):
+    """Messages name the section by its heading."""
+    heading = ACCESS_TABLE.split('"')[1]
+    assert heading in script_for(target).text
+    assert f"\n## {heading}\n" in (ROOT / "docs/how-to/policies.md").read_text(encoding="utf-8")
 
 
 def test_azures_users_have_a_placeholder_each():

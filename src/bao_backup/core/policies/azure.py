@@ -10,7 +10,14 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command, shell_if
+from bao_backup.core.policies.bundle import (
+    ACCESS_TABLE,
+    File,
+    PolicyBundle,
+    PolicyStep,
+    shell_command,
+    shell_if,
+)
 from bao_backup.core.policies.repeatable import if_else, query_literal, subshell, tolerate, warn_if_differs
 from bao_backup.core.policies.request import (
     Operation,
@@ -226,7 +233,8 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         ),
         (
             "Roles do not restrict an account key, which has full access. A SAS token has its own "
-            "permissions: it needs racwl, t for tags, and d only if the role above may delete backups."
+            "permissions: it needs racwl, t for tags, and d only if the role above may delete backups. "
+            f"See {ACCESS_TABLE}."
         ),
     ]
     if request.purpose is Purpose.RESTORE:

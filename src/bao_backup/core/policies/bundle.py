@@ -14,6 +14,9 @@ from bao_backup.core.values import Value
 _LINE_WIDTH = 100
 _HEREDOC_DELIMITER = "END"
 
+#: The table in docs/how-to/policies.md: how each store grants access, and whether backups can then delete.
+ACCESS_TABLE = '"Access on each store" in the manual'
+
 #: Placeholders that only the reader can fill in: placeholder -> its meaning.
 PLACEHOLDERS = {
     "<ISSUER>": (

@@ -13,7 +13,14 @@ from xml.sax.saxutils import escape
 from msgspec.structs import replace
 
 from bao_backup.core.documents.provider_options import Encryption
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command, shell_if
+from bao_backup.core.policies.bundle import (
+    ACCESS_TABLE,
+    File,
+    PolicyBundle,
+    PolicyStep,
+    shell_command,
+    shell_if,
+)
 from bao_backup.core.policies.repeatable import (
     attempt,
     if_else,
@@ -336,9 +343,8 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         )
     if not is_amazon(request):
         notes.append(
-            "The commands are for MinIO. Other stores with IAM policies accept the same policy document; "
-            "see their documentation. If such a store denies access to missing objects, as Ceph did until "
-            "2026, remove the condition from the List statement."
+            "The commands work only on MinIO. Other stores need this policy applied by hand, or have no "
+            f"policies, and may let the backups' keys delete: see {ACCESS_TABLE}."
         )
         if any(wildcard in request.prefix for wildcard in "*?"):
             notes.append("MinIO treats * and ? in the prefix as wildcards.")

@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.policies.bundle import PLACEHOLDERS, PolicyBundle, to_script
+from bao_backup.core.policies.bundle import ACCESS_TABLE, PLACEHOLDERS, PolicyBundle, to_script
 from bao_backup.core.policies.from_document import policy_request_for_document
 from bao_backup.core.policies.gcs import GKE_ACCOUNT_ANNOTATION
 from bao_backup.core.policies.registry import store_bundle
@@ -19,9 +19,10 @@ from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
 from bao_backup.core.policies.s3_policy import is_amazon
 from bao_backup.core.storage.providers import Provider
 
-_HEAD = """\
+_HEAD = f"""\
 #!/bin/sh
 # Grants the permissions for backups. Run it as the store's administrator; it can be run again.
+# Whether it fits your store and keys: see {ACCESS_TABLE}.
 set -e
 """
 _IN_TEMPORARY_FOLDER = """\
@@ -29,8 +30,10 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 """
+#: Only MinIO's script needs this variable.
+MINIO_ALIAS_VARIABLE = "MC_ALIAS"
 #: Placeholders that only stand as whole arguments, and the variables that take their place.
-_VARIABLES = {"<ALIAS>": "MC_ALIAS", "<ROLE>": "IAM_ROLE"}
+_VARIABLES = {"<ALIAS>": MINIO_ALIAS_VARIABLE, "<ROLE>": "IAM_ROLE"}
 
 
 class StoreScript(NamedTuple):

@@ -36,6 +36,7 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.formatting import format_count
+from bao_backup.core.policies.bundle import ACCESS_TABLE
 from bao_backup.core.schedule.clock_skew import clock_offset
 from bao_backup.core.storage.objects import PROBE_CONTENT, Stored, probe_keys, stale_probes
 from bao_backup.flows.backup.write_probe import backups_missing_error, enforces_conditional_create
@@ -315,6 +316,7 @@ class StoreCheck:
             message = "the backups' credentials can delete, although only the prune Secret needs to"
             remedy = (
                 "give them a user of their own, with only the permissions that bao-backup policy store prints"
+                f"; if the store lets every writer delete, lock the backups: see {ACCESS_TABLE}"
             )
             return warning_line("delete", message, remedy)
         return passed_line("delete", "removed the test objects")

@@ -2,7 +2,8 @@
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
-#   permissions: it needs racwl, t for tags, and d only if the role above may delete backups.
+#   permissions: it needs racwl, t for tags, and d only if the role above may delete backups. See
+#   "Access on each store" in the manual.
 # - The condition limits writes to receipts and check results, and deletes to damage records. Remove
 #   both permissions if you only need list, show and download.
 # fill in <ISSUER>: the issuer URL of the runs' tokens: kubectl get --raw

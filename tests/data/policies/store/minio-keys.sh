@@ -1,7 +1,6 @@
 # store: s3://backups/bao/openbao/prod/ of openbao/prod, for backup
-# - The commands are for MinIO. Other stores with IAM policies accept the same policy document; see
-#   their documentation. If such a store denies access to missing objects, as Ceph did until 2026,
-#   remove the condition from the List statement.
+# - The commands work only on MinIO. Other stores need this policy applied by hand, or have no
+#   policies, and may let the backups' keys delete: see "Access on each store" in the manual.
 # fill in <USER>: the user whose access keys the runs use
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
 

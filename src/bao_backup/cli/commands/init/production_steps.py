@@ -6,10 +6,12 @@ from collections.abc import Iterator
 
 from bao_backup.core import shell
 from bao_backup.core.notify.receivers import Receiver, watched_command
+from bao_backup.core.policies.bundle import ACCESS_TABLE
 from bao_backup.core.policies.file import SERVICE_USER
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.products import VAULT
 from bao_backup.core.setup import layout
+from bao_backup.core.setup.store_script import MINIO_ALIAS_VARIABLE
 from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 from bao_backup.executor.setup.host import find_other_service, is_shared_with_service, own_parts
 from bao_backup.executor.setup.run import Plan
@@ -108,6 +110,10 @@ def _proxy_step(plan: Plan) -> tuple[str, ...]:
 def _store_step(plan: Plan) -> tuple[str, ...]:
     script = plan.script
     sentences = ["Grant the permissions, as the store's administrator."]
+    if MINIO_ALIAS_VARIABLE in script.variables:
+        sentences.append(f"This script works only on MinIO: for another store, follow {ACCESS_TABLE}.")
+    else:
+        sentences.append(f"For what the backups' credentials can then delete, see {ACCESS_TABLE}.")
     sentences += [f"{name} is {meaning}." for name, meaning in script.variables.items()]
     if script.placeholders:
         sentences.append(f"First fill in {', '.join(script.placeholders)}, as the script's comments say.")

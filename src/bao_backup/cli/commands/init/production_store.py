@@ -12,6 +12,7 @@ from bao_backup.cli.commands.init.prompts import Prompter
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageLoginError, StorageUntrustedError
+from bao_backup.core.policies.bundle import ACCESS_TABLE
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup.layout import SETUP_ACTION
 from bao_backup.core.storage.providers import Provider
@@ -85,7 +86,8 @@ class StorePrompt:
             raise ConfigurationError(SETUP_ACTION, why, hint=hint)
         if is_second_user and keys.items() <= self.users[Purpose.BACKUP].items():
             why = "both users have the same keys, so the keys that make backups could delete them"
-            raise ConfigurationError(SETUP_ACTION, why, hint="create a second user in the store")
+            hint = f"create a second user in the store: see {ACCESS_TABLE}"
+            raise ConfigurationError(SETUP_ACTION, why, hint=hint)
 
     def _try_keys(
         self, purpose: Purpose, target: Target, prefix: str, keys: dict[str, str]
