@@ -30,7 +30,7 @@ INSTALLED := $(VENV)/.installed
 USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))
 PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
   $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
-SIDE_BY_SIDE = $(MAKE) --no-print-directory -j4 --output-sync=target
+SIDE_BY_SIDE = $(MAKE) --no-print-directory -j5 --output-sync=target
 PYTEST = $(BIN)/pytest -q --run-name=$@ --durations=20 $(PART) $(OPTIONS)
 QUICK_TESTS = $(BIN)/pytest -q --run-name=$@ --part=quick -n auto --maxprocesses 4 --dist worksteal \
   -o tmp_path_retention_policy=failed $(OPTIONS)
@@ -57,9 +57,9 @@ test: $(INSTALLED)
 	@$(BIN)/python -m tests.harness.build --quick
 	@$(QUICK_TESTS)
 
-# Four parts at once, so that no core idles while tests wait. The fast ones begin while servers are installed.
-# The shorter parts take the places of those that end first.
-REST := lint test-fast test-servers test-node test-operator test-install
+# Five parts at once, so that no core idles while tests wait. Those that wait most come first, and the last ones
+# begin while servers are installed. The others take the places of those that end first.
+REST := test-node test-operator test-servers test-fast test-install lint
 
 OF_REPEATS := "repeats, which \"make test-all\" runs."
 
@@ -68,8 +68,7 @@ test-all test-ci: FIRST := test
 test-ci: NO_REPEATS = --no-repeats=$$PASSED/repeats
 test-all test-ci test-rest: packages $(INSTALLED)
 	@export PASSED=$$(mktemp -d); \
-	for part in $(FIRST); do $(MAKE) --no-print-directory passed-$$part; done; \
-	$(SIDE_BY_SIDE) --keep-going PART="--part=rest $(NO_REPEATS)" $(addprefix passed-,$(REST)); \
+	$(SIDE_BY_SIDE) --keep-going PART="--part=rest $(NO_REPEATS)" $(addprefix passed-,$(FIRST) $(REST)); \
 	test ! -e "$$PASSED/repeats" || awk '{ n += $$1 } END { print "Left out", n, $(OF_REPEATS) }' "$$PASSED/repeats"; \
 	failed=$$(for part in $(FIRST) $(REST); do test -e "$$PASSED/$$part" || printf ' %s' $$part; done); \
 	rm -r "$$PASSED"; \

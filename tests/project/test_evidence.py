@@ -11,7 +11,7 @@ import pytest
 from tests.project.nested import run_pytest
 from tests.project.tree import ROOT
 
-PARTS = ("test", "lint", "test-fast", "test-servers", "test-node", "test-operator", "test-install")
+PARTS = ("test", "test-node", "test-operator", "test-servers", "test-fast", "test-install", "lint")
 PASSING = "def test_passes(tmp_path): (tmp_path / 'of-a-passed-file').touch()"
 FAILING = """
 import pytest
@@ -74,7 +74,7 @@ def test_a_run_that_passes_removes_its_folder(tmp_path):
     assert folder.name.startswith("part-")
 
 
-@pytest.mark.parametrize("failing", [(), ("test",), ("lint", "test-node")])
+@pytest.mark.parametrize("failing", [(), ("test",), ("test-node", "lint")])
 def test_every_part_runs_and_the_failed_ones_are_named(tmp_path, failing):
     """The project's Makefile, with other recipes for the parts."""
     recipes = [f"{part}:\n\t@echo ran {part}; exit {int(part in failing)}" for part in PARTS]
