@@ -17,7 +17,7 @@ import pytest
 from tests.harness import build, forks, isolation
 from tests.harness.certificates import Authority
 from tests.harness.openbao.cluster import RaftCluster
-from tests.harness.openbao.server_program import OPENBAO, PROGRAMS, program
+from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT, program
 from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.identities import OpenIdIssuer
 from tests.harness.storage.minio import Minio, OpenId
@@ -148,8 +148,15 @@ def server_name(request: pytest.FixtureRequest) -> str:
     return name
 
 
+def repeated(*values: object) -> object:
+    """The parameters of a case that repeats another on a further version or store."""
+    return pytest.param(*values, marks=pytest.mark.repeat)
+
+
 #: Runs a test on each version of OpenBao and on Vault: for what may differ between them.
-every_server = pytest.mark.parametrize("server_name", PROGRAMS, indirect=True)
+every_server = pytest.mark.parametrize(
+    "server_name", [OPENBAO, repeated(OPENBAO_BEFORE), VAULT], indirect=True
+)
 
 
 @pytest.fixture

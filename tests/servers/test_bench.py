@@ -21,7 +21,7 @@ from bench.plan import in_turn
 from bench.report import Conditions, Row, Section
 from bench.usage.figures import ContenderError, Pair, Usage
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.repeat]
 
 TREE = Path(__file__).resolve().parents[2]
 #: The cases of each test. All in one test could exceed its time limit on a busy machine.

@@ -15,7 +15,7 @@ from tests.contracts.secrets.scenarios import SCENARIOS
 from tests.harness.http_server import HttpServer
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import TokenIssuer
-from tests.harness.openbao.server_program import PROGRAMS, program
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.postgres import Postgres
 
 from bao_backup.adapters.openbao import route
@@ -47,12 +47,14 @@ class Filled:
 def servers(request, tmp_path_factory, authority):
     """By the names of their programs. All restores from a backup read its roles from one throwaway server."""
     filled, throwaways = {}, {}
-    # With -k, only the selected kinds are filled.
-    kinds = {item.callspec.params["kind"] for item in request.session.items if item.path == request.path}
+    # Only the kinds and the older servers of the selected tests are filled.
+    cases = [item.callspec.params for item in request.session.items if item.path == request.path]
+    kinds = {case["kind"] for case in cases}
+    names = {OPENBAO, VAULT, *(case["source"] for case in cases if "source" in case)}
     with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
         postgres, review = stack.enter_context(Postgres()), stack.enter_context(HttpServer(review_token))
         services = Services(postgres, TokenIssuer(), review)
-        for name in PROGRAMS:
+        for name in sorted(names):
             folder = tmp_path_factory.mktemp("contract")
             # A short path: that of a socket has at most 107 bytes.
             sockets = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="s-", dir="/tmp")))

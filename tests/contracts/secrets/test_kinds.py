@@ -8,7 +8,8 @@ from contextlib import contextmanager
 import pytest
 from tests.contracts.secrets.scenarios import SCENARIOS
 from tests.harness.errors import HarnessError
-from tests.harness.openbao.server_program import OPENBAO, PROGRAMS, VAULT
+from tests.harness.fixtures import repeated
+from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, PROGRAMS, VAULT
 
 from bao_backup.adapters.openbao.secrets.auth_methods import auth_method_folders
 from bao_backup.adapters.openbao.secrets.kinds import KINDS
@@ -20,6 +21,14 @@ pytestmark = pytest.mark.servers
 ALL_KINDS = ("kv", *KINDS, *ROLE_FOLDERS)
 #: From the backup's server to the restored one.
 ROUTES = [*((name, name) for name in PROGRAMS), (VAULT, OPENBAO), (OPENBAO, VAULT)]
+
+
+def cases():
+    """Each kind on each route. PKI takes longer than all others together, so its other routes are repeats."""
+    for kind in ALL_KINDS:
+        for source, target in ROUTES:
+            is_repeat = source == OPENBAO_BEFORE or (kind == "pki" and VAULT in (source, target))
+            yield repeated(kind, source, target) if is_repeat else (kind, source, target)
 
 
 @pytest.mark.parametrize("kind", [*KINDS, *ROLE_FOLDERS])
@@ -36,8 +45,7 @@ def test_each_part_of_a_kind_has_a_scenario(servers, kind):
     assert [prefix for prefix in prefixes if not any(path.startswith(prefix) for path in paths)] == []
 
 
-@pytest.mark.parametrize(("source", "target"), ROUTES)
-@pytest.mark.parametrize("kind", ALL_KINDS)
+@pytest.mark.parametrize(("kind", "source", "target"), list(cases()))
 def test_mounts_come_back_whole_and_part_by_part(servers, kind, source, target):
     """Each mount is restored into an empty server. Then each of its parts is lost, and restored alone.
 

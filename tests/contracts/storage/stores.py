@@ -178,7 +178,11 @@ STORES = [
     pytest.param(without_faults, id="faulty"),
     pytest.param(in_folder, id="file"),
     pytest.param(in_minio, id="s3", marks=pytest.mark.servers),
-    *(pytest.param(in_s3_server(name), id=f"s3-{name}", marks=pytest.mark.servers) for name in S3_GAPS),
+    # `servers/backup/test_s3_servers.py` has a round trip on each of these, which is no repeat.
+    *(
+        pytest.param(in_s3_server(name), id=f"s3-{name}", marks=(pytest.mark.servers, pytest.mark.repeat))
+        for name in S3_GAPS
+    ),
     pytest.param(in_azurite, id="azure", marks=pytest.mark.servers),
     pytest.param(in_fake_gcs, id="gcs", marks=pytest.mark.servers),
 ]

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from tests.harness.certificates import Authority
+from tests.harness.fixtures import repeated
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.seals import TRANSIT_KEY, static_seal, transit_seal
 from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT, program
@@ -16,7 +17,7 @@ from tests.servers.barrier.filled import Filled, fill, rekey
 #: and its lived-in cluster has 3 of 5.
 CASES = [
     *((OPENBAO, seal) for seal in ("3 of 5", "static", "transit")),
-    *((OPENBAO_BEFORE, seal) for seal in ("1 of 1", "static")),
+    *(repeated((OPENBAO_BEFORE, seal)) for seal in ("1 of 1", "static")),
     *((VAULT, seal) for seal in ("1 of 1", "transit")),
 ]
 
@@ -27,7 +28,7 @@ def _filled_before() -> dict[tuple[str, str], Filled]:
     return {}
 
 
-@pytest.fixture(scope="session", params=CASES, ids=[f"{name}, {seal}" for name, seal in CASES])
+@pytest.fixture(scope="session", params=CASES, ids=", ".join)
 def filled(
     request: pytest.FixtureRequest,
     servers_folder: Path,

@@ -12,6 +12,7 @@ from datetime import datetime
 from pathlib import Path
 
 import pytest
+from tests.harness.fixtures import repeated
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.features import wait_for
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
@@ -97,7 +98,7 @@ def days(cluster: RaftCluster, folder: Path) -> Iterator[None]:
     yield  # 4
 
 
-@pytest.fixture(scope="module", params=[OPENBAO, VAULT])
+@pytest.fixture(scope="module", params=[OPENBAO, repeated(VAULT)])
 def past(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Past:
     """The server is a separate one, because it gets new keys. It is stopped."""
     folder = tmp_path_factory.mktemp("history")

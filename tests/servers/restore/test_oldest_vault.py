@@ -5,7 +5,7 @@ from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OLDEST_VAULT, of_binary, program
 from tests.servers.restore.test_command import NEW, OLD, Desk
 
-pytestmark = pytest.mark.servers
+pytestmark = [pytest.mark.servers, pytest.mark.repeat]
 
 
 def test_a_backup_restores_one_secret_and_then_the_cluster(tmp_path, authority, site, in_folder):

@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pytest
 from tests.harness.certificates import Authority
+from tests.harness.fixtures import repeated
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import create_token
 from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT, program
@@ -45,7 +46,7 @@ LOGINS: dict[str, Callable[[Desk], Auth]] = {
     [
         *((OPENBAO, 1, login) for login in ("short", "batch", "no default policy")),
         (OPENBAO, 3, "periodic"),
-        (OPENBAO_BEFORE, 1, "few uses"),
+        repeated(OPENBAO_BEFORE, 1, "few uses"),
         (VAULT, 1, "few uses"),
     ],
 )
