@@ -97,6 +97,16 @@ def test_another_name(ours: Authority, tmp_path: Path) -> None:
         ask(tmp_path, context, ours.ca_file, "bao.test")
 
 
+def test_a_wildcard_before_a_single_label(ours: Authority, tmp_path: Path) -> None:
+    """It covers nothing, although the servers' own client accepts it. Only that error explains wildcards."""
+    context = ours.server_context("of-a-chart", ("*.bao-internal", "*.bao-internal.bao.svc.cluster.local"))
+    assert ask(tmp_path, context, ours.ca_file, "bao-0.bao-internal.bao.svc.cluster.local") == "127.0.0.1"
+    for name, is_explained in (("bao-0.bao-internal", True), ("bao-0.elsewhere", False), ("bao", False)):
+        with pytest.raises(ServerUntrustedError) as refused:
+            ask(tmp_path, context, ours.ca_file, name)
+        assert ("wildcard" in refused.value.why) == is_explained
+
+
 def test_another_ca(ours: Authority, tmp_path: Path) -> None:
     """A certificate of an unknown CA is refused, whatever name it holds."""
     theirs = Authority(tmp_path / "theirs", "somebody else")

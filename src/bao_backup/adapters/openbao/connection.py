@@ -215,8 +215,16 @@ class ServerConnection(http.client.HTTPConnection):
                 certificate: dict[str, Any] = tls_socket.getpeercert() or {}
         except OSError:
             return f"it is not valid for {self.server_name}"
-        if names := ", ".join(str(name) for _, name in certificate.get("subjectAltName", ())):
-            return f"it is valid for {names}, not for {self.server_name}"
+        if names := [str(name) for _, name in certificate.get("subjectAltName", ())]:
+            why = f"it is valid for {', '.join(names)}, not for {self.server_name}"
+            domain = self.server_name.partition(".")[2].lower()
+            # The servers' own client accepts such a wildcard, so the certificate looks right.
+            if "." not in domain and f"*.{domain}" in map(str.lower, names):
+                return (
+                    f"{why}: OpenSSL ignores a wildcard before a single label, as in *.{domain}, so set the "
+                    "server name to a fully qualified name that the certificate covers"
+                )
+            return why
         why = f"it has no subjectAltName: reissue it with one for {self.server_name}"
         # The servers' packages install such a certificate. OpenSSL then matches its common name.
         common_name = dict(part[0] for part in certificate.get("subject", ())).get("commonName", "")
