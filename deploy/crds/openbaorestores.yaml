@@ -638,7 +638,7 @@ spec:
                           message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                       default: ''
                 auth:
-                  description: 'How to log in. Default: the cluster''s spec.restore.jwtAuthRole.'
+                  description: 'How to log in. Default: the login in the cluster''s spec.restore.'
                   type: object
                   required:
                     - method

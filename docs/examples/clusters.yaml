@@ -177,6 +177,10 @@ apiVersion: openbao.org/v1alpha1
 kind: OpenBaoCluster
 metadata: {name: in-kubernetes}
 spec:
+  restore:                        # the login of restore Jobs that name none; or jwtAuthRole: ROLE
+    kubernetesAuth:               # with the method kubernetes
+      role: bao-restore           # required
+      mountPath: bao-backup       # default kubernetes
   connection:
     service: {name: bao}
   backup:

@@ -26,7 +26,7 @@ spec:
     expectedSize: 4194304         # default: any; bytes of the object
     expectedClusterID: 7a4ad1b9-8c86-3c9f-1d10-0242ac120002  # default: any; of the cluster in the backup
     expectedVersion: 2.4.4        # default: any; of the server in the backup
-  auth:                           # default: the role of spec.restore.jwtAuthRole in the cluster's document
+  auth:                           # default: the login in spec.restore of the cluster's document
     method: kubernetes            # every method of clusters.yaml
     mountPath: kubernetes         # default: jwt-operator for jwt, else the name of the method
     role: restore                 # required with jwt and kubernetes

@@ -235,6 +235,14 @@ WRONG: list[tuple[dict[str, Any], dict[str, str]]] = [
         {f"{B}.jwtAuthRole": "one login"},
     ),
     (
+        {"spec.restore": {"jwtAuthRole": "r", "kubernetesAuth": {"role": "r"}}},
+        {"spec.restore.jwtAuthRole": "one login"},
+    ),
+    (
+        {"spec.restore": {"kubernetesAuth": {"role": "r", "mountPath": "auth/kubernetes"}}},
+        {"spec.restore.kubernetesAuth.mountPath": "mount"},
+    ),
+    (
         {f"{B}.auth": {"method": "jwt", "role": "r"}, f"{B}.tokenSecretRef": {"name": "t"}},
         {f"{B}.tokenSecretRef": "one login"},
     ),

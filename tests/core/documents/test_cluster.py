@@ -117,6 +117,7 @@ DEFAULTS: dict[str, Any] = {
     "spec.self_init.oidc.audience": "",
     "spec.self_init.oidc.issuer": "",
     "spec.restore.jwt_auth_role": "",
+    "spec.restore.kubernetes_auth": None,
     "spec.upgrade.pre_upgrade_snapshot": False,
     "spec.upgrade.blue_green.pre_upgrade_snapshot": False,
     "spec.deletion_policy": "",

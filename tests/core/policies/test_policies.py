@@ -94,6 +94,17 @@ def test_the_role_for_restores_is_the_one_that_their_jobs_use(login) -> None:
     assert "Secret" not in printed
 
 
+@pytest.mark.parametrize("login", [*LOGINS, {"auth": {"method": "jwt", "role": "backups", "file": "/jwt"}}])
+def test_the_role_for_restores_with_the_method_kubernetes(login) -> None:
+    """On its own mount, whichever login the backups use."""
+    document = cluster(MINIO | KEYS, **login)
+    document["spec"]["restore"] = {"kubernetesAuth": {"role": "restores", "mountPath": "ours"}}
+    printed = to_script([openbao.server_bundle(asked(document, Purpose.RESTORE))])
+    assert "bao auth enable -path=ours kubernetes" in printed
+    assert "bao write auth/ours/role/restores audience=openbao-internal" in printed
+    assert "bound_service_account_names=prod-restore-serviceaccount" in printed
+
+
 @pytest.mark.parametrize("login", LOGINS[:5])
 def test_the_credentials_of_a_restore_stay_out_of_the_secret_of_backups(login) -> None:
     """They can overwrite the cluster."""

@@ -121,6 +121,31 @@ LOGINS: dict[str, tuple[Changes, Changes, Auth]] = {
         OIDC | {"spec.restore": {"jwtAuthRole": "of-cluster"}},
         Auth(method=AuthMethod.JWT, role="of-cluster", audience="of-oidc", file=DEFAULT_JWT_FILE),
     ),
+    "the cluster's role of the method kubernetes": (
+        {"spec.jwtAuthRole": ""},
+        OIDC | {"spec.restore": {"kubernetesAuth": {"role": "of-cluster", "mountPath": "ours"}}},
+        Auth(
+            method=AuthMethod.KUBERNETES,
+            mount_path="ours",
+            role="of-cluster",
+            audience="of-oidc",
+            file=DEFAULT_JWT_FILE,
+        ),
+    ),
+    "no Secret, file or audience of spec.restore, which no allowlist inspects": (
+        {"spec.jwtAuthRole": ""},
+        {
+            "spec.restore": {
+                "kubernetesAuth": {"role": "r", "audience": "api", "file": "/f", "secretRef": {"name": "s"}}
+            }
+        },
+        Auth(method=AuthMethod.KUBERNETES, role="r", audience="by-default", file=DEFAULT_JWT_FILE),
+    ),
+    "the restore's JWT role, whichever method the cluster's has": (
+        {},
+        {"spec.restore": {"kubernetesAuth": {"role": "of-cluster", "mountPath": "ours"}}},
+        Auth(method=AuthMethod.JWT, role="restore", audience="by-default", file=DEFAULT_JWT_FILE),
+    ),
     "the role that its operator made": (
         {"spec.jwtAuthRole": ""},
         {"spec.selfInit": {"oidc": {"enabled": True}}},
@@ -139,7 +164,7 @@ def test_the_login_is_the_nearest_that_is_said(restore: Changes, cluster: Change
     """Never the login for backups, which may only read."""
     found = settings(restore, cluster | {"spec.backup.jwtAuthRole": "backup"}).bao.auth
     assert (found.method, found.role, found.audience) == (expected.method, expected.role, expected.audience)
-    assert found.file == expected.file
+    assert (found.file, found.mount, found.secret) == (expected.file, expected.mount, "")
 
 
 def test_the_template_of_backups_counts_where_there_is_no_other() -> None:

@@ -66,4 +66,4 @@ def test_wording(message, fields, options):
 def test_a_failed_login_names_that_of_restores():
     """A restore's Job never uses the login of backups."""
     hint = options_to_fields(server.LoginError.default_hint)
-    assert ("spec.backup.auth" in hint, "spec.restore.jwtAuthRole" in hint) == (False, True)
+    assert ("spec.backup.auth" in hint, "spec.restore" in hint) == (False, True)

@@ -2899,10 +2899,32 @@ spec:
                 description: Defaults for the restores of this cluster.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - rule: '!(has(self.jwtAuthRole) && self.jwtAuthRole != '''') || !has(self.kubernetesAuth)'
+                  message: expected only one login, but kubernetesAuth is also set
+                  fieldPath: .jwtAuthRole
                 properties:
                   jwtAuthRole:
                     type: string
                     description: JWT role for restores that name no login of their own.
+                  kubernetesAuth:
+                    description: Login with the method kubernetes, for restore Jobs that name none of their own.
+                    type: object
+                    required:
+                    - role
+                    properties:
+                      role:
+                        type: string
+                        minLength: 1
+                        maxLength: 512
+                        description: Role to log in as.
+                      mountPath:
+                        type: string
+                        maxLength: 512
+                        description: 'Mount of the auth method, without auth/. Default: kubernetes.'
+                        x-kubernetes-validations:
+                        - rule: self == '' || (self.matches(r'^(?:[^/ ]+(?:/[^/ ]+)*/?)$') && !self.matches(r'^auth/'))
+                          message: expected a mount such as "jwt" or "team/jwt", without the "auth/" prefix
               upgrade:
                 description: The OpenBao operator's settings for upgrades.
                 type: object

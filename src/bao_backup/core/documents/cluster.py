@@ -14,7 +14,7 @@ from datetime import UTC, datetime, timedelta
 from difflib import get_close_matches
 from functools import lru_cache
 from itertools import islice, pairwise
-from typing import Annotated, Any
+from typing import Annotated, Any, ClassVar
 
 import msgspec
 from msgspec import Meta
@@ -26,14 +26,16 @@ from bao_backup.core.documents.auth import Auth, resolve_login
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.ignored import find_ignored_cluster_fields, find_ignored_encryption
-from bao_backup.core.documents.schema.checks import check_object_name
+from bao_backup.core.documents.schema.checks import check_mount, check_object_name
 from bao_backup.core.documents.schema.parsing import field_path, nested_part_types, read_document
 from bao_backup.core.documents.schema.part import AnyText, DocumentPart, with_rule
+from bao_backup.core.documents.schema.rules import IsSet, Rule, only_if
 from bao_backup.core.documents.status import OperationLock
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import format_duration, parse_duration
+from bao_backup.core.server.auth_methods import AuthMethod
 
 __all__ = ["OpenBaoCluster", "Problem", "parse_cluster"]
 
@@ -92,12 +94,34 @@ class NetworkSpec(DocumentPart, frozen=True, kw_only=True):
     ] = ()
 
 
+class KubernetesAuth(DocumentPart, frozen=True, kw_only=True):
+    """A role of the auth method kubernetes."""
+
+    # Not an `Auth`: no allowlist inspects `spec.restore`, so it must name no Secret, file or audience.
+    role: Annotated[str, Meta(min_length=1, max_length=512, description="Role to log in as.")]
+    mount_path: Annotated[
+        str,
+        Meta(max_length=512),
+        with_rule(check_mount, "Mount of the auth method, without auth/. Default: kubernetes."),
+    ] = ""
+
+
 class RestoreOptions(DocumentPart, frozen=True, kw_only=True):
     """`spec.restore`."""
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        only_if(
+            "jwtAuthRole", ~IsSet("kubernetesAuth"), "expected only one login, but kubernetesAuth is also set"
+        ),
+    )
 
     jwt_auth_role: Annotated[
         str, Meta(description="JWT role for restores that name no login of their own.")
     ] = ""
+    kubernetes_auth: Annotated[
+        KubernetesAuth | None,
+        Meta(description="Login with the method kubernetes, for restore Jobs that name none of their own."),
+    ] = None
 
 
 class BlueGreen(DocumentPart, frozen=True, kw_only=True):
@@ -221,11 +245,22 @@ class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
         )
 
     @property
-    def restore_role(self) -> str:
-        """The JWT role for restores that name no login of their own. Empty if there is none."""
-        return self.spec.restore.jwt_auth_role or (
-            OIDC_RESTORE_ROLE if self.spec.self_init.oidc.enabled else ""
-        )
+    def restore_login(self) -> Auth | None:
+        """The login for restores that name none, from `spec.restore` or `selfInit.oidc`, or None.
+
+        An empty audience means the manager's default.
+        """
+        restore = self.spec.restore
+        oidc = self.spec.self_init.oidc
+        if auth := restore.kubernetes_auth:
+            return Auth(
+                method=AuthMethod.KUBERNETES,
+                mount_path=auth.mount_path,
+                role=auth.role,
+                audience=oidc.audience,
+            )
+        role = OIDC_RESTORE_ROLE if oidc.enabled else ""
+        return resolve_login(None, restore.jwt_auth_role, "", default_role=role, audience=oidc.audience)
 
 
 def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoCluster:

@@ -120,7 +120,7 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
     jwt_auth_role: JwtAuthRole = ""
     token_secret_ref: TokenSecretRef = None
     auth: Annotated[
-        Auth | None, Meta(description="How to log in. Default: the cluster's spec.restore.jwtAuthRole.")
+        Auth | None, Meta(description="How to log in. Default: the login in the cluster's spec.restore.")
     ] = None
     identity_secret_ref: Annotated[
         SecretName | None, Meta(description="Secret with the identities (private keys) that decrypt backups.")

@@ -59,24 +59,20 @@ def policy_request_for_document(
 
 
 def _restore_role_login(document: OpenBaoCluster) -> Auth | None:
-    """Return the JWT login that restores use, or None if the cluster has no restore role.
+    """Return the login that restores use, or None if the cluster has no restore role.
 
-    Restores use JWT auth with that role even if backups log in with another method.
+    Restores use that role's auth method even if backups log in with another one.
     """
-    oidc = document.spec.self_init.oidc
     backup_login = document.login
-    role = document.restore_role
-    if not role:
-        return None
-    if (
-        backup_login is not None
-        and backup_login.method is AuthMethod.JWT
-        and (backup_login.file or backup_login.secret)
-    ):
+    restore_login = document.restore_login
+    if restore_login is None or backup_login is None:
+        return restore_login
+    both_use_jwt = backup_login.method is restore_login.method is AuthMethod.JWT
+    if both_use_jwt and (backup_login.file or backup_login.secret):
         # Backups read their JWT from a file or Secret. Restores use the same JWT and mount, with their own
         # role.
-        return replace(backup_login, role=role)
-    return Auth(method=AuthMethod.JWT, role=role, audience=oidc.audience)
+        return replace(backup_login, role=restore_login.role)
+    return restore_login
 
 
 def policy_request_for_target(

@@ -117,7 +117,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
             notes.append(
                 "The document has no role for restores, so configure this login in the OpenBaoRestore, or "
                 "log in and pass the token to restore --token-file. restore --kubernetes requires a role: "
-                "set spec.restore.jwtAuthRole, and print this policy again."
+                "set spec.restore.kubernetesAuth or spec.restore.jwtAuthRole, and print this policy again."
             )
         if not request.force:
             notes.append(

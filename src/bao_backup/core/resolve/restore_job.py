@@ -121,13 +121,10 @@ def restore_login(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Auth | No
     oidc = cluster.spec.self_init.oidc
     if spec.initialize:
         return Auth(method=AuthMethod.TOKEN)
-    return resolve_login(
-        spec.auth,
-        spec.jwt_auth_role,
-        spec.token_secret,
-        default_role=cluster.restore_role,
-        audience=oidc.audience,
+    own_login = resolve_login(
+        spec.auth, spec.jwt_auth_role, spec.token_secret, default_role="", audience=oidc.audience
     )
+    return own_login or cluster.restore_login
 
 
 def restore_template(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> JobTemplate:
@@ -159,7 +156,10 @@ def _restore_spec_problems(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> 
     template = restore_template(restore, cluster)
     yield from login_problems(restore.spec.auth)
     if restore_login(restore, cluster) is None:
-        alternatives = "auth, jwtAuthRole or tokenSecretRef, or spec.restore.jwtAuthRole of the cluster"
+        alternatives = (
+            "auth, jwtAuthRole or tokenSecretRef, or spec.restore.kubernetesAuth or spec.restore.jwtAuthRole "
+            "of the cluster"
+        )
         how = "bao-backup policy server --for restore --config FILE prints how to create it"
         yield "auth", f"expected a login, separate from the backups': {alternatives} ({how})"
     if source is None and restore.spec.source.target_name and cluster.spec.backup:

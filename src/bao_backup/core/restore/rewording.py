@@ -38,7 +38,7 @@ _DOCUMENT_SUBSTITUTIONS = {
     r"\w+: (?:true|false) \((--[a-z-]+)\)": r"\1",
     r" \(spec\.activeDeadlineSeconds of an OpenBaoRestore\)": "",
     r"--identity FILE, or with identitySecretRef for a manager's restore": "--identity-secret",
-    r"spec\.backup\.auth\b": "the OpenBaoRestore's login, or else the cluster's spec.restore.jwtAuthRole",
+    r"spec\.backup\.auth\b": "the OpenBaoRestore's login, or else the cluster's spec.restore",
     r"allow it with --follow-leader, or ": "",
     r"with --(?:to|encrypt-to) or ": "",
     r"no --identity is given": "no --identity-secret is given",

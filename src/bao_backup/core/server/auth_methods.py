@@ -66,7 +66,13 @@ _FACTS = {
         CredentialKind.POD_TOKEN, required_fields=("role",), optional_fields=("audience",)
     ),
     AuthMethod.KUBERNETES: MethodFacts(
-        CredentialKind.POD_TOKEN, required_fields=("role",), optional_fields=("audience",)
+        CredentialKind.POD_TOKEN,
+        required_fields=("role",),
+        optional_fields=("audience",),
+        hint=(
+            "check spec.backup.auth: method, mount, role and audience; to review tokens, the server's own "
+            "ServiceAccount needs a ClusterRoleBinding to system:auth-delegator"
+        ),
     ),
     AuthMethod.APPROLE: MethodFacts(CredentialKind.SECRET),
     AuthMethod.USERPASS: MethodFacts(CredentialKind.SECRET),

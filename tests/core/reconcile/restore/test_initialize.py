@@ -110,6 +110,7 @@ def test_an_automatic_seal_needs_a_restart():
     assert action.reason == "RestartRequired"
     assert "bao status >/dev/null 2>&1; then kubectl -n bao delete $pod" in action.message
     assert "'pod/openbao-[0-9]*'" in action.message
+    assert "openbao-1" in action.message  # the pod that the others join
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from bao_backup.adapters.kubernetes.crds.cel import (
 )
 from bao_backup.core.catalog.selection import KEY_TIME_PATTERN
 from bao_backup.core.documents.backup import BackupSpec, JobTemplate
+from bao_backup.core.documents.cluster import KubernetesAuth
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.maintenance import RestoreTestSpec
 from bao_backup.core.documents.restore import RestoreSpec
@@ -38,7 +39,7 @@ Schema = dict[str, Any]
 PRESERVE_UNKNOWN_FIELDS = "x-kubernetes-preserve-unknown-fields"
 #: All fields of these structs are known, so the API server can report any other as a typo. Other structs may
 #: have additional fields of the OpenBao operator, which are preserved.
-_STRICT_STRUCTS = (BackupSpec, ConnectionSpec, RestoreSpec)
+_STRICT_STRUCTS = (BackupSpec, ConnectionSpec, KubernetesAuth, RestoreSpec)
 _MAX_INT32 = 2**31 - 1
 
 #: Struct -> additions to its schema.

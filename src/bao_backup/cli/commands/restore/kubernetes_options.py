@@ -56,7 +56,7 @@ REJECTED_OPTIONS = {
     "--from": (_LOCAL_FILE_REASON, "select a stored backup with --key, or remove --kubernetes"),
     "--token-file": (
         _LOCAL_FILE_REASON,
-        "set the cluster's spec.restore.jwtAuthRole, or apply an OpenBaoRestore with spec.tokenSecretRef",
+        "name a role in the cluster's spec.restore, or apply an OpenBaoRestore with spec.tokenSecretRef",
     ),
     "--identity": (
         _LOCAL_FILE_REASON,

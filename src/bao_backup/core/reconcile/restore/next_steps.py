@@ -154,7 +154,7 @@ def _restart_steps(pod: Pod, product: str) -> str:
     others = (
         "leave the sealed pods running: they unseal themselves within a minute of that restart; one that was"
         " restarted while it was sealed needs an empty volume; a pod without retry_join needs `operator raft"
-        " join`"
+        f" join` to the restored pod {pod.name}"
     )
     return f"{format_step_with_commands(step, [restart_unsealed_pods_command(pod, product)])}\n{others}"
 
