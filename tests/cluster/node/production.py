@@ -8,7 +8,7 @@ from contextlib import ExitStack
 import yaml
 from tests.cli.world import NOT_ASKED
 from tests.cluster.node import servers
-from tests.cluster.node.servers import PODS, PodServers
+from tests.cluster.node.servers import CHARTS, PodServers
 from tests.cluster.node.site import RESTRICTED
 from tests.harness import build
 from tests.harness.http_server import HttpResponse, HttpServer
@@ -18,21 +18,26 @@ from tests.harness.node.dns import ClusterDns
 from tests.harness.node.node import Node
 from tests.harness.page import Terminal
 from tests.harness.ports import free_ports
+from tests.harness.proxies.tcp_proxy import TcpProxy
 from tests.harness.running import Running
 from tests.harness.storage.minio import Minio
 from tests.project.tree import ROOT
 from tests.servers.manual.administrator import Administrator
 from tests.servers.manual.output import alarms
 
-NAMESPACE, BUCKET = "openbao", "openbao-backups"
+BUCKET = "our-backups"
 
 
 class ProductionSite(Running):
     """A store, a receiver and an administrator's shell. They outlive each Kubernetes."""
 
-    def __init__(self, folder, authority, image_archive, server_binary):
-        self._folder, self._authority, self._binary = folder, authority, server_binary
-        server = image.server_image(folder / "server.tar", name=servers.IMAGE, program=server_binary)
+    def __init__(self, folder, authority, image_archive, program):
+        self._folder, self._authority, self._binary = folder, authority, program.binary
+        self.chart = chart = CHARTS[program.product]
+        self.namespace = chart.name
+        server = image.server_image(
+            folder / "server.tar", name=chart.image, program=program.binary, command=chart.command
+        )
         self._images = (image_archive, server)
         self._lasting, self._kubernetes = ExitStack(), ExitStack()
         self.safe = folder / "safe"
@@ -40,7 +45,7 @@ class ProductionSite(Running):
         self.printed = ""
 
     def start(self):
-        """Start everything but OpenBao."""
+        """Start everything but the servers."""
         keep = self._lasting.enter_context
         self._network = keep(network.claimed())
         keep(self._kubernetes)
@@ -71,11 +76,12 @@ class ProductionSite(Running):
         self.plane = keep(ControlPlane(folder / "plane", network=self._network, private_issuer=True))
         node = keep(Node(self.plane, folder / "node"))
         self._kubernetes.callback(node.kill_kubelet)  # so that nothing waits for pods to end
-        keep(ClusterDns(self.plane, node.address))
+        self.dns = keep(ClusterDns(self.plane, node.address))
+        keep(TcpProxy(self.plane.url, host=node.address, port=443))  # kubernetes.default.svc
         for tar in self._images:
             node.image_import(tar)
-        self.plane.create_namespace(NAMESPACE, RESTRICTED)
-        self.pods = PodServers(self.plane, NAMESPACE, self._authority, self._network.subnet)
+        self.plane.create_namespace(self.namespace, RESTRICTED)
+        self.pods = PodServers(self.plane, self.chart, self._authority)
         kubeconfig = self._folder / "kubeconfig"
         kubeconfig.unlink(missing_ok=True)
         kubeconfig.symlink_to(self.plane.kubeconfig)
@@ -84,7 +90,7 @@ class ProductionSite(Running):
         (self._folder / "bao-backup").symlink_to(ROOT)
         programs = self._folder / "bin"
         programs.mkdir()
-        (programs / "bao").symlink_to(self._binary)
+        (programs / self.chart.command).symlink_to(self._binary)
         for name in ("kubectl", "helm"):
             (programs / name).symlink_to(build.binary(name))
         return {
@@ -99,20 +105,21 @@ class ProductionSite(Running):
 
     def initialise(self):
         """Initialise and unseal the first server. Two of its three keys are the threshold."""
-        self.pods.until_answers(PODS[0], "sys/seal-status")
-        made = self.pods.ask(PODS[0], "PUT", "sys/init", {"secret_shares": 3, "secret_threshold": 2})
+        self.first_pod = self.chart.pod(0)
+        self.pods.until_answers(self.first_pod, "sys/seal-status")
+        made = self.pods.ask(self.first_pod, "PUT", "sys/init", {"secret_shares": 3, "secret_threshold": 2})
         self.unseal_keys, self.root_token = made["keys_base64"][:2], made["root_token"]
         for key in self.unseal_keys:
             self.ask("PUT", "sys/unseal", {"key": key})
-        self.pods.until_answers(PODS[0], "sys/health")
+        self.pods.until_answers(self.first_pod, "sys/health")
 
     def ask(self, method, path, body=None):
         """A request to the first server, as its administrator."""
-        return self.pods.ask(PODS[0], method, path, body, token=self.root_token)
+        return self.pods.ask(self.first_pod, method, path, body, token=self.root_token)
 
     def status(self):
         """The cluster's `status.backup`."""
-        path = f"/apis/openbao.org/v1alpha1/namespaces/{NAMESPACE}/openbaoclusters/openbao"
+        path = f"/apis/openbao.org/v1alpha1/namespaces/{self.namespace}/openbaoclusters/{self.chart.name}"
         return self.plane.request("GET", path).json()["status"]["backup"]
 
     # --- the reader ----------------------------------------------------------------------------
@@ -122,7 +129,8 @@ class ProductionSite(Running):
         words = {
             "https://s3.example": self.store.url,
             "endpoints: []": f"endpoints: [{self._network.address}]",
-            "quay.io/openbao/openbao:2.7.2": servers.IMAGE,
+            "quay.io/openbao/openbao:2.7.2": self.chart.image,
+            "openbao-backups": BUCKET,
             "quay.io/openbao/": "localhost/",
             "registry.example/bao-backup": image.NAME.replace(":", "\n  tag: "),
             ' * * *"': ' 29 2 *"',  # no slot comes during the test
@@ -140,7 +148,13 @@ class ProductionSite(Running):
     def _fill_in(self, text):
         for theirs, ours in self._own.items():
             text = text.replace(theirs, ours)
-        return text
+        return self.for_product(text)
+
+    def for_product(self, text):
+        """Make the changes that the pages ask of a reader with Vault."""
+        text = re.sub(r"openbao(?!\.org|\.yaml)", self.chart.name, text)
+        text = re.sub(r"(?<!\S)bao(?= )", self.chart.command, text)
+        return text.replace("BAO_", f"{self.chart.command.upper()}_")
 
     def paste(self, text, answers=(), shown=""):
         """Paste commands that must succeed, with no warning but those that the page has `shown`."""

@@ -1,11 +1,9 @@
-"""OpenBao in pods of a real node, with the names, labels, probe and Services of its own Helm chart.
-
-As with the chart's defaults, a pod starts only when the one before it is ready, and none has `retry_join`.
-"""
+"""OpenBao or Vault in pods of a real node, with the names, labels, probe and Services of its Helm chart."""
 
 from __future__ import annotations
 
 import json
+from dataclasses import dataclass
 from typing import Any
 
 from tests.harness import client
@@ -16,72 +14,106 @@ from tests.harness.process import wait_until
 
 Json = dict[str, Any]
 
-IMAGE = "localhost/openbao:test"
-PODS = ("openbao-0", "openbao-1", "openbao-2")
-#: The headless Service, which also lists pods that are not ready.
-INTERNAL = "openbao-internal"
-CA_IN_POD = "/openbao/config/ca.crt"
-LABELS = {"app.kubernetes.io/name": "openbao", "app.kubernetes.io/instance": "openbao", "component": "server"}
+CA_IN_POD = "/server/config/ca.crt"
 _RBAC = "rbac.authorization.k8s.io"
 _CONFIGURATION = """
 listener "tcp" {
   address         = "0.0.0.0:8200"
   cluster_address = "0.0.0.0:8201"
-  tls_cert_file   = "/openbao/config/tls.crt"
-  tls_key_file    = "/openbao/config/tls.key"
+  tls_cert_file   = "/server/config/tls.crt"
+  tls_key_file    = "/server/config/tls.key"
 }
 storage "raft" {
-  path = "/openbao/data"
+  path = "/server/data"
 }
 service_registration "kubernetes" {}
 """
 
 
-class PodServers:
-    """The StatefulSet `openbao` of one namespace. Its data ends with its pods."""
+@dataclass(frozen=True)
+class Chart:
+    """How a product's chart differs from the other's, by default. Neither has `retry_join`."""
 
-    def __init__(self, plane: ControlPlane, namespace: str, authority: Authority, subnet: str) -> None:
-        self._plane, self._namespace, self._authority = plane, namespace, authority
-        names = (f"{INTERNAL}.{namespace}.svc", *(f"{pod}.{INTERNAL}" for pod in PODS), "127.0.0.1")
+    #: Of the release, its namespace, and the StatefulSet.
+    name: str
+    command: str
+    pod_management: str
+    configuration: str = _CONFIGURATION
+
+    @property
+    def image(self) -> str:
+        """The name of the servers' image on the node."""
+        return f"localhost/{self.name}:test"
+
+    @property
+    def internal(self) -> str:
+        """The headless Service, which also lists pods that are not ready."""
+        return f"{self.name}-internal"
+
+    def pod(self, number: int) -> str:
+        """The name of a server's pod."""
+        return f"{self.name}-{number}"
+
+
+CHARTS = {
+    "openbao": Chart("openbao", "bao", "OrderedReady"),
+    "vault": Chart("vault", "vault", "Parallel", f"{_CONFIGURATION}disable_mlock = true\n"),
+}
+
+
+class PodServers:
+    """The StatefulSet of a chart. Its data ends with its pods."""
+
+    def __init__(self, plane: ControlPlane, chart: Chart, authority: Authority) -> None:
+        self._plane, self._chart, self._namespace, self._authority = plane, chart, chart.name, authority
+        # The certificate of the charts' tutorials.
+        names = (f"*.{chart.internal}", f"*.{chart.internal}.{chart.name}.svc.cluster.local", "127.0.0.1")
+        self._certificate = authority.issue(f"{chart.name}-servers", names)
         # The test itself has no cluster DNS, and asks the pods by their addresses.
-        addresses = (f"{subnet.rpartition('.')[0]}.{number}" for number in range(2, 255))
-        self._certificate = authority.issue(f"{namespace}-servers", (*names, *addresses))
+        self._context = authority.client_context()
+        self._context.check_hostname = False
 
     def install(self, replicas: int) -> None:
         """Create empty servers. They may not run yet."""
+        chart, name = self._chart, self._chart.name
         files = {
-            "server.hcl": _CONFIGURATION,
+            "server.hcl": chart.configuration,
             "tls.crt": self._certificate.certificate.read_text(),
             "tls.key": self._certificate.key.read_text(),
             "ca.crt": self._authority.ca_file.read_text(),
         }
-        service = {"clusterIP": "None", "selector": LABELS, "ports": [{"name": "https", "port": 8200}]}
+        labels = {"app.kubernetes.io/name": name, "app.kubernetes.io/instance": name, "component": "server"}
+        ports = [{"name": "https", "port": 8200}]
+        headless = {"clusterIP": "None", "selector": labels, "ports": ports, "publishNotReadyAddresses": True}
         servers = {
-            "serviceName": INTERNAL,
+            "serviceName": chart.internal,
             "replicas": replicas,
-            "podManagementPolicy": "OrderedReady",
+            "podManagementPolicy": chart.pod_management,
             "updateStrategy": {"type": "OnDelete"},
-            "selector": {"matchLabels": LABELS},
-            "template": {"metadata": {"labels": LABELS}, "spec": _pod(self._plane)},
+            "selector": {"matchLabels": labels},
+            "template": {"metadata": {"labels": labels}, "spec": _pod(self._plane, chart)},
         }
         # The servers label their own pods, by which this Service finds the leader.
-        active = {"selector": LABELS | {"openbao-active": "true"}, "ports": service["ports"]}
+        active = {"selector": labels | {f"{name}-active": "true"}, "ports": ports}
         rules = [{"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "update", "patch"]}]
-        binding = {
-            "roleRef": {"apiGroup": _RBAC, "kind": "Role", "name": "openbao"},
-            "subjects": [{"kind": "ServiceAccount", "name": "openbao", "namespace": self._namespace}],
-        }
         self._plane.apply(
             [
-                self._object("v1", "ServiceAccount", "openbao"),
-                self._object(f"{_RBAC}/v1", "Role", "openbao", rules=rules),
-                self._object(f"{_RBAC}/v1", "RoleBinding", "openbao", **binding),
-                self._object("v1", "Service", "openbao-active", spec=active),
-                self._object("v1", "Secret", "openbao-config", stringData=files),
-                self._object("v1", "Service", INTERNAL, spec=service | {"publishNotReadyAddresses": True}),
-                self._object("apps/v1", "StatefulSet", "openbao", spec=servers),
+                self._object("v1", "ServiceAccount", name),
+                self._object(f"{_RBAC}/v1", "Role", name, rules=rules),
+                self._binding("Role", name),
+                self._binding("ClusterRole", "system:auth-delegator"),
+                self._object("v1", "Service", f"{name}-active", spec=active),
+                self._object("v1", "Secret", f"{name}-config", stringData=files),
+                self._object("v1", "Service", chart.internal, spec=headless),
+                self._object("apps/v1", "StatefulSet", name, spec=servers),
             ]
         )
+
+    def _binding(self, kind: str, role: str) -> Json:
+        name = self._chart.name
+        account = {"kind": "ServiceAccount", "name": name, "namespace": self._namespace}
+        reference = {"apiGroup": _RBAC, "kind": kind, "name": role}
+        return self._object(f"{_RBAC}/v1", f"{kind}Binding", name, roleRef=reference, subjects=[account])
 
     def _object(self, version: str, kind: str, name: str, **content: Any) -> Json:
         metadata = {"name": name, "namespace": self._namespace}
@@ -98,7 +130,7 @@ class PodServers:
             f"https://{address}:8200/v1/{path}",
             body=json.dumps(body).encode() if body is not None else b"",
             headers={"X-Vault-Token": token} if token else {},
-            context=self._authority.client_context(),
+            context=self._context,
         )
         if response.status >= 300:
             raise RequestError(f"{pod}: {method} {path}: {response.status} {response.body.decode()[:500]}")
@@ -124,27 +156,28 @@ def api_variables(plane: ControlPlane) -> list[Json]:
     ]
 
 
-def _pod(plane: ControlPlane) -> Json:
+def _pod(plane: ControlPlane, chart: Chart) -> Json:
+    prefix = chart.command.upper()
     fields = {
         "POD_IP": "status.podIP",
         "HOSTNAME": "metadata.name",
-        "BAO_RAFT_NODE_ID": "metadata.name",
-        "BAO_K8S_POD_NAME": "metadata.name",
-        "BAO_K8S_NAMESPACE": "metadata.namespace",
+        f"{prefix}_RAFT_NODE_ID": "metadata.name",
+        f"{prefix}_K8S_POD_NAME": "metadata.name",
+        f"{prefix}_K8S_NAMESPACE": "metadata.namespace",
     }
     variables = {
-        "BAO_ADDR": "https://127.0.0.1:8200",
-        "BAO_CACERT": CA_IN_POD,
-        "BAO_API_ADDR": "https://$(POD_IP):8200",
-        "BAO_CLUSTER_ADDR": f"https://$(HOSTNAME).{INTERNAL}:8201",
-        "HOME": "/openbao/data",
+        f"{prefix}_ADDR": "https://127.0.0.1:8200",
+        f"{prefix}_CACERT": CA_IN_POD,
+        f"{prefix}_API_ADDR": "https://$(POD_IP):8200",
+        f"{prefix}_CLUSTER_ADDR": f"https://$(HOSTNAME).{chart.internal}:8201",
+        "HOME": "/server/data",
         "GOMAXPROCS": "1",
     }
     container = {
-        "name": "openbao",
-        "image": IMAGE,
+        "name": chart.name,
+        "image": chart.image,
         "imagePullPolicy": "Never",
-        "args": ["server", "-config=/openbao/config/server.hcl"],
+        "args": ["server", "-config=/server/config/server.hcl"],
         "env": [
             *(
                 {"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}}
@@ -160,19 +193,19 @@ def _pod(plane: ControlPlane) -> Json:
         },
         "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
         "volumeMounts": [
-            {"name": "config", "mountPath": "/openbao/config"},
-            {"name": "data", "mountPath": "/openbao/data"},
+            {"name": "config", "mountPath": "/server/config"},
+            {"name": "data", "mountPath": "/server/data"},
             {"name": "tmp", "mountPath": "/tmp"},  # a server spools a snapshot there
         ],
     }
     user = {"runAsNonRoot": True, "runAsUser": 100, "runAsGroup": 1000, "fsGroup": 1000}
     return {
-        "serviceAccountName": "openbao",
+        "serviceAccountName": chart.name,
         "terminationGracePeriodSeconds": 1,
         "securityContext": user | {"seccompProfile": {"type": "RuntimeDefault"}},
         "containers": [container],
         "volumes": [
-            {"name": "config", "secret": {"secretName": "openbao-config"}},
+            {"name": "config", "secret": {"secretName": f"{chart.name}-config"}},
             {"name": "data", "emptyDir": {}},
             {"name": "tmp", "emptyDir": {}},
         ],

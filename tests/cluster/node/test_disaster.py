@@ -4,10 +4,13 @@ import json
 import re
 
 import pytest
-from tests.cluster.node.production import BUCKET, NAMESPACE, ProductionSite
+import yaml
+from tests.cluster.node.production import BUCKET, ProductionSite
 from tests.cluster.node.restores import NEW, OLD
-from tests.cluster.node.servers import CA_IN_POD, PODS
+from tests.cluster.node.servers import CA_IN_POD
 from tests.harness import client
+from tests.harness.openbao.logins import AUDIENCE
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import blocks_of, not_printed, with_values
 from tests.harness.process import wait_until
 from tests.project.tree import ROOT
@@ -22,7 +25,6 @@ SECRETS, _VALUES, DOCUMENT = (step.text for step in STEPS if step.language == YA
 VALUES = f"{_VALUES}\n{_PRIVATE_CA.text}"
 DISASTER = blocks_of((ROOT / "docs/how-to/disaster-on-kubernetes.md").read_text(encoding="utf-8"))
 SECRET, HIDDEN, JWKS = "secret/app/db", "will be hidden", "/openid/v1/jwks"
-CONFIRM = ("to continue", "openbao/openbao")
 
 
 def commands(*headings):
@@ -37,12 +39,15 @@ def test_the_set_up_has_twelve_commands():
     assert len(commands(*"123456789")) == 12
 
 
-def test_from_the_set_up_to_a_new_kubernetes(tmp_path, authority, image_archive, server_binary):
+@pytest.mark.parametrize("server", [OPENBAO, pytest.param(VAULT, marks=pytest.mark.repeat)])
+def test_from_the_set_up_to_a_new_kubernetes(tmp_path, authority, image_archive, server):
     """Every command succeeds, and those of the set-up give no warning. Each part needs the one before it."""
-    with ProductionSite(tmp_path, authority, image_archive, server_binary) as site:
+    with ProductionSite(tmp_path, authority, image_archive, program(server)) as site:
         site.pods.install(replicas=1)
         site.initialise()
         log_in(site)
+        if server == OPENBAO:
+            create_in_cluster_login(site)
         set_up(site)
         scrub_and_prune(site)
         bring_one_secret_back(site)
@@ -52,17 +57,46 @@ def test_from_the_set_up_to_a_new_kubernetes(tmp_path, authority, image_archive,
         old_keys = site.plane.request("GET", JWKS).json()["keys"]
         site.replace_kubernetes()
         assert site.plane.request("GET", JWKS).json()["keys"] != old_keys
-        site.pods.install(replicas=2)
-        recover(site, PODS[:2])
+        pods = [site.chart.pod(number) for number in range(2)]
+        site.pods.install(replicas=len(pods))
+        if server == OPENBAO:
+            assert recover(site, pods) == pods[0]
+            assert_in_cluster_login_works(site)
+        else:
+            # All its pods run, and the restore takes the first address that DNS gives.
+            site.dns.unlisted.add(pods[0])
+            site.pods.until_answers(pods[1], "sys/seal-status")
+            assert recover(site, pods) == pods[1]
         assert_no_secret_is_shown(site)
+
+
+def confirmation(site):
+    """The question of a restore, and its answer."""
+    return "to continue", site.for_product("openbao/openbao")
 
 
 def log_in(site):
     """Through the leader's Service."""
     forward, *login = commands("Reach the servers")
-    wait_until("the leader's label", lambda: site.plane.pods(NAMESPACE, "openbao-active=true"), seconds=60)
+    label = f"{site.chart.name}-active=true"
+    wait_until("the leader's label", lambda: site.plane.pods(site.namespace, label), seconds=60)
     site.paste(f"{forward} > forward.log 2>&1 &\nuntil grep -qs Forwarding forward.log; do sleep 0.1; done")
     site.paste("\n".join(login), [(HIDDEN, site.root_token)])
+
+
+def create_in_cluster_login(site):
+    """The JWT login of earlier sites, beside the page's. It needs a server in a pod."""
+    document = yaml.safe_load(DOCUMENT)
+    document["spec"]["backup"] = {"schedule": "@daily", "target": {"bucket": BUCKET}, "jwtAuthRole": "by-jwt"}
+    (site.safe / "jwt.yaml").write_text(yaml.safe_dump(document))
+    site.paste("bao-backup policy server --config jwt.yaml --in-cluster | sh -e")
+
+
+def assert_in_cluster_login_works(site):
+    """With a token of the new Kubernetes, and without any change."""
+    token = site.plane.token("openbao-backup-serviceaccount", site.namespace, audience=AUDIENCE)
+    login = site.pods.ask(site.first_pod, "PUT", "auth/jwt-operator/login", {"role": "by-jwt", "jwt": token})
+    assert login["auth"]["policies"] == ["bao-backup"]
 
 
 def set_up(site):
@@ -88,7 +122,9 @@ def scrub_and_prune(site):
 
     def schedule(task, expression):
         patch = json.dumps({"spec": {"backup": {task: {"schedule": expression}}}})
-        site.plane.kubectl("patch", "baoc/openbao", "-n", NAMESPACE, "--type=merge", "--patch", patch)
+        site.plane.kubectl(
+            "patch", f"baoc/{site.chart.name}", "-n", site.namespace, "--type=merge", "--patch", patch
+        )
 
     for task in ("scrub", "prune"):
         schedule(task, "@every 1s")
@@ -114,15 +150,16 @@ def roll_back(site):
     """By a Job, with the role for restores and the cluster's identity."""
     site.ask("PUT", SECRET, NEW)
     (step,) = (step for step in STEPS if step.matches("Roll the cluster back"))
-    printed = site.paste(step.text, [CONFIRM], step.prints)
-    assert not_printed(step.prints, printed) == [], printed
+    shown = site.for_product(step.prints)
+    printed = site.paste(step.text, [confirmation(site)], shown)
+    assert not_printed(shown, printed) == [], printed
     assert site.ask("GET", SECRET)["data"] == OLD
 
 
 def assert_quiet(site):
     """No finding, no warning of the manager, and no failed ping."""
     site.paste("bao-backup health --kubernetes")
-    events = site.plane.objects("events", NAMESPACE)
+    events = site.plane.objects("events", site.namespace)
     ours = [event for event in events if event["involvedObject"]["kind"].startswith("OpenBao")]
     assert {event["type"] for event in ours} == {"Normal"}, ours
     wait_until("a ping", lambda: "/ping" in {each.target for each in site.receiver.requests}, seconds=120)
@@ -130,15 +167,20 @@ def assert_quiet(site):
 
 
 def recover(site, pods):
-    """All pods serve the old secret, and the restored login makes a backup without any change."""
+    """All pods serve the old secret, and the restored login makes a backup without any change.
+
+    Returns the pod that the restore named.
+    """
     # The page says to skip the new issuer for this login. tests/servers/policies pastes that step.
     fill_in, install, prepare, restore, store_keys, choose_pod, join, unseal, ready, _, back_up = DISASTER
     site.save_values(VALUES)
     for block in (fill_in, install, prepare):
         site.paste(block.text)
-    printed = site.paste(restore.text, [CONFIRM], restore.prints)
+    printed = site.paste(restore.text, [confirmation(site)], restore.prints)
     assert not_printed(restore.prints, printed) == [], printed
-    (document,) = site.plane.objects("openbaorestores", NAMESPACE)
+    (restored_pod,) = set(re.findall(r"unseal the pod (\S+)", printed))
+    site.dns.unlisted.clear()
+    (document,) = site.plane.objects("openbaorestores", site.namespace)
     assert (document["status"]["phase"], document["status"]["reason"]) == ("Completed", "RestoreAwaitingKeys")
     restored = document["status"]["snapshotKey"]
 
@@ -147,11 +189,11 @@ def recover(site, pods):
     site.paste("\n".join(re.findall(r"bao-backup pin .*", printed)))
     assert site.store.root.keys_in(BUCKET, f"{restored}.pinned")
 
-    # The first pod by the commands that the restore printed, the others by those of the page.
+    # The restored pod by the commands that the restore printed, the others by those of the page.
     answers = [(HIDDEN, key) for key in site.unseal_keys]
     site.paste("\n".join(re.findall(r"^    (.*kubectl .*)$", printed, re.MULTILINE)), answers)
-    for pod in pods[1:]:
-        site.paste(with_values(choose_pod.text, {"POD": pod}))
+    for pod in sorted({*pods} - {restored_pod}):
+        site.paste(with_values(choose_pod.text, {"RESTORED_POD": restored_pod, "POD": pod}))
         site.paste(with_values(join.text, {"POD_CA": CA_IN_POD}))
         for answer in answers:
             site.paste(unseal.text, [answer])
@@ -159,20 +201,21 @@ def recover(site, pods):
     for pod in pods:
         assert site.pods.until_answers(pod, SECRET, token=site.root_token)["data"] == OLD
     raft = site.ask("GET", "sys/storage/raft/configuration")["data"]["config"]
-    assert sorted(server["node_id"] for server in raft["servers"]) == list(pods)
+    assert sorted(server["node_id"] for server in raft["servers"]) == pods
 
     site.paste(back_up.text)
     key = site.status()["lastBackupName"]
     assert key != restored
     assert f"{key}.json" in site.store.root.keys_in(BUCKET)
+    return restored_pod
 
 
 def assert_no_secret_is_shown(site):
     """Nor is the safe's identity left in the cluster."""
-    (restore,) = site.plane.objects("openbaorestores", NAMESPACE)
-    log = site.plane.kubectl("logs", f"job/restore-{restore['metadata']['name']}", "-n", NAMESPACE)
-    objects = site.plane.kubectl("get", "baoc,obrestore,jobs,events", "-n", NAMESPACE, "-o", "yaml")
+    (restore,) = site.plane.objects("openbaorestores", site.namespace)
+    log = site.plane.kubectl("logs", f"job/restore-{restore['metadata']['name']}", "-n", site.namespace)
+    objects = site.plane.kubectl("get", "baoc,obrestore,jobs,events", "-n", site.namespace, "-o", "yaml")
     shown = site.printed + log + objects
     assert not TOKENS.search(shown)
     assert [key for key in (*site.unseal_keys, "AGE-SECRET-KEY") if key in shown] == []
-    assert site.plane.find("secret", "disaster-identity", NAMESPACE) is None
+    assert site.plane.find("secret", "disaster-identity", site.namespace) is None

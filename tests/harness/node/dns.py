@@ -1,5 +1,7 @@
 """A stand-in for the cluster's DNS: the names of headless Services and of their pods, from EndpointSlices.
 
+The API server's Service resolves to the node, where a test may forward its port.
+
 https://github.com/kubernetes/dns/blob/master/docs/specification.md, and RFC 1035 for the messages.
 """
 
@@ -27,7 +29,9 @@ class ClusterDns(Running):
     """Answers the pods of a node while it runs. It forwards nothing: all other names do not exist."""
 
     def __init__(self, plane: ControlPlane, address: str) -> None:
-        self._plane = plane
+        self._plane, self._address = plane, address
+        #: The pods that their Service's name leaves out. Their own names still resolve.
+        self.unlisted: set[str] = set()
         respond = self._respond
 
         class Handler(socketserver.BaseRequestHandler):
@@ -50,6 +54,8 @@ class ClusterDns(Running):
         labels = name.removesuffix(f".svc.{CLUSTER_DOMAIN}").split(".")
         if not name.endswith(f".svc.{CLUSTER_DOMAIN}") or len(labels) not in (2, 3):
             return []
+        if labels == ["kubernetes", "default"]:
+            return [self._address]
         *pod, service, namespace = labels
         path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices"
         response = self._plane.request("GET", f"{path}?labelSelector=kubernetes.io/service-name={service}")
@@ -59,6 +65,7 @@ class ClusterDns(Running):
             for endpoint in endpoint_slice["endpoints"] or ()
             # With publishNotReadyAddresses, Kubernetes calls every endpoint ready.
             if endpoint["conditions"]["ready"] and pod in ([], [endpoint.get("hostname")])
+            if pod or endpoint.get("hostname") not in self.unlisted
         ]
 
     def _respond(self, query: bytes) -> bytes:

@@ -96,13 +96,13 @@ def program_image(output: Path, *, name: str, program: Path) -> Path:
     return write_image(output, name, [layer], Start([f"/{program.name}"], "65535:65535"))
 
 
-def server_image(output: Path, *, name: str, program: Path) -> Path:
-    """An image like OpenBao's own: the server's program as `bao` on the PATH, a shell, and `cp`."""
+def server_image(output: Path, *, name: str, program: Path, command: str = "bao") -> Path:
+    """An image like a server's own: its program as `command` on the PATH, a shell, and `cp`."""
     layer = Layer()
-    layer.copy(program, "usr/bin/bao")
+    layer.copy(program, f"usr/bin/{command}")
     add_programs(layer, "sh", "cp")
     variables = ["PATH=/usr/bin", f"LD_LIBRARY_PATH=/{LIBRARIES}"]
-    return write_image(output, name, [layer], Start(["/usr/bin/bao"], "100:1000", variables))
+    return write_image(output, name, [layer], Start([f"/usr/bin/{command}"], "100:1000", variables))
 
 
 def write_image(output: Path, name: str, layers: Sequence[Layer], start: Start) -> Path:
