@@ -74,7 +74,7 @@ class ProductionSite(Running):
     def _start_kubernetes(self, name):
         keep, folder = self._kubernetes.enter_context, self._folder / name
         self.plane = keep(ControlPlane(folder / "plane", network=self._network, private_issuer=True))
-        node = keep(Node(self.plane, folder / "node"))
+        node = keep(Node(self.plane, folder / "node", images_in_memory=True))
         self._kubernetes.callback(node.kill_kubelet)  # so that nothing waits for pods to end
         self.dns = keep(ClusterDns(self.plane, node.address))
         keep(TcpProxy(self.plane.url, host=node.address, port=443))  # kubernetes.default.svc

@@ -34,12 +34,14 @@ SECCOMP_PROFILES = Path(__file__).parents[3] / "deploy" / "seccomp"
 class Node(Running):
     """One node, on the network of its control plane, with its logs in one folder."""
 
-    def __init__(self, control_plane: ControlPlane, folder: Path) -> None:
+    def __init__(self, control_plane: ControlPlane, folder: Path, *, images_in_memory: bool = False) -> None:
+        """`images_in_memory` suits a short-lived node: on a disk, its images take long to load and delete."""
         if control_plane.network is None:
             raise HarnessError("a node needs a control plane with a network: ControlPlane(network=...)")
         self.control_plane = control_plane
         self.network: Network = control_plane.network
         self.folder = folder
+        self._images_in_memory = images_in_memory
         self.name = f"{self.network.bridge}-node"
         #: Where its pods reach the host.
         self.address = self.network.address
@@ -86,6 +88,9 @@ class Node(Running):
     def _start_sandbox(self) -> None:
         self.sandbox.start()
         folder, inside = self.folder, self.sandbox.inside
+        if self._images_in_memory:
+            self.places.containerd.mkdir(exist_ok=True)
+            _run(inside(["mount", "-t", "tmpfs", "none", self.places.containerd]))
         self.containerd.command = inside(["containerd", "--config", folder / "containerd.toml"])
         self.kubelet.command = inside(
             [
@@ -107,7 +112,8 @@ class Node(Running):
     def _snapshotter(self) -> str:
         """An overlay cannot lie on an overlay, as a container's own file system is."""
         command = ["stat", "--file-system", "--format", "%T", str(self.folder)]
-        return "native" if _run(command).strip() == "overlayfs" else "overlayfs"
+        is_on_overlay = not self._images_in_memory and _run(command).strip() == "overlayfs"
+        return "native" if is_on_overlay else "overlayfs"
 
     def _configure_kubelet(self) -> None:
         plane = self.control_plane
