@@ -161,7 +161,9 @@ def assert_quiet(site):
     site.paste("bao-backup health --kubernetes")
     events = site.plane.objects("events", site.namespace)
     ours = [event for event in events if event["involvedObject"]["kind"].startswith("OpenBao")]
-    assert {event["type"] for event in ours} == {"Normal"}, ours
+    # The kubelet gives its cache of a Secret one second to fill. On a busy machine it fails, and retries.
+    ours = [event for event in ours if not re.search(r"failed to sync \w+ cache", event["message"])]
+    assert {event["type"] for event in ours} == {"Normal"}, [event["message"] for event in ours]
     wait_until("a ping", lambda: "/ping" in {each.target for each in site.receiver.requests}, seconds=120)
     assert "/ping/fail" not in {request.target for request in site.receiver.requests}
 
