@@ -29,7 +29,8 @@ class Release:
     def call(self, action: str, *arguments: str, values: Values | None = None) -> tuple[int, str]:
         """Run a Helm command in this namespace. Returns its exit code and output."""
         where = ("--namespace", NAMESPACE, "--kubeconfig", str(self.plane.kubeconfig))
-        given = ("--values", "-") if values is not None else ()
+        # The schemas take most of Helm's time. `test_install` has the API server validate every object.
+        given = ("--values", "-", "--disable-openapi-validation") if values is not None else ()
         done = call_helm(action, *arguments, *where, *given, values=values)
         return done.returncode, done.stdout + done.stderr
 
