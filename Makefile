@@ -77,7 +77,8 @@ test-all test-ci test-rest: packages $(INSTALLED)
 passed-%: %
 	@touch "$${PASSED:?}/$*"
 
-# Another Python has other branches, so its test is left out. A failed test does not hide the figure.
+# Another Python has other branches, so its test is left out. A failed test does not hide the figure: on
+# Python 3.11, a thread can fail to start while another one installs its tracer.
 coverage: packages servers
 	rm -rf build/coverage && mkdir -p -m 777 build/coverage
 	-COVERAGE_PROJECT=$(CURDIR) COVERAGE_PROCESS_START=$(CURDIR)/pyproject.toml \
