@@ -6,7 +6,8 @@ import json
 from pathlib import Path
 
 import pytest
-from tests.harness.openbao.server_program import OPENBAO, VAULT
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.servers.secrets.accident import Accident
 
 from bao_backup.api import Keys, open_snapshot
@@ -108,6 +109,15 @@ def test_use_is_no_change(server):
     server.ask("DELETE", f"identity/entity-alias/id/{alias['id']}")
     lost = server.changes(new, server.save("later.snap"))
     assert lost == {"identity/entity-alias/": ("changed", "area")}
+
+
+def test_vaults_first_auth_method_changes_no_other(tmp_path, authority, capfd):
+    """Only then does Vault store the default type of its tokens, so a shared server cannot show this."""
+    with RaftCluster(tmp_path / "new", program(VAULT), authority=authority) as cluster:
+        server = Server(cluster, tmp_path, capfd)
+        old = server.save("old.snap")
+        server.ask("PUT", "sys/auth/first", {"type": "userpass"})
+        assert server.changes(old, server.save("new.snap")) == {"auth/first/": ("added", "auth method")}
 
 
 def test_every_loss_is_named(server):
