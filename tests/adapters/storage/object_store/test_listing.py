@@ -96,6 +96,7 @@ def test_a_short_page_hides_nothing(page, token, asked):
 
 
 @pytest.mark.servers
+@pytest.mark.repeat
 def test_azure(azurite: Azurite, container: str) -> None:
     """Azure returns 5,000 objects on each page. Azurite's time for a write grows with its objects."""
     names = NAMES[:5_050]
