@@ -316,7 +316,7 @@ class StoreCheck:
             message = "the backups' credentials can delete, although only the prune Secret needs to"
             remedy = (
                 "give them a user of their own, with only the permissions that bao-backup policy store prints"
-                f"; if the store lets every writer delete, lock the backups: see {ACCESS_TABLE}"
+                f"; if the store lets every writer delete, see {ACCESS_TABLE}"
             )
             return warning_line("delete", message, remedy)
         return passed_line("delete", "removed the test objects")
