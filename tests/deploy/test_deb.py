@@ -1,4 +1,4 @@
-"""The Debian package and its page, under a real systemd: from `apt install` to a backup and a drill."""
+"""The Debian package, under a real systemd: from `apt install` to a backup and a drill."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ from tests.harness.environment import for_downloads
 
 pytestmark = pytest.mark.servers
 
-PAGE = ROOT / "docs/start/embedded.md"
 SERVER = {
     "storage": {"raft": {"path": "/tmp/raft", "node_id": "one", "performance_multiplier": 1}},
     "listener": {"tcp": {"address": "127.0.0.1:8200", "tls_disable": True}},
@@ -45,7 +44,30 @@ apt-get install --quiet --yes /trial/bao-backup_*.deb >/dev/null
 bao-backup --version
 kubectl-bao_backup --version
 systemd-analyze verify --man=no /usr/lib/systemd/system/bao-backup.service
-. /trial/page
+
+# The package's own unit, with a document that was written by hand.
+install -d -o bao-backup -g bao-backup -m 700 /var/backups/bao
+cd /etc/bao-backup
+mkdir secrets/token
+printf %s "$TOKEN" > secrets/token/token
+cat > clusters.yaml <<END
+apiVersion: openbao.org/v1alpha1
+kind: OpenBaoCluster
+metadata: {name: vault}
+spec:
+  connection: {addresses: ["$BAO_ADDR"]}
+  backup:
+    schedule: "0 2 * * *"
+    tokenSecretRef: {name: token}
+    target: {provider: file, path: /var/backups/bao}
+    retention: {keepDaily: 7, keepWeekly: 4, keepMonthly: 12, minKeep: 5}
+    restoreTest: {schedule: "0 6 * * 0", server: {}}
+END
+chown -R root:bao-backup .
+chmod -R u=rwX,g=rX,o= .
+runuser -u bao-backup -- bao-backup check --config clusters.yaml
+systemctl enable --now bao-backup
+bao-backup trigger vault --wait
 sed -i 's/0 6 \\* \\* 0/* * * * */' clusters.yaml
 eventually says 'Drill(Completed|Failed)' journalctl -u bao-backup
 says DrillCompleted journalctl -u bao-backup
@@ -129,7 +151,6 @@ def test_from_the_package_to_a_drill(tmp_path: Path, server_binary: Path) -> Non
     assert f"_{system['ID']}{system.get('VERSION_ID', '')}" in package.name
     shutil.copy(server_binary, trial / "bao")
     (trial / "server.json").write_text(json.dumps(SERVER))
-    (trial / "page").write_text(PAGE.read_text().partition("```sh\n")[2].partition("```")[0])
     (trial / "run").write_text(TRIAL)
     machine.mkdir()
     own = ("unshare", "--mount", "--cgroup", "--propagation", "private")

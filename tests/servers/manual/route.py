@@ -6,7 +6,8 @@ A part of a page is named by words, as for `Step.matches`: a heading, a piece of
 from tests.project.tree import ROOT
 from tests.servers.manual.pages import steps_of
 
-TOUR, PRODUCTION, HOW_TO = "docs/start/tour.md", "docs/start/production.md", "docs/how-to"
+PRODUCTION, HOW_TO = "docs/start/production.md", "docs/how-to"
+PLAIN_INIT = "tests/servers/manual/plain_init.md"
 UNATTENDED, SECOND_CLUSTER = "From Ansible or a script", "A second cluster"
 
 
@@ -20,7 +21,7 @@ def how_to(name):
 ORDER = [
     (PRODUCTION, UNATTENDED),  # step 1 then finds a finished set-up; `test_production` answers its questions
     PRODUCTION,
-    TOUR,
+    PLAIN_INIT,
     how_to("document"),
     how_to("s3"),
     how_to("policies"),
@@ -79,7 +80,7 @@ LEFT_OUT = {
     "From Vault Enterprise": "needs Vault Enterprise",
     "SFTP and WebDAV": "needs such servers: servers/commands/test_targets_page pastes it",
     "--static-key seal.key": "needs a cluster with a static seal",
-    (how_to("everyday"), "bao-backup init"): "the tour's init has written the document",
+    (how_to("everyday"), "bao-backup init"): "the site has its document: the page for production pastes it",
     "bao-backup dev-server": "is for those who have no server",
     "objectLock": "nothing could be deleted for 30 days",
     (how_to("notifications"), "The webhook"): "shows a message, not something to paste",

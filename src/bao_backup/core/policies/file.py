@@ -9,7 +9,7 @@ from bao_backup.core.policies.repeatable import subshell, warn
 from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.policies.stores import StorePolicies
 
-#: The system user that docs/start/embedded.md creates.
+#: The system user that the Debian package creates, as does docs/start/production.md.
 SERVICE_USER = "bao-backup"
 #: The user and group of pods.
 POD_USER = 1000

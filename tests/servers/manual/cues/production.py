@@ -2,7 +2,7 @@
 
 from tests.harness import trust
 from tests.servers.manual.cues.cue import cue
-from tests.servers.manual.route import PRODUCTION, TOUR, UNATTENDED
+from tests.servers.manual.route import PLAIN_INIT, PRODUCTION, UNATTENDED
 from tests.servers.manual.site import BUCKET
 
 
@@ -46,9 +46,9 @@ def an_administrator(reader):
     reader.run("unset BAO_TOKEN")
 
 
-@cue(TOUR, "bao-backup init")
+@cue(PLAIN_INIT, "bao-backup init")
 def a_new_folder(reader):
-    """The tour asks for one. From here on, the system trusts the store's CA."""
+    """The site starts over. From here on, the system trusts the store's CA."""
     site = reader.site
     reader.interrupt("serve")
     for key in site.minio.root.keys_in(BUCKET):

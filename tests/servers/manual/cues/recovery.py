@@ -3,7 +3,7 @@
 from tests.harness.postgres import ADMIN, ADMIN_PASSWORD, Postgres
 from tests.servers.manual import grants
 from tests.servers.manual.cues.cue import cue
-from tests.servers.manual.route import TOUR, how_to
+from tests.servers.manual.route import PLAIN_INIT, how_to
 from tests.servers.manual.site import PASSWORD
 from tests.servers.restore.disaster_site import a_second_later
 
@@ -18,7 +18,7 @@ def lose_secrets(site):
     site.set_password("webhook", "newer")
 
 
-@cue(TOUR, "bao-backup secrets restore")
+@cue(PLAIN_INIT, "bao-backup secrets restore")
 def a_secret_is_overwritten(reader):
     """It comes back from the newest backup."""
     reader.choose(reader.site.backups()[-1])

@@ -4,7 +4,7 @@ import yaml
 from tests.servers.manual import grants
 from tests.servers.manual.cues.cue import cue
 from tests.servers.manual.document import first_document
-from tests.servers.manual.route import TOUR
+from tests.servers.manual.route import PLAIN_INIT
 from tests.servers.manual.site import CLUSTER
 
 CONFIRMATION = "(anything else cancels):"
@@ -18,7 +18,7 @@ path "sys/mounts/pki" { capabilities = ["update"] }
 """
 
 
-@cue(TOUR, "bao-backup init")
+@cue(PLAIN_INIT, "bao-backup init")
 def a_login_and_answers(reader):
     """The reader's login has the printed policies for restores, and may restore secrets."""
     site = reader.site
