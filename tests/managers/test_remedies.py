@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 from tests.cli.world import plain_environment
 from tests.harness import build, forks
+from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 from tests.harness.receivers import Hook
 from tests.managers.serving import TIMEOUT, command, serving
@@ -137,12 +138,18 @@ def damage(file):
 
 @scenario(Code.NO_DOCUMENTS)
 def no_documents(person):
-    """`init` writes where the manager reads."""
-    site = person.site
+    """`init --production` writes where the manager reads. It creates logins, so it gets a real server."""
+    site, folder = person.site, person.fixture("tmp_path")
     person.serve()
     person.hear()
-    answers = ["--non-interactive", "--address", site.server.address, "--target", site.store.as_uri()]
-    person.follow("init", answers=[*answers, "--token-file", site.secrets / "token" / "token"])
+    binary, authority = map(person.fixture, ("server_binary", "authority"))
+    with RaftCluster(folder / "server", binary, count=1, authority=authority) as cluster:
+        (folder / "admin.token").write_text(cluster.root_token)
+        server = ["--address", cluster.addresses[0], "--ca-file", cluster.ca_file]
+        login = ["--token-file", folder / "admin.token"]
+        places = ["--target", site.store.as_uri(), "--safe", folder / "safe"]
+        person.follow("init", answers=["--non-interactive", *server, *login, *places])
+    assert (folder / "safe/identity.txt").exists()
 
 
 @scenario(Code.BACKUP_OVERDUE)

@@ -118,7 +118,7 @@ def document_files(path: Path) -> list[Path]:
         hint = "pass a file or a folder; single commands can read standard input with --config -"
         raise ConfigurationError(f"read {path}", "the path is a pipe, which can be read only once", hint=hint)
     if not path.is_file():
-        hint = "correct --config, or create a document with bao-backup init"
+        hint = "correct --config, or create a document with bao-backup init --production"
         raise ConfigurationError(f"read {redact_path(path)}", "no such file or folder", hint=hint)
     return [path]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 #: Task -> command -> its module, and its line in the help. The order is that of a new user's needs.
 COMMANDS_BY_TASK = {
     "Get started": {
-        "init": ("init.command", "Create a configuration, and test each answer."),
+        "init": ("init.command", "Set up backups. For a real cluster, add --production."),
         "check": ("check", "Test the server, login and store of a configuration."),
         "policy": ("policy", "Print least-privilege permissions for the store and the server."),
         "convert": ("convert", "Convert the configuration of another backup tool."),

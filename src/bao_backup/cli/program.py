@@ -48,11 +48,12 @@ _MANAGER_COMMANDS = frozenset({"serve", "operator"})
 
 EPILOG = f"""\b
 Examples:
-  bao-backup init
-  bao-backup backup --config clusters.yaml
-  bao-backup list --config clusters.yaml
-  bao-backup restore latest --config clusters.yaml
-  bao-backup serve --config clusters.yaml
+  bao-backup init --production --file /etc/bao-backup/clusters.yaml
+  bao-backup backup --config /etc/bao-backup/clusters.yaml
+  bao-backup list --config /etc/bao-backup/clusters.yaml
+  bao-backup restore latest --config /etc/bao-backup/clusters.yaml \\
+    --identity /etc/bao-backup/secrets/drill-identity/identity.txt
+  bao-backup serve --config /etc/bao-backup/clusters.yaml
 
 \b
 {ALIASES_HELP}

@@ -38,7 +38,7 @@ COMMAND_HINTS = {
     ("stats",): "bao-backup list shows the size of each backup, and bao-backup status the state of clusters",
     ("logs", "events"): "to see recent events, run bao-backup status --events 20",
     ("login",): "run bao login or vault login: with --target, their token is used",
-    ("config", "configure", "setup"): "to create a configuration, run bao-backup init",
+    ("config", "configure", "setup"): "to set up backups, run bao-backup init --production",
     ("apply",): "serve reloads a changed configuration by itself; on Kubernetes, use kubectl apply",
     ("validate", "test"): "bao-backup check tests a configuration, and bao-backup verify a backup",
 }

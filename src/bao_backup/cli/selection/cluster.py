@@ -259,7 +259,7 @@ def _selection_hint() -> str:
     if os.path.isfile(_INIT_DOCUMENT_NAME):
         export = f"export BAO_BACKUP_CONFIG={shell.quote(os.path.abspath(_INIT_DOCUMENT_NAME))}"
         return f"give --config ./{_INIT_DOCUMENT_NAME}{target}; to use that file for every command: {export}"
-    return f"give --config FILE{target}; bao-backup init writes a first configuration"
+    return f"give --config FILE{target}; bao-backup init --production writes a first configuration"
 
 
 def with_trusted_keys(settings: RunSettings, source: ClusterSelection) -> RunSettings:

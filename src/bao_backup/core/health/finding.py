@@ -101,7 +101,9 @@ CODES = {
     Code.WRITES_REFUSED: CodeFacts(_CRITICAL, "check the manager's Role, quotas and admission policies"),
     Code.DOCUMENTS_UNREADABLE: CodeFacts(_CRITICAL, "fix the file; the manager reloads it automatically"),
     Code.WATCH_STALLED: CodeFacts(_EITHER, "turn off response buffering in proxies to the API server"),
-    Code.NO_DOCUMENTS: CodeFacts(_CRITICAL, "check --config, or create a document: bao-backup init"),
+    Code.NO_DOCUMENTS: CodeFacts(
+        _CRITICAL, "check --config, or create a document: bao-backup init --production"
+    ),
     Code.DOCUMENT_REMOVED: CodeFacts(_EITHER, "restore the document; if intended, this clears in a day"),
     Code.INVALID_DOCUMENT: CodeFacts(_EITHER, "fix the listed fields"),
     Code.NOT_CONFIGURED: CodeFacts(_EITHER, "add spec.backup with a schedule and a target"),

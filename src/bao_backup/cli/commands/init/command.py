@@ -55,10 +55,13 @@ EPILOG = """\b
 Examples:
   bao-backup init --production --file /etc/bao-backup/clusters.yaml \\
     --safe ~/safe
-  bao-backup init
   bao-backup init --production --non-interactive --safe ~/safe \\
     --target s3://backups --credentials backup.env \\
     --prune-credentials prune.env --notify-file receivers
+
+\b
+On a test cluster, with your own login and no encryption:
+  bao-backup init
   BAO_ADDR=https://vault-0:8200 BAO_TOKEN=... bao-backup init \\
     --target s3://backups/team-a --non-interactive
 Tokens and keys are written to files in the folder `secrets`, which only you
@@ -156,15 +159,16 @@ def init_command(  # noqa: PLR0913 - one for each option
     non_interactive: bool,
     **keep: int,
 ) -> None:
-    """Create a configuration by answering a few questions. Each answer is tested right away.
-
-    The questions cover the server, login, target, schedule, retention and notifications. Secrets are not
-    echoed. Backups use the login that you give, and are not encrypted.
+    """Set up backups by answering a few questions. For a real cluster, add --production.
 
     --production needs an administrator's login, and never saves it. It finds all nodes, shows a plan, and
     creates the AppRoles, the identities, the document, a script for the store's permissions, a systemd unit,
     a crontab, and a safe. After a failure, the same command continues. Beside a finished set-up, it changes
     nothing, and prints nothing on standard output.
+
+    Without --production, the command saves the login that you give, and backups are not encrypted. It asks
+    for the server, login, target, schedule, retention and notifications, and tests each answer right away.
+    Secrets are not echoed.
 
     --update-safe derives the safe's page, documents, CAs and receivers from the host's current files, and
     renews its login if that no longer works. It keeps the files that it replaces, and never changes an
