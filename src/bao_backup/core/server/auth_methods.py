@@ -70,8 +70,9 @@ _FACTS = {
         required_fields=("role",),
         optional_fields=("audience",),
         hint=(
-            "check spec.backup.auth: method, mount, role and audience; to review tokens, the server's own "
-            "ServiceAccount needs a ClusterRoleBinding to system:auth-delegator"
+            "check spec.backup.auth: method, mount, role and audience; bao-backup policy server prints how "
+            "to create mount and role, for restores with --for restore; if both exist, the server's own "
+            "ServiceAccount may lack a ClusterRoleBinding to system:auth-delegator"
         ),
     ),
     AuthMethod.APPROLE: MethodFacts(CredentialKind.SECRET),
