@@ -393,7 +393,7 @@ spec:
     expression: request.operation == 'CREATE' || object.?spec != oldObject.?spec
   variables:
   - name: images
-    expression: '["^registry[.]example/bao-backup:0[.]6[.]0$"]'
+    expression: '["^registry[.]example/bao-backup:0[.]7[.]0$"]'
   - name: serviceAccounts
     expression: '[]'
   - name: volumeKinds
@@ -558,7 +558,7 @@ spec:
       != 'bao-backup'
   variables:
   - name: images
-    expression: '["^registry[.]example/bao-backup:0[.]6[.]0$"]'
+    expression: '["^registry[.]example/bao-backup:0[.]7[.]0$"]'
   - name: serviceAccounts
     expression: '[]'
   - name: volumeKinds
