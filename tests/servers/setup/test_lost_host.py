@@ -1,6 +1,7 @@
 """`init --production` with an existing safe: for a new host, and never for another cluster."""
 
 import os
+import re
 import subprocess
 
 import pytest
@@ -34,6 +35,18 @@ def test_a_new_host_continues_the_backups(host, new, names_its_cluster):
     assert new.spec["backup"]["retention"]["keepMonthly"] == 84
     new.run("backup")
     assert len(list(host.target.glob("team/prod/*.snap.age"))) == 2
+
+
+def test_the_printed_commands_before_the_first_backup_pass(new, tmp_path, server_binary):
+    """No backup is encrypted to the new drill identity yet, which `check` would report."""
+    (tmp_path / "bao").symlink_to(server_binary)
+    new.variables["PATH"] = str(tmp_path)
+    before_the_backup = new.init().stderr.partition("bao-backup trigger")[0]
+    commands = re.findall(r"(?m)^  bao-backup (\w+) --config \S+(.*)$", before_the_backup)
+    assert commands
+    assert "restoreTest" in new.spec["backup"]
+    for command, options in commands:
+        new.run(command, *options.split())
 
 
 def test_the_printed_commands_revoke_the_lost_hosts_login(host, new, tmp_path, server_binary):

@@ -23,6 +23,9 @@ _PREVIEW = (
     " keep them, first raise it in the document. If they are another cluster's, delete the store's two users,"
     " and start over with new ones and another name:"
 )
+_PREVIEW_ON_NEW_HOST = (
+    "See which earlier backups the retention will delete. To keep them, first raise it in the document:"
+)
 _OWN_LOGIN = (
     "These commands and cron use your own cloud login if you have one, but the service does not. To use only"
     f" the machine's identity, put {USER_LOGIN_VARIABLE}=false in front of each command."
@@ -50,7 +53,7 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
         yield _proxy_step(plan)
     yield _store_step(plan)
     if answers.may_delete_earlier_backups:
-        yield _PREVIEW, f"bao-backup check {config}", f"bao-backup prune {config} --dry-run"
+        yield _preview_step(plan, config)
     cron = f"This host's service backs up another cluster, so use cron, {_CRON_LIMITS}:"
     if can_serve:
         yield (
@@ -120,6 +123,14 @@ def _store_step(plan: Plan) -> tuple[str, ...]:
     variables = "".join(f"{name}=NAME " for name in script.variables)
     file = shell.quote(str(plan.answers.layout.folder / layout.STORE_SCRIPT))
     return " ".join(sentences), f"{variables}sh {file}"
+
+
+def _preview_step(plan: Plan, config: str) -> tuple[str, ...]:
+    """After a lost host, `check` fails until a backup is encrypted to the new drill identity."""
+    preview = f"bao-backup prune {config} --dry-run"
+    if plan.dropped_recipients:
+        return _PREVIEW_ON_NEW_HOST, preview
+    return _PREVIEW, f"bao-backup check {config}", preview
 
 
 def _lost_host_steps(plan: Plan) -> Iterator[tuple[str, ...]]:
