@@ -77,13 +77,14 @@ test-all test-ci test-rest: packages $(INSTALLED)
 passed-%: %
 	@touch "$${PASSED:?}/$*"
 
-# Another Python has other branches, so its test is left out. A failed test does not hide the figure: on
-# Python 3.11, a thread can fail to start while another one installs its tracer.
+# Another Python has other branches, and the tests of imports would see those of coverage.py. A failed test does not
+# hide the figure: on Python 3.11, a thread can fail to start while another one installs its tracer.
+UNMEASURED := tests/deploy/test_newest_python.py tests/executor/test_imports.py
 coverage: packages servers
 	rm -rf build/coverage && mkdir -p -m 777 build/coverage
 	-COVERAGE_PROJECT=$(CURDIR) COVERAGE_PROCESS_START=$(CURDIR)/pyproject.toml \
 	  $(MAKE) test-all REST="$(filter-out lint test-node,$(REST))" \
-	  OPTIONS="--label-coverage --timeout=3000 --ignore tests/deploy/test_newest_python.py"
+	  OPTIONS="--label-coverage --timeout=3000 $(addprefix --ignore ,$(UNMEASURED))"
 	$(BIN)/python -m tools.kept_coverage
 
 packages:
