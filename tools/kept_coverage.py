@@ -21,8 +21,8 @@ ROOT = Path(__file__).parents[1]
 DATA = ROOT / "build/coverage"
 #: The share of the covered branches that must be kept.
 AIM = 0.995
-#: Nothing may be missing in a file whose path has one of these.
-COMPLETE = ("retention", "restore")
+#: Nothing may be missing in a file whose path has one of these. Most of `secrets` restores them.
+COMPLETE = ("retention", "restore", "secrets")
 
 #: A file, the line that a jump leaves, and the line that it reaches.
 Arc = tuple[str, int, int]

@@ -24,10 +24,10 @@ ROUTES = [*((name, name) for name in PROGRAMS), (VAULT, OPENBAO), (OPENBAO, VAUL
 
 
 def cases():
-    """Each kind on each route. PKI takes longer than all others together, so its other routes are repeats."""
+    """Each kind on each route. PKI takes longer than all others together, so it is a repeat from Vault."""
     for kind in ALL_KINDS:
         for source, target in ROUTES:
-            is_repeat = source == OPENBAO_BEFORE or (kind == "pki" and VAULT in (source, target))
+            is_repeat = source == OPENBAO_BEFORE or (kind == "pki" and source == VAULT)
             yield repeated(kind, source, target) if is_repeat else (kind, source, target)
 
 

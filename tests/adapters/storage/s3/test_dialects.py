@@ -16,12 +16,14 @@ from bao_backup.core.documents.provider_options import Encryption, S3Options
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import (
+    ObjectChangedError,
     ObjectExistsError,
     ObjectNotFoundError,
     StorageError,
     StorageRegionError,
 )
 from bao_backup.core.storage.facts import UnknownFact
+from bao_backup.core.storage.objects import Stored
 
 FOLDER = KEY.rpartition("/")[0]
 AMAZON = ' xmlns="http://s3.amazonaws.com/doc/2006-03-01/"'
@@ -75,6 +77,14 @@ def test_etags(server: Answering, etag: str, expected: str | None) -> None:
     store = open_vendor("s3", server.url)
     assert store.put(KEY, blocks(12)).etag == expected
     assert store.head(KEY).etag == '"abc-2"'
+
+
+def test_a_missing_key_in_place_of_a_failed_precondition(server: Answering) -> None:
+    """An object that was deleted since it was read counts as changed, also if the store answers 404."""
+    server.reply = HttpResponse(404, "<Error><Code>NoSuchKey</Code></Error>")
+    seen = Stored(key=KEY, size=5, modified=datetime.now(UTC), etag='"abc"')
+    with pytest.raises(ObjectChangedError):
+        open_vendor("s3", server.url).replace(seen, b"second")
 
 
 # --- unfinished uploads ------------------------------------------------------------------------
