@@ -53,7 +53,7 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
         yield _proxy_step(plan)
     yield _store_step(plan)
     if answers.may_delete_earlier_backups:
-        yield _preview_step(plan, config)
+        yield _preview_step(plan)
     cron = f"This host's service backs up another cluster, so use cron, {_CRON_LIMITS}:"
     if can_serve:
         yield (
@@ -125,8 +125,9 @@ def _store_step(plan: Plan) -> tuple[str, ...]:
     return " ".join(sentences), f"{variables}sh {file}"
 
 
-def _preview_step(plan: Plan, config: str) -> tuple[str, ...]:
+def _preview_step(plan: Plan) -> tuple[str, ...]:
     """After a lost host, `check` fails until a backup is encrypted to the new drill identity."""
+    config = f"--config {shell.quote(str(plan.answers.layout.document))}"
     preview = f"bao-backup prune {config} --dry-run"
     if plan.dropped_recipients:
         return _PREVIEW_ON_NEW_HOST, preview
