@@ -30,7 +30,7 @@ pytest_plugins = [
 ]
 
 # The scenarios assert outside of test modules, where a failure would not show its values.
-pytest.register_assert_rewrite("tests.contracts.secrets")
+pytest.register_assert_rewrite("tests.contracts.secrets", "tests.servers.places")
 
 isolation.isolate()
 

@@ -5,10 +5,11 @@ from __future__ import annotations
 import signal
 import time
 from collections.abc import Iterator
+from typing import Any
 
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
-from tests.harness.process import wait_until
+from tests.harness.process import SLOWER, wait_until
 from tests.harness.proxies.tcp_proxy import ByteFault, ByteFaultKind, TcpProxy
 from tests.servers.places import BucketPlace, Place, assert_backup, assert_failed, assert_untouched
 from tests.servers.program import PART, Running, Site
@@ -29,15 +30,16 @@ def proxy(full_openbao: RaftCluster) -> Iterator[TcpProxy]:
         yield proxy
 
 
-def begin(site: Site, cluster: RaftCluster, proxy: TcpProxy, place: Place, name: str) -> Running:
+def begin(site: Site, cluster: RaftCluster, proxy: TcpProxy, place: Place, name: str, **job: Any) -> Running:
     """A run that is in mid-upload."""
+    before = place.visible()
     site.describe(name, cluster, place.target(site), addresses=[proxy.url])
-    run = site.begin_job(site.job(name))
+    run = site.begin_job(site.job(name, **job))
     assert proxy.reached.wait(60)
     proxy.throttle(SLOWLY)
     proxy.release()
     wait_until("an upload is under way", lambda: len(place.leftovers()), equals=1, seconds=10)
-    assert place.visible() == []
+    assert place.visible() == before
     return run
 
 
@@ -105,12 +107,15 @@ def test_upload_under_way_is_not_swept(
 
 def test_own_deadline(full_openbao: RaftCluster, proxy: TcpProxy, site: Site, in_bucket: BucketPlace) -> None:
     """A run that exceeds its deadline aborts its upload, and reports DeadlineExceeded."""
-    site.describe("late", full_openbao, in_bucket.target(site), addresses=[proxy.url])
-    proxy.throttle(1 << 20)
-    ended = site.begin_job(site.job("late", deadline_seconds=3.0)).wait(20)
+    # An empty folder is probed first, and on MinIO that can take a whole request timeout.
+    other = "default/late/notes.txt"
+    in_bucket.minio.root.put(in_bucket.bucket, other, b"not a backup")
+    deadline = 5.0 * SLOWER
+    ended = begin(site, full_openbao, proxy, in_bucket, "late", deadline_seconds=deadline).wait(20)
     assert_failed(ended, 7, "DeadlineExceeded")
-    assert ended.seconds < 30
-    assert_untouched(in_bucket)
+    assert ended.seconds < deadline + 30
+    assert in_bucket.visible() == [other]
+    assert in_bucket.leftovers() == []
 
 
 def test_started_twice(full_openbao: RaftCluster, site: Site, places: dict[str, Place]) -> None:
