@@ -28,6 +28,7 @@ def test_a_converted_configuration_backs_up(
     answer = command("convert", "snapshots.yaml", "--file", NEW, config=None)
     assert (answer.code, answer.out) == (0, f"{NEW}\n")
     assert "snapshots.namePrefix: not carried over: " in answer.err
+    assert "add encryption, or use init --production" in answer.err
     assert server.cluster.root_token not in (world.folder / NEW).read_text() + answer.err
     assert "# yaml-language-server: $schema=" in (world.folder / NEW).read_text()
     token = world.folder / "secrets" / "vault-login" / "token"

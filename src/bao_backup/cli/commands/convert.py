@@ -90,6 +90,7 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
     for document in conversion.documents:
         with suppress(DocumentError):  # its problems are among the notes
             print_message(_describe_destination(parse_cluster(document, strict=True)))
+    print_message("for production, add encryption, or use init --production: it adds drills and a safe, too")
     print_message(f"next: bao-backup check --config {shell.quote(str(file))}")
 
 
