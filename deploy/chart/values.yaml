@@ -63,7 +63,8 @@ allowed:
   priorityClasses: []
   # Audiences of tokens, beside `audience`. Never add the API server's.
   audiences: []
-  # Hosts inside the cluster, and IP addresses, that targets may name: ["minio.storage.svc", "10.0.0.5"].
+  # Hosts inside the cluster, IP addresses, and names with fewer than two dots, that targets may name:
+  # ["minio.storage.svc", "10.0.0.5", "nas.lan"].
   endpoints: []
   # Hosts that `target.endpoint` may name with http://, where the CRD is the OpenBao operator's and drops `allowInsecure`.
   plainHttp: []

@@ -25,6 +25,7 @@ It installs the manager, which backs up OpenBao and HashiCorp Vault by `OpenBaoC
       --set image.repository=registry.example/bao-backup
 
 A release has the chart at `oci://REGISTRY/OWNER/REPOSITORY/chart/bao-backup`, too.
+For encryption, retention, alerts and drills, follow `docs/start/production-on-kubernetes.md`.
 
 ## Values
 

@@ -127,7 +127,7 @@ class ProductionSite(Running):
     def _own_words(self):
         (port,) = free_ports(1)
         words = {
-            "https://s3.example": self.store.url,
+            "https://s3.example.com": self.store.url,
             "endpoints: []": f"endpoints: [{self._network.address}]",
             "quay.io/openbao/openbao:2.7.2": self.chart.image,
             "openbao-backups": BUCKET,
