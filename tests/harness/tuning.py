@@ -5,7 +5,7 @@ import os
 import sys
 
 GO_VARIABLES = {
-    # With one thread each, they need a third less CPU time.
+    # With one thread each, they need a third less CPU time. `RaftNode.configure` makes an exception.
     "GOMAXPROCS": "1",
     # Their heaps are small, so they would spend a tenth of their time on collecting them.
     "GOGC": "250",

@@ -171,7 +171,8 @@ def _pod(plane: ControlPlane, chart: Chart) -> Json:
         f"{prefix}_API_ADDR": "https://$(POD_IP):8200",
         f"{prefix}_CLUSTER_ADDR": f"https://$(HOSTNAME).{chart.internal}:8201",
         "HOME": "/server/data",
-        "GOMAXPROCS": "1",
+        # With one thread, a `retry_join` could deadlock OpenBao's `sys/init`: see decision 11.
+        "GOMAXPROCS": "2",
     }
     container = {
         "name": chart.name,

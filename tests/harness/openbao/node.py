@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import ssl
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -105,6 +106,10 @@ class RaftNode:
             "}",
         ]
         (self.folder / "server.hcl").write_text("\n".join(lines) + "\n", encoding="utf-8")
+        if others and self._program.is_openbao:
+            # With one thread, `sys/init` can deadlock with the node's own `retry_join`: see decision 11.
+            threads = int(os.environ.get("GOMAXPROCS") or os.cpu_count() or 1)
+            self.process.variables["GOMAXPROCS"] = str(max(threads, 2))
 
     def _listener(self, hosts: tuple[str, ...]) -> list[str]:
         address = [

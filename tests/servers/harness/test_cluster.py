@@ -195,3 +195,16 @@ def test_a_node_keeps_its_certificate_beside_another_cluster(openbao, authority,
         node.context.wrap_socket(plain, server_hostname=SERVER_NAME) as tls,
     ):
         assert ("DNS", SERVER_NAME) in tls.getpeercert()["subjectAltName"]
+
+
+@pytest.mark.parametrize(("inherited", "threads"), [(1, 2), (4, 4)])
+def test_openbao_with_retry_join_has_at_least_two_threads(
+    authority, tmp_path, monkeypatch, inherited, threads
+):
+    """Go's scheduler reports its own number. A benchmark on a larger machine keeps all its threads."""
+    monkeypatch.setenv("GOMAXPROCS", str(inherited))
+    monkeypatch.setenv("GODEBUG", "schedtrace=100")
+    with empty_servers(tmp_path, OPENBAO, authority, count=2) as cluster:
+        for node in cluster.nodes:
+            assert "retry_join" in (node.folder / "server.hcl").read_text()
+            assert f"gomaxprocs={threads} " in node.process.log.read_text()
