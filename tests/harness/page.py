@@ -7,7 +7,6 @@ import pty
 import re
 import select
 import shlex
-import signal
 import subprocess
 import termios
 import time
@@ -16,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.harness.errors import HarnessError
-from tests.harness.process import SLOWER, wait_until
+from tests.harness.process import SLOWER, kill_group, wait_until
 from tests.harness.running import Running
 
 #: Commands to paste; what they print is in a block of `text` right behind them.
@@ -180,7 +179,7 @@ class Terminal(Running):
     def stop(self) -> None:
         """End it with all that it started."""
         if self._process.poll() is None:
-            os.killpg(self._process.pid, signal.SIGKILL)
+            kill_group(self._process.pid)
         self._process.wait()
         for descriptor in (self._master, self._orders, self._answers):
             os.close(descriptor)

@@ -93,6 +93,16 @@ def wait_until(
         asked = time.monotonic()
 
 
+def kill_group(leader: int) -> None:
+    """Send SIGKILL to the process group of a child that may have ended, but is not reaped yet."""
+    try:
+        os.killpg(leader, signal.SIGKILL)
+    except (PermissionError, ProcessLookupError):
+        # macOS refuses a signal to a group whose processes have all ended. Linux accepts it.
+        if sys.platform != "darwin":
+            raise
+
+
 def children_of(pid: int) -> list[int]:
     """The pids of the processes that a process has started and that still run."""
     found: list[int] = []
@@ -243,5 +253,5 @@ class ServerProcess(Running):
     def _kill_session(self) -> None:
         process = self._process
         if process is not None and process.returncode is None:
-            os.killpg(process.pid, signal.SIGKILL)
+            kill_group(process.pid)
             process.wait()

@@ -23,7 +23,7 @@ from tests.harness import forks, trust
 from tests.harness.errors import HarnessError
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import allow_snapshots, create_token
-from tests.harness.process import SLOWER, tail
+from tests.harness.process import SLOWER, kill_group, tail
 
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.resolve.local import settings_from_document
@@ -149,7 +149,7 @@ class Running:
     def kill(self) -> None:
         """SIGKILL."""
         if self.process.poll() is None:
-            os.killpg(self.pid, signal.SIGKILL)
+            kill_group(self.pid)
         self.process.wait()
 
 

@@ -52,6 +52,25 @@ def test_life(tmp_path: Path) -> None:
         assert not process.running
 
 
+@pytest.mark.system
+def test_a_server_stops_under_the_rule_of_macos(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """There, a signal to a group of zombies fails with EPERM. On Linux, that error is a real refusal."""
+
+    def refuse(group: int, _number: int) -> None:
+        assert not is_there(group)
+        raise PermissionError
+
+    monkeypatch.setattr(os, "killpg", refuse)
+    process = python(FOREVER, tmp_path)
+    process.start()
+    with pytest.raises(PermissionError):
+        process.stop()
+    process.start()
+    monkeypatch.setattr(sys, "platform", "darwin")
+    process.stop()
+    assert not process.running
+
+
 def test_early_end(tmp_path: Path) -> None:
     """A server that ends during its start is reported at once, with the end of its log."""
     process = python("raise SystemExit('no such port')", tmp_path)
