@@ -212,7 +212,10 @@ BUCKET: dict[str, Any] = {
     "lifecycle": {
         "rule": [
             {"action": {"type": "Delete"}, "condition": {"age": 30, "matchesPrefix": ["a/", "b/"]}},
-            {"action": {"type": "Delete"}, "condition": {"age": 9, "numNewerVersions": 3}},
+            {"action": {"type": "Delete"}, "condition": {"age": 9, "numNewerVersions": 0}},
+            {"action": {"type": "Delete"}, "condition": {"age": 8, "numNewerVersions": 3}},
+            {"action": {"type": "Delete"}, "condition": {"age": 7, "noncurrentTimeBefore": "2026-01-01"}},
+            {"action": {"type": "Delete"}, "condition": {"age": 6, "daysSinceNoncurrentTime": 0}},
             {"action": {"type": "Delete"}, "condition": {"age": 1, "isLive": False}},
             {"action": {"type": "SetStorageClass", "storageClass": "COLDLINE"}, "condition": {"age": 2}},
         ]
@@ -237,7 +240,7 @@ def test_google() -> None:
             ExpiryRule(days=9, conditional=True, spares=SparedPins.ENDLESS),
         ),
         abandoned=(ExpiryRule(id="of Google", days=7),),
-        version_expiry_prefixes=("a/", "b/", ""),
+        version_expiry_prefixes=("a/", "b/", "", ""),
         encryption="projects/p/key",
     )
 

@@ -109,13 +109,20 @@ def _to_expiry_rules(rule: _Rule) -> list[ExpiryRule]:
     date = "" if "age" in rule.condition else str(rule.condition.get("createdBefore", ""))
     # Without an age, a rule acts immediately, unless a condition is about old versions or a custom time.
     age = rule.condition.get("age", 0 if rule.condition.keys() <= _IMMEDIATE_CONDITIONS else None)
-    if rule.action.type != "Delete" or not isinstance(age, int) or rule.condition.get("isLive") is False:
+    if rule.action.type != "Delete" or not isinstance(age, int) or _spares_live_objects(rule):
         return []
     conditional = bool(rule.condition.keys() - _BASIC_CONDITIONS)
     return [
         ExpiryRule(prefix=prefix, days=age, conditional=conditional, date=date, spares=SparedPins.ENDLESS)
         for prefix in _rule_prefixes(rule)
     ]
+
+
+def _spares_live_objects(rule: _Rule) -> bool:
+    """Whether the rule has a condition that only noncurrent versions meet. All its conditions must match."""
+    needs_newer_version = bool(rule.condition.get("numNewerVersions"))
+    needs_noncurrent_time = bool(rule.condition.keys() & {"daysSinceNoncurrentTime", "noncurrentTimeBefore"})
+    return rule.condition.get("isLive") is False or needs_newer_version or needs_noncurrent_time
 
 
 def _deletes_old_versions(rule: _Rule) -> bool:
