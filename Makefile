@@ -30,7 +30,8 @@ INSTALLED := $(VENV)/.installed
 USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))
 PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
   $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
-SIDE_BY_SIDE = $(MAKE) --no-print-directory -j5 --output-sync=target
+# macOS has GNU make 3.81, which lacks --output-sync.
+SIDE_BY_SIDE = $(MAKE) --no-print-directory -j5 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 PYTEST = $(BIN)/pytest -q --run-name=$@ --durations=20 $(PART) $(OPTIONS)
 QUICK_TESTS = $(BIN)/pytest -q --run-name=$@ --part=quick -n auto --maxprocesses 4 --dist worksteal \
   -o tmp_path_retention_policy=failed $(OPTIONS)

@@ -2,8 +2,7 @@
 
 import json
 import re
-import subprocess
-from base64 import b64encode
+from base64 import b64encode, encodebytes
 from hashlib import sha512
 from pathlib import Path
 
@@ -115,9 +114,9 @@ def test_nothing_is_dropped_or_shown(text, expected):
 
 @pytest.mark.parametrize("text", [f"{A}\n{B}\n{C}\n", HEX[0], INIT])
 def test_what_base64_wrapped(text):
-    """It breaks its output into lines."""
+    """GNU's base64 breaks its output into lines of 76 characters, as `encodebytes` does."""
     with pytest.raises(KeysUnusableError, match="encoded twice"):
-        read_shares(subprocess.check_output(["base64"], input=text.encode()))
+        read_shares(encodebytes(text.encode()))
 
 
 def test_recovery_keys_only_where_they_help():

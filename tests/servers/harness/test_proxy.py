@@ -7,6 +7,7 @@ import socket
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import suppress
 
 import pytest
 from tests.harness.ports import free_ports
@@ -50,7 +51,8 @@ def source() -> Iterator[Source]:
     """A server that sends CONTENT."""
     source = Source()
     yield source
-    source.listener.shutdown(socket.SHUT_RDWR)
+    with suppress(OSError):  # Linux needs this to end `accept`, and macOS refuses it
+        source.listener.shutdown(socket.SHUT_RDWR)
     source.listener.close()
 
 
