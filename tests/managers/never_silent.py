@@ -128,8 +128,10 @@ class Person:
     def _ask_health(self):
         done = subprocess.run(self._health, capture_output=True, text=True, check=False, timeout=TIMEOUT)
         assert "InternalError" not in done.stdout + done.stderr, done.stdout + done.stderr
-        if done.returncode != 2:
-            raise RequestError(f"health exited with {done.returncode}: {done.stdout}{done.stderr}")
+        # The alarm has arrived, so only "unknown" can mean "not yet". A milder verdict is a false all-clear.
+        if done.returncode == 3:
+            raise RequestError(f"health is unknown: {done.stdout}{done.stderr}")
+        assert done.returncode == 2, done.stdout + done.stderr
         answer = json.loads(done.stdout)
         owners = [{"name": "", "findings": answer["findings"]}, *answer["clusters"]]
         return {(owner["name"], each["code"]) for owner in owners for each in owner["findings"]}
