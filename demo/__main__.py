@@ -1,259 +1,187 @@
-"""Runs the demonstration, reports what happens, and cleans up after itself."""
+"""Backs up a real OpenBao on this machine, loses some secrets and then the server, and restores both."""
 
 from __future__ import annotations
 
 import argparse
-import json
-import re
 import shutil
-import subprocess
-import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
-from queue import SimpleQueue
 
-from rich.console import Console
-from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
+from tests.harness import build
+from tests.harness.errors import HarnessError
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.logins import allow_snapshots, create_token
+from tests.harness.openbao.node import NOT_INITIALISED
+from tests.harness.openbao.server_program import OPENBAO, ServerProgram, program
 
-from bao_backup.adapters.local.clusters import ClusterTable
-from bao_backup.adapters.local.database import Database
-from bao_backup.adapters.local.events import EventTable
+from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.core.documents.status import BackupStatus
-from demo.accident import lose_and_recover, prepare
-from demo.server import DemoServer, RealServer, choose, is_downloaded
+from demo.manager import KEPT, Manager
+from demo.terminal import Terminal
 
-#: Seconds between two slots.
-EVERY = 3
-KEPT = 3
-PROGRAM = [sys.executable, "-m", "bao_backup"]
-#: No single step takes longer, in seconds.
-TIMEOUT = 240.0
-GREETING = "hello from OpenBao"
-
-
-class Demo:
-    """One demonstration in a folder of its own."""
-
-    def __init__(self, folder: Path, console: Console) -> None:
-        self._folder = folder
-        self._console = console
-        self._config = folder / "clusters.json"
-        self._state = folder / "state"
-        self.target = folder / "backups"
-        self._describe = 0
-        self._arrived: SimpleQueue[dict] = SimpleQueue()
-        #: The code of a finding -> the last state that the webhook was told.
-        self.notified: dict[str, str] = {}
-        self._begun = time.monotonic()
-
-    def say(self, words: str, style: str = "") -> None:
-        """A line with the seconds since the beginning."""
-        stamp = f"{time.monotonic() - self._begun:5.1f}s"
-        self._console.print(f"[dim]{stamp}[/dim]  ", end="")
-        self._console.print(words, style=style or None, markup=False, highlight=False, soft_wrap=True)
-
-    def configure(self, server: DemoServer) -> None:
-        """Write the document, the Secret and the empty target."""
-        secret = self._folder / "secrets" / "token"
-        secret.mkdir(parents=True)
-        (secret / "token").write_text(server.token)
-        self.target.mkdir()
-        document = {
-            "apiVersion": "openbao.org/v1alpha1",
-            "kind": "OpenBaoCluster",
-            "metadata": {"name": "demo"},
-            "spec": {
-                "connection": server.connection,
-                "backup": {
-                    "schedule": f"@every {EVERY}s",
-                    "activeDeadlineSeconds": 10,
-                    "tokenSecretRef": {"name": "token"},
-                    "target": {"provider": "file", "path": str(self.target)},
-                    "retention": {"maxCount": KEPT},
-                },
-            },
-        }
-        self._config.write_text(json.dumps(document, indent=2))
-
-    def drop_deadline(self) -> None:
-        """The short deadline is for the run that crashes. Nothing repeats a backup that a person starts."""
-        document = json.loads(self._config.read_text())
-        del document["spec"]["backup"]["activeDeadlineSeconds"]
-        self._config.write_text(json.dumps(document, indent=2))
-
-    def slow_down(self, seconds: int) -> None:
-        """Give each run so many seconds until the next slot."""
-        self.say(f"this machine is busy, and slots are missed: from now on a backup @every {seconds}s")
-        document = json.loads(self._config.read_text())
-        document["spec"]["backup"] |= {"schedule": f"@every {seconds}s", "activeDeadlineSeconds": 60}
-        self._config.write_text(json.dumps(document, indent=2))
-
-    @contextmanager
-    def manager(self) -> Iterator[None]:
-        """Run the manager, and a webhook that it notifies."""
-        options = ["--config", str(self._config), "--state", str(self._state), "--listen", "127.0.0.1:0"]
-        with (self._folder / "log").open("ab") as log, HttpServer(self._receive) as webhook:
-            command = [*PROGRAM, "serve", *options, "--grace", "5", "--notify", webhook.url]
-            process = subprocess.Popen(command, stdout=log, stderr=log)
-            try:
-                yield
-            finally:
-                process.terminate()
-                process.wait(TIMEOUT)
-
-    def _receive(self, request: HttpRequest) -> HttpResponse:
-        self._arrived.put(json.loads(request.body))
-        return HttpResponse()
-
-    @property
-    def page(self) -> str:
-        """The address of the status page, as the manager logged it."""
-        return re.search(r"status page.* (http://\S+)", (self._folder / "log").read_text())[1]
-
-    def until(self, what: str, done: Callable[[BackupStatus], bool], pause: float = 0.1) -> BackupStatus:
-        """Tell what happens until it is so."""
-        end = time.monotonic() + TIMEOUT
-        while time.monotonic() < end:
-            status = self._look()
-            self._show_notifications()
-            if status is not None and done(status):
-                return status
-            time.sleep(pause)
-        log = (self._folder / "log").read_text()[-2000:]
-        raise SystemExit(f"gave up after {TIMEOUT:g} s waiting until {what}; the manager's log ends:\n{log}")
-
-    def _show_notifications(self) -> None:
-        while not self._arrived.empty():
-            message = self._arrived.get()
-            self.say(f"✉ the webhook receives: {message['title']}", "bold yellow")
-            for line in filter(None, message["text"].splitlines()[1:]):
-                self.say(f"  {line}", "yellow")
-            self.notified |= {each["code"]: each["state"] for each in message["data"]["findings"]}
-
-    def _look(self) -> BackupStatus | None:
-        # Before that line the manager is still creating its database.
-        if b"managing 1 cluster" not in (self._folder / "log").read_bytes():
-            return None
-        database = Database(self._state / "state.db")
-        try:
-            for row in ClusterTable(database).list_present():
-                events = EventTable(database).newest(row.uid, 200)
-                for event in events[self._describe :]:
-                    mark, style = ("✗", "red") if event.warning else ("✓", "green")
-                    self.say(f"{mark} {event.reason}: {event.message}", style)
-                self._describe = len(events)
-                return row.status
-        finally:
-            database.close()
-        return None
-
-    def command(self, *arguments: str) -> str:
-        """Run a command as a person would, in the demonstration's folder. Show and return what it prints."""
-        self.say(f"$ bao-backup {' '.join(arguments)}", "bold")
-        command = [*PROGRAM, *arguments, "--config", str(self._config)]
-        done = subprocess.run(
-            command,
-            cwd=self._folder,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            text=True,
-            check=False,
-        )
-        self._console.print(done.stdout.rstrip(), markup=False, highlight=False, soft_wrap=True)
-        if done.returncode:
-            raise SystemExit(done.returncode)
-        return done.stdout
+OFTEN = "@every 5s"
+BILLING = {"billing/db": {"password": "correct-horse"}, "billing/smtp": {"password": "battery-staple"}}
+#: The secrets after step 2, which adds one.
+ALL_SECRETS = BILLING | {"shop/db": {"password": "brand-new"}}
+ALERT = "BackupFailing"
+NEXT_PAGE = "docs/start/first-backup.md"
 
 
 def main() -> None:
-    """The demonstration."""
+    """Run the demonstration in a temporary folder."""
     parser = argparse.ArgumentParser(prog="demo", description=__doc__)
     parser.add_argument("--keep", action="store_true", help="keep the folder with the backups")
     parser.add_argument("--pause", action="store_true", help="wait for Enter while the status page is served")
     options = parser.parse_args()
-    keep = options.keep
     folder = Path(tempfile.mkdtemp(prefix="bao-backup-demo-"))
-    server: DemoServer | None = None
-    demo = Demo(folder, Console())
     try:
-        if not is_downloaded():
-            demo.say("downloading OpenBao (75 MB, once; its hash is pinned)")
-        server = choose(folder)
-        demo.say(f"starting {server.name}")
-        server.start()
-        server.write(GREETING)
-        if isinstance(server, RealServer):
-            prepare(server.cluster)
-        demo.configure(server)
-        with demo.manager():
-            back_up(demo, server)
-            if options.pause:
-                input(f"Open {demo.page}, then press Enter. ")
-        demo.drop_deadline()
-        restore(demo, server)
-        if isinstance(server, RealServer):
-            lose_and_recover(demo.say, demo.command, server.cluster, folder)
+        terminal = Terminal(folder)
+        if openbao := download_openbao(terminal):
+            run_on_openbao(terminal, openbao, pause=options.pause)
         else:
-            demo.say("bringing back a folder and a policy is left out: it needs the real OpenBao")
+            run_offline(terminal, pause=options.pause)
     finally:
-        if server is not None:
-            server.end()
-        if not keep:
+        if not options.keep:
             shutil.rmtree(folder)
-    demo.say(f"the backups stay in {demo.target}" if keep else "all of it is removed again (--keep keeps it)")
+    if options.keep:
+        terminal.say(f"\nThe backups and the configuration stay in {folder}")
+    else:
+        terminal.say("\nThe demo has removed its files (.venv/bin/python -m demo --keep keeps them).")
+    terminal.say(f"Next, make a backup yourself: {NEXT_PAGE}", "bold cyan")
 
 
-def back_up(demo: Demo, server: DemoServer) -> None:
-    """Scheduled backups, retention, and a server that crashes in the middle of one."""
-    demo.say(f"bao-backup serve: a backup @every {EVERY}s into a folder, the newest {KEPT} are kept", "bold")
-    demo.until("the manager runs", lambda _: True)
-    demo.say(f"its status page: {demo.page} (python -m demo --pause leaves time to look at it)", "bold")
-    demo.until("two backups are there", lambda status: status.successful_backups >= 2)
-    demo.until("retention has dropped one", lambda status: status.successful_backups > KEPT)
-    demo.say("now the server crashes in the middle of a run", "bold")
-    demo.until("a run is under way", under_way, pause=0.01)
-    server.crash()
-    failed = demo.until(
-        "the run has failed, and is counted",
-        lambda status: status.consecutive_failures > 0 and not under_way(status),
-    )
-    demo.until("the webhook is told", lambda _: demo.notified.get("BackupFailing") == "firing")
-    demo.say(f"the run failed: {failed.last_failure_reason}; the server is started again")
-    server.recover()
-    every, latest = EVERY, next_backup(demo, failed)
-    while latest.consecutive_failures:
-        demo.slow_down(every := 2 * every)
-        latest = next_backup(demo, latest)
-    demo.until("the webhook is told of the end", lambda _: demo.notified["BackupFailing"] == "resolved")
+def download_openbao(terminal: Terminal) -> ServerProgram | None:
+    """Return OpenBao, from the cache if it is there, or None if the download fails."""
+    if not build.ready(build.OPENBAO):
+        terminal.say("Downloading OpenBao (75 MB, once; its hash is pinned).")
+    try:
+        return program(OPENBAO)
+    except HarnessError as error:
+        terminal.say(str(error), "red")
+        return None
 
 
-def next_backup(demo: Demo, before: BackupStatus) -> BackupStatus:
-    """Wait for one more backup than this status has."""
-    return demo.until(
-        "it has recovered", lambda status: status.successful_backups > before.successful_backups
-    )
+def run_on_openbao(terminal: Terminal, openbao: ServerProgram, *, pause: bool) -> None:
+    """Run all four steps."""
+    folder = terminal.folder
+    terminal.say(f"Starting OpenBao {openbao.version} with TLS and Raft storage, in {folder}")
+    terminal.install("bao", openbao.binary)
+    with RaftCluster(folder / "server", openbao) as cluster:
+        for name, data in BILLING.items():
+            cluster.write_secret(name, data)
+        (folder / "keys.txt").write_text(cluster.unseal_key)
+        (folder / ".vault-token").write_text(cluster.root_token)  # as after `bao login`
+        shutil.copyfile(cluster.ca_file, folder / "ca.crt")
+        terminal.export(BAO_ADDR=cluster.addresses[0], BAO_CACERT="ca.crt")
+        connection = {"addresses": cluster.addresses, "caFile": str(folder / "ca.crt")}
+        token = create_token(cluster, [allow_snapshots(cluster)], period="720h")
+        manager = Manager(terminal, connection, token)
+        with scheduled_backups(terminal, manager, pause=pause):
+            restore_folder(terminal, manager, cluster)
+            lose_server(terminal, manager, cluster)
+        restore_server(terminal, cluster)
 
 
-def restore(demo: Demo, server: DemoServer) -> None:
-    """A secret is overwritten by mistake, and comes back."""
-    demo.say("what there is now:", "bold")
-    demo.command("list")
-    demo.say(f"the secret is {server.read()!r}; somebody overwrites it", "bold")
-    server.write("overwritten by mistake")
-    demo.say(f"the secret is {server.read()!r}", "red")
-    demo.command("restore", "--latest", "--yes")
-    greeting = server.read()
-    if greeting != GREETING:
-        raise SystemExit(f"the secret did not come back: it is {greeting!r}")
-    demo.say(f"the secret is {greeting!r} again", "green")
+def run_offline(terminal: Terminal, *, pause: bool) -> None:
+    """Run the first step and a roll-back on the development server."""
+    terminal.say("OpenBao cannot be downloaded here, so the development server stands in.")
+    terminal.say("Three steps are left out: restoring a folder, losing the server, and restore --init.")
+    cluster = DevelopmentCluster(padding=256 << 10)
+    for name, data in BILLING.items():
+        cluster.write(name, data)
+    with DevelopmentServer(cluster) as server:
+        manager = Manager(terminal, {"addresses": [server.address]}, cluster.root_token)
+        with scheduled_backups(terminal, manager, pause=pause):
+            roll_back(terminal, cluster)
 
 
-def under_way(status: BackupStatus) -> bool:
-    """Whether a run is under way."""
-    return status.attempt is not None and status.attempt.under_way
+@contextmanager
+def scheduled_backups(terminal: Terminal, manager: Manager, *, pause: bool) -> Iterator[None]:
+    """Start the manager, and wait until retention has deleted a backup. It runs until the block ends."""
+    terminal.step("Scheduled backups, and retention")
+    terminal.say(f'clusters.yaml says: back up "{OFTEN}" into a folder, and keep the newest {KEPT}.')
+    manager.schedule(OFTEN)
+    with manager.running():
+        terminal.say(f"Its status page: {manager.page} (.venv/bin/python -m demo --pause waits for you)")
+        manager.watch_until("retention is due", lambda status: status.successful_backups > KEPT)
+        made = switch_to_daily(terminal, manager).successful_backups
+        terminal.run("bao-backup list")
+        stored = len(list(manager.target.rglob("*.snap")))
+        terminal.check(f"{made} backups were made, and {KEPT} are kept.", found=stored, expected=KEPT)
+        if pause:
+            input(f"Open {manager.page}, then press Enter. ")
+        yield
+
+
+def switch_to_daily(terminal: Terminal, manager: Manager) -> BackupStatus:
+    """Move the next backup half a day away, so that retention keeps the ones that the next step needs."""
+    daily = f"0 {(datetime.now(UTC).hour + 12) % 24} * * *"
+    terminal.say(f'We change the schedule to once a day, "{daily}". That needs no restart.')
+    manager.schedule(daily)
+
+    def is_idle(status: BackupStatus) -> bool:
+        is_running = status.attempt is not None and status.attempt.under_way
+        return status.schedule.expression == daily and not is_running
+
+    return manager.watch_until("the new schedule applies", is_idle)
+
+
+def restore_folder(terminal: Terminal, manager: Manager, cluster: RaftCluster) -> None:
+    """Delete a folder, and restore it without losing a newer secret. Then back up all secrets."""
+    terminal.step("A folder of secrets is deleted, and comes back alone")
+    for name in BILLING:
+        terminal.run(f"bao kv delete secret/{name}")
+    terminal.say("Meanwhile, another team adds a secret. Rolling the whole server back would lose it.")
+    terminal.run("bao kv put secret/shop/db password=brand-new")
+    terminal.run("bao-backup secrets restore latest secret/billing/ --recursive --unseal-keys keys.txt --yes")
+    check_secrets(terminal, cluster, "The folder is back, and the newer secret is still there.")
+    terminal.run("bao-backup trigger --wait")
+    # A busy machine may have missed a slot in step 1. This backup resolves that alert.
+    manager.watch_until("backups are healthy", lambda _: ALERT not in manager.alerts)
+
+
+def lose_server(terminal: Terminal, manager: Manager, cluster: RaftCluster) -> None:
+    """Destroy the server, and wait for the alert."""
+    terminal.step("The server is lost, and one alert arrives")
+    terminal.say("We kill the server, delete its data, and ask for the next backup right away.")
+    [node] = cluster.nodes
+    cluster.kill(node)
+    shutil.rmtree(node.folder / "data")
+    terminal.run("bao-backup trigger")
+    manager.watch_until("an alert arrives", lambda _: ALERT in manager.alerts)
+    terminal.check("The webhook has one open alert.", found=manager.alerts, expected={ALERT})
+
+
+def restore_server(terminal: Terminal, cluster: RaftCluster) -> None:
+    """Restore the newest backup into an empty server."""
+    terminal.step("restore --init brings it back on an empty server")
+    [node] = cluster.nodes
+    (node.folder / "data").mkdir()
+    node.start()
+    terminal.say("We have stopped serve for the recovery, and started a new server at the old address.")
+    terminal.check("The new server is not initialised.", found=node.health(), expected=NOT_INITIALISED)
+    terminal.run("bao-backup restore latest --init --unseal-keys keys.txt --yes")
+    terminal.run("bao kv get -field=password secret/billing/db")
+    check_secrets(terminal, cluster, "Every secret is back, and the old token reads them.")
+
+
+def check_secrets(terminal: Terminal, cluster: RaftCluster, claim: str) -> None:
+    """Read every secret from the server, and compare it."""
+    found = {name: cluster.read_secret(name) for name in ALL_SECRETS}
+    terminal.check(claim, found=found, expected=ALL_SECRETS)
+
+
+def roll_back(terminal: Terminal, cluster: DevelopmentCluster) -> None:
+    """Overwrite a secret, and restore the whole server."""
+    terminal.step("A secret is overwritten, and the server is rolled back")
+    cluster.write("billing/db", {"password": "oops"})
+    terminal.say(f"By mistake, billing/db is now {cluster.secrets['billing/db'].data}.")
+    terminal.run("bao-backup restore latest --yes")
+    found = {name: cluster.secrets[name].data for name in BILLING}
+    terminal.check(f"billing/db is {BILLING['billing/db']} again.", found=found, expected=BILLING)
 
 
 if __name__ == "__main__":

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -10,30 +12,68 @@ import pytest
 from demo.picture import rows_of
 from demo.sessions import SESSIONS
 from demo.stage import stage
+from demo.terminal import Terminal
+from tests.harness import client
+from tests.harness.ports import free_ports
+from tests.harness.process import wait_until
 from tests.project.tree import ROOT
 
 pytestmark = pytest.mark.servers
 
+DEMO = (sys.executable, "-m", "demo")
+HEADING = re.compile(r"^\d\. .*", re.MULTILINE)
 
-def test_the_demo() -> None:
-    """On a real OpenBao: backups by schedule, a crash that is survived, and what was lost comes back."""
+
+def test_the_demo(tmp_path: Path) -> None:
+    """All four steps on a real OpenBao. It ignores the user's settings, and leaves nothing behind."""
+    nobody = f"http://127.0.0.1:{free_ports(1)[0]}"
+    of_user = {"VAULT_AGENT_ADDR": nobody, "BAO_TOKEN": "mine", "BAO_NAMESPACE": "mine"}
+    variables = os.environ | of_user | {"TMPDIR": str(tmp_path)}
     done = subprocess.run(
-        [sys.executable, "-m", "demo"], cwd=ROOT, capture_output=True, text=True, check=False, timeout=840
+        DEMO, cwd=ROOT, env=variables, capture_output=True, text=True, check=False, timeout=840
     )
     assert done.returncode == 0, done.stdout + done.stderr
-    told = " ".join(done.stdout.split())
-    assert "starting OpenBao" in told
-    assert "its status page: http://127.0.0.1:" in told
-    assert "the run failed" in told
-    assert "BackupFailing of default/demo" in told.partition("the server is started again")[0]
-    assert "RESOLVED BackupFailing of default/demo" in told.partition("the server is started again")[2]
-    assert "the secret is 'overwritten by mistake'" in told
-    assert "the secret is 'hello from OpenBao' again" in told
-    assert "vanished apps/billing/db" in told
-    assert "vanished sys/policies/acl/billing" in told
-    assert "only on server apps/billing/webhook" in told
-    assert "vanished transit/keys/cards" in told
-    assert "are back, the key decrypts, and the newer secret is still there" in told
+    _, backups, folder, loss, recovery = HEADING.split(done.stdout)
+    assert "RetentionApplied" in backups
+    assert "2 restored" in folder
+    assert loss.count("WARNING BackupFailing") == 1
+    assert "--init" in recovery
+    assert "correct-horse" in recovery.splitlines()
+    assert (ROOT / recovery.split()[-1]).is_file()
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_the_demo_offline_with_its_options(tmp_path: Path) -> None:
+    """It rolls the stand-in back, serves the status page during the pause, and keeps its files."""
+    offline = {"BAO_BACKUP_SERVERS": str(tmp_path / "cache"), "PIP_NO_INDEX": "1", "TMPDIR": str(tmp_path)}
+    log = tmp_path / "log"
+    command = [*DEMO, "--pause", "--keep"]
+    with (
+        log.open("w") as output,
+        subprocess.Popen(
+            command, cwd=ROOT, env=os.environ | offline, stdin=subprocess.PIPE, stdout=output, stderr=output
+        ) as demo,
+    ):
+        wait_until("the pause", lambda: "press Enter" in log.read_text(), seconds=90, log=log)
+        page = re.search(r"Open (\S+),", log.read_text())[1]
+        assert client.request("GET", page).status == 200
+        demo.communicate(b"\n", timeout=400)
+    assert demo.returncode == 0, log.read_text()
+    introduction, _, roll_back = HEADING.split(log.read_text())
+    assert "left out" in introduction
+    assert "correct-horse" in roll_back.partition("oops")[2]
+    [kept] = tmp_path.glob("bao-backup-demo-*")
+    assert str(kept) in roll_back
+    assert list(kept.rglob("*.snap"))
+
+
+def test_a_wrong_result_or_a_failed_command_ends_the_demo(tmp_path: Path) -> None:
+    """Neither is passed over."""
+    terminal = Terminal(tmp_path)
+    with pytest.raises(SystemExit, match="expected 2, found 3"):
+        terminal.check("Two are kept.", found=3, expected=2)
+    with pytest.raises(SystemExit, match="exit code 1"):
+        terminal.run("false")
 
 
 def test_a_session_is_recorded(tmp_path: Path) -> None:
