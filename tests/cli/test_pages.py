@@ -30,6 +30,8 @@ INDENTED = re.compile(r"^    .+$", re.MULTILINE)
 COMMAND = re.compile(r"^ *(?:\$ |\w+=\$\()?(bao-backup .+)$", re.MULTILINE)
 #: An argument that the shell passes only if a variable is set. It is checked like any other.
 OPTIONAL = re.compile(r"\$\{\w+:\+([^}]*)\}")
+#: An array of arguments. It is checked in each command that uses it.
+ARRAY = re.compile(r"^(\w+)=\((.*)\)$", re.MULTILINE)
 #: Where the shell begins another command, or names a file.
 ENDS = {"|", "||", "&", "&&", ">", "<"}
 #: These are for pods and for tools.
@@ -45,10 +47,17 @@ def code_of(text: str) -> Iterator[tuple[str, str]]:
     yield "sh", "\n".join(INDENTED.findall(FENCE.sub("", text)))
 
 
+def expand_arrays(text: str) -> str:
+    """The page with the elements of each array in place of its name."""
+    for name, elements in ARRAY.findall(text):
+        text = text.replace(f'"${{{name}[@]}}"', elements)
+    return text
+
+
 def shown_commands() -> Iterator[tuple[Path, str]]:
     """Each `bao-backup ...` on a page, on one line, without comments."""
     for page, text in pages():
-        for language, block in code_of(text):
+        for language, block in code_of(expand_arrays(text)):
             if language in {"sh", "console"}:
                 for line in COMMAND.findall(block.replace("\\\n", " ")):
                     words = shlex.split(OPTIONAL.sub(r"\1", line), comments=True)

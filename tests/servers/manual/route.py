@@ -5,6 +5,7 @@ A part of a page is named by words, as for `Step.matches`: a heading, a piece of
 
 from tests.project.tree import ROOT
 from tests.servers.manual.pages import steps_of
+from tests.servers.restore.disaster_pages import REDO_BLOCKS
 
 PRODUCTION, HOW_TO = "docs/start/production.md", "docs/how-to"
 PLAIN_INIT = "tests/servers/manual/plain_init.md"
@@ -53,6 +54,7 @@ ORDER = [
 KUBERNETES = "needs Kubernetes"
 CLOUD = "needs a cloud"
 DISASTER = "needs a lost cluster: servers/restore/test_disaster_page and test_standbys paste it"
+REDO = "needs revocations, rotations and an audit log: servers/restore/test_redo_page pastes it"
 
 LEFT_OUT = {
     how_to("kubernetes-operate"): KUBERNETES,
@@ -72,6 +74,7 @@ LEFT_OUT = {
     how_to("disaster-on-kubernetes"): "needs Kubernetes: cluster/node/test_disaster pastes it",
     how_to("lost-quorum"): DISASTER,
     "bao-backup root-token": DISASTER,
+    **{(how_to("roll-back"), block.heading): REDO for block in REDO_BLOCKS},
     (PRODUCTION, "Install"): "changes the machine: deploy/test_deb installs the package",
     (PRODUCTION, SECOND_CLUSTER): "needs that cluster: test_second_cluster pastes it",
     (PRODUCTION, "The document"): "shows what init writes: test_production compares them",

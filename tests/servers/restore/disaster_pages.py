@@ -14,6 +14,8 @@ STEPS, OTHER_CASES, ROLL_BACK_PAGE, SURVIVOR_PAGE = (
 #: The page for Kubernetes is run by `cluster/node/test_disaster`.
 FOR_MACHINES = STEPS + OTHER_CASES
 BLOCKS = [block for page in (FOR_MACHINES, ROLL_BACK_PAGE, SURVIVOR_PAGE) for block in blocks_of(page)]
+#: `test_redo_page` pastes this section, with all its subsections.
+REDO_BLOCKS = blocks_of(ROLL_BACK_PAGE.split("\n## Redo revocations and rotations\n")[1].split("\n## ")[0])
 FILL_IN = "1. Fill this in"
 SURVIVOR = "Most servers are gone"
 TOKEN_ASKED = "Token (will be hidden): "

@@ -28,6 +28,7 @@ from tests.servers.restore.disaster_pages import (
     FILL_IN,
     FOR_MACHINES,
     KEY_ASKED,
+    REDO_BLOCKS,
     ROLL_BACK_PAGE,
     SURVIVOR,
     SURVIVOR_PAGE,
@@ -331,6 +332,7 @@ def test_no_block_is_left_out() -> None:
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
     pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 2}
     pasted |= {"A lost host": 1}  # by `servers/manual`
+    pasted |= Counter(block.heading for block in REDO_BLOCKS)  # by `test_redo_page`
     assert Counter(block.heading for block in BLOCKS if block.heading != SURVIVOR) == pasted
 
 

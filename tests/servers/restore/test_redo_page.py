@@ -1,0 +1,215 @@
+"""The section "Redo revocations and rotations", pasted after a roll-back, with a real PostgreSQL."""
+
+import re
+from dataclasses import dataclass
+
+import pytest
+from tests.harness import age, debian
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
+from tests.harness.page import with_values
+from tests.harness.postgres import Postgres
+from tests.servers.restore.disaster_pages import REDO_BLOCKS, TOKEN_ASKED, blocks_below
+from tests.servers.restore.disaster_site import a_second_later
+from tests.servers.restore.services import Console
+
+pytestmark = pytest.mark.servers
+
+TOKENS, NO_LOG = "Revoke tokens and secret IDs again", "Without an audit log"
+CERTIFICATES, TRANSIT = "Revoke certificates again", "Decrypt data of a rotated transit key"
+DATABASE, RESET = "Repair database passwords", "Reset a password in the database"
+APPROLE = "auth/approle/role/web"
+PLAINTEXT = "bmV3ZXI="
+#: The static role of each connection. The bad change adds a role to `billing`.
+STATIC_ROLES = {"app": "reports", "billing": "invoices"}
+UNWANTED = {
+    "pki/roles/unwanted": {"allow_any_name": True},
+    "database/roles/unwanted": {"db_name": "billing", "creation_statements": ['CREATE ROLE "{{name}}"']},
+}
+
+
+@dataclass
+class Administrator:
+    """Has a shell, a login and the unseal key of a cluster."""
+
+    cluster: RaftCluster
+    console: Console
+    not_pasted: set
+
+    def run(self, text, failed=""):
+        """Run commands, answer their questions, and return their output."""
+        answers = [
+            *[("Unseal key 1", self.cluster.unseal_key)] * 2,
+            (TOKEN_ASKED, self.cluster.root_token),
+            ("(anything else cancels):", "default/vault"),
+            ("(yes/no)", "yes"),
+            ("New password: ", "reset"),
+        ]
+        done = self.console.terminal.paste(text, if_asked=answers)
+        print(f"$ {text}\n{done.printed}")
+        assert done.failed == failed, done.printed
+        return done.printed
+
+    def paste(self, heading, number=1, **values):
+        """Run a block of the page with these values filled in."""
+        self.not_pasted.discard((heading, number))
+        return self.run(with_values(blocks_below(heading)[number - 1].text, values))
+
+    def write(self, path, **fields):
+        """Write to the server, and return the data or the login in its response."""
+        response = self.cluster.ask("PUT", path, fields) or {}
+        return response.get("auth") or response.get("data")
+
+    def read(self, path, method="GET"):
+        """Return the data at a path, or None if there is none."""
+        node = self.cluster.leader()
+        response = node.request(method, path, token=self.cluster.root_token)
+        return None if response.status == 404 else node.content(response, path)["data"]
+
+
+@pytest.fixture
+def postgres():
+    """A database with a user for each connection and each static role."""
+    with Postgres() as server:
+        for user in (*STATIC_ROLES, *STATIC_ROLES.values()):
+            server.execute(f"CREATE ROLE {user} SUPERUSER LOGIN PASSWORD 'first'")
+        yield server
+
+
+@pytest.fixture(params=[OPENBAO, VAULT])
+def admin(request, tmp_path):
+    """The administrator of a new cluster that writes `audit.log`."""
+    debian.require("jq", "jq")
+    cluster, log = RaftCluster(tmp_path / "server", program(request.param)), tmp_path / "audit.log"
+    if cluster.program.is_openbao:
+        with (cluster.nodes[0].folder / "server.hcl").open("a") as configuration:
+            configuration.write(f'audit "file" "file" {{\noptions {{ file_path = "{log}" }}\n}}\n')
+    with cluster:
+        if not cluster.program.is_openbao:
+            cluster.command("audit", "enable", "file", f"file_path={log}")
+        console = Console(tmp_path / "console", cluster)
+        console.go_to(cluster.nodes[0])
+        console.terminal.paste(f"unset BAO_TOKEN VAULT_TOKEN; export STATE_DIRECTORY={tmp_path / 'state'}")
+        yield Administrator(cluster, console, {block.name for block in REDO_BLOCKS})
+        console.stop()
+
+
+@pytest.mark.timeout(600)
+def test_the_section_redoes_all_but_the_bad_change(admin, postgres, site, in_folder, tmp_path):
+    """The backups are encrypted, and the audit log has only hashes."""
+    enable_engines(admin, postgres)
+    tokens = [admin.write("auth/token/create", policies=["default"]) for _ in range(4)]
+    secret_ids = [admin.write(f"{APPROLE}/secret-id") for _ in range(3)]
+    certificate = admin.write("pki/issue/web", common_name="web.example", ttl="1h")
+    variables = write_document(site, admin.cluster, in_folder)
+    restored = re.search(r"(\w{8})\.snap\.age", site.backup("vault").out)[1]
+    before = a_second_later()
+
+    revoke_all_but_the_last(admin, tokens, secret_ids)
+    admin.write("pki/revoke", serial_number=certificate["serial_number"])
+    ciphertext = rotate(admin)
+    for path, fields in UNWANTED.items():
+        admin.write(path, **fields)
+    wanted = accessors(admin)
+
+    admin.paste("Choose the backup", BEFORE=before, **variables)
+    admin.paste("Restore", 1)
+    safety = re.search(r"To undo .* --key (\w+)", admin.paste("Restore", 2))[1]
+    revived = accessors(admin) - wanted
+    assert len(revived) == 5
+    assert working_static_roles(admin, postgres) == []
+    verify(admin, certificate)
+
+    undone = admin.paste("See what else was undone", RESTORED=restored, SAFETY=safety)
+    assert all(path in undone for path in ("transit/keys/app", "database/config/app", *UNWANTED))
+    admin.paste(NO_LOG)
+    admin.paste(NO_LOG, LIST=f"{APPROLE}/secret-id", RESULT="revived-secret-ids")
+    assert set(admin.run("cat revived-*; rm revived-*").split()) == revived
+    admin.paste(TOKENS, AUDIT_LOG=str(tmp_path / "audit.log"))
+    for block in ((TOKENS, 2), (TOKENS, 3), (CERTIFICATES, 1), (CERTIFICATES, 2), (TRANSIT, 1), (TRANSIT, 2)):
+        admin.paste(*block)
+    ciphertext = re.search(r"vault:v2:[\w+/=]+", admin.paste(TRANSIT, 3, CIPHERTEXT=ciphertext))[0]
+    repair_passwords(admin, postgres)
+
+    assert not admin.not_pasted
+    assert accessors(admin) == wanted
+    assert admin.write("transit/decrypt/app", ciphertext=ciphertext)["plaintext"] == PLAINTEXT
+    assert working_static_roles(admin, postgres) == list(STATIC_ROLES.values())
+    assert "certificate revoked" in verify(admin, certificate, failed="2:openssl")
+    assert not any(map(admin.read, UNWANTED))
+
+
+def enable_engines(admin, postgres):
+    """Give the cluster what the page's examples name."""
+    for engine in ("transit", "pki", "database"):
+        admin.write(f"sys/mounts/{engine}", type=engine)
+    admin.write("sys/auth/approle", type="approle")
+    admin.write(APPROLE, token_policies="default")
+    admin.write("transit/keys/app")
+    admin.write("pki/root/generate/internal", common_name="root", key_type="ec")
+    admin.write("pki/roles/web", allow_any_name=True, key_type="ec")
+    plugin = {"plugin_name": "postgresql-database-plugin", "connection_url": postgres.url()}
+    for name, role in STATIC_ROLES.items():
+        admin.write(f"database/config/{name}", username=name, password="first", allowed_roles="*", **plugin)
+        admin.write(f"database/static-roles/{role}", db_name=name, username=role, rotation_period="24h")
+
+
+def write_document(site, cluster, place):
+    """Configure encrypted backups, and return the page's variables for them."""
+    owner = age.person(site.folder / "identity.txt")
+    site.describe("vault", cluster, place.target(site) | {"encryption": {"recipients": [owner.recipient]}})
+    (site.documents / "secrets").symlink_to(site.secrets)
+    return {"DOCUMENT": str(site.documents / "vault.yaml"), "IDENTITY": str(owner.identity)}
+
+
+def revoke_all_but_the_last(admin, tokens, secret_ids):
+    """Use each way to revoke, because each leaves another entry in the audit log."""
+    # Vault logs the hash of a token's public form only when the token is used.
+    admin.cluster.ask("GET", "auth/token/lookup-self", token=tokens[0]["client_token"])
+    admin.write("auth/token/revoke", token=tokens[0]["client_token"])
+    admin.write("auth/token/revoke-accessor", accessor=tokens[1]["accessor"])
+    admin.cluster.ask("PUT", "auth/token/revoke-self", token=tokens[2]["client_token"])
+    admin.write(f"{APPROLE}/secret-id/destroy", secret_id=secret_ids[0]["secret_id"])
+    accessor = secret_ids[1]["secret_id_accessor"]
+    admin.write(f"{APPROLE}/secret-id-accessor/destroy", secret_id_accessor=accessor)
+    kept = tokens[-1]["client_token"]
+    refused = admin.cluster.leader().request("PUT", "auth/token/revoke", {"token": kept}, token=kept)
+    assert refused.status == 403
+
+
+def rotate(admin):
+    """Rotate every password and the transit key, and return data that needs the key's new version."""
+    for connection, role in STATIC_ROLES.items():
+        admin.write(f"database/rotate-root/{connection}")
+        admin.write(f"database/rotate-role/{role}")
+    admin.write("transit/keys/app/rotate")
+    return admin.write("transit/encrypt/app", plaintext=PLAINTEXT)["ciphertext"]
+
+
+def repair_passwords(admin, postgres):
+    """Restore one connection. The other one's plan shows an unwanted role, so reset its password."""
+    for number in (1, 2, 3):
+        admin.paste(DATABASE, number)
+    assert "database/roles/unwanted" in admin.paste(DATABASE, CONNECTION="billing")
+    postgres.execute("ALTER ROLE billing PASSWORD 'reset'")
+    admin.paste(RESET, CONNECTION="billing")
+    admin.paste(DATABASE, 3, STATIC_ROLE="invoices")
+
+
+def accessors(admin):
+    """The accessors of all valid tokens and secret IDs."""
+    lists = ("auth/token/accessors", f"{APPROLE}/secret-id")
+    return {accessor for path in lists for accessor in admin.read(path, "LIST")["keys"]}
+
+
+def working_static_roles(admin, postgres):
+    """The static roles whose passwords the database accepts."""
+    logins = {role: admin.read(f"database/static-creds/{role}") for role in STATIC_ROLES.values()}
+    return [role for role, login in logins.items() if postgres.admits(role, login["password"])]
+
+
+def verify(admin, certificate, failed=""):
+    """Check the certificate against the server's CRL, as a client does."""
+    trusted = "\n".join((certificate["issuing_ca"], admin.read("pki/cert/crl")["certificate"]))
+    admin.run(f"echo '{trusted}' > trusted.pem; echo '{certificate['certificate']}' > web.pem")
+    return admin.run("openssl verify -crl_check -CAfile trusted.pem web.pem", failed)
