@@ -99,12 +99,21 @@ The cluster runs, and **everything** goes back to the time of the backup. This u
 takes a safety backup first. It warns of the nodes that need a restart afterwards, such as OpenBao's standbys,
 so have the seal's keys at hand.
 
+- **A roll-back is an outage.** Writes fail while the servers load the backup.
+- Each server needs free disk space and free memory of about twice the backup's size.
+- If sending the backup may take over 30 s, each server needs `http_read_timeout = "4h"` in its
+  `listener` block.
+- @roll_back_risk
+
 ```sh
 bao-backup restore "$BACKUP" "${SERVERS[@@]}" --identity "$IDENTITY"
 ```
 
-Follow the steps that it prints. Then run this on the backup host, because a roll-back erases the login of a
-host that is newer than the backup:
+Follow the steps that it prints. **If it warns that a node is behind the leader, restart no node until that
+one has caught up.** If it does not catch up, check its log and its free disk space.
+
+Then run this on the backup host, because a roll-back erases the login of a host that is newer than the
+backup:
 
 ```sh
 bao-backup check --config @document
@@ -112,16 +121,17 @@ bao-backup check --config @document
 
 If the login fails, create a secret ID as it says, and put that into the host's `secrets/login/secret_id`.
 
-A roll-back also revives every secret ID that was revoked since the backup, a lost host's too: revoke those
-again. It erases the safe's own login if that is newer than the backup, so **update the safe afterwards**.
+Continue with "Redo revocations and rotations" below. A roll-back also erases the safe's own login if that is
+newer than the backup, so **update the safe afterwards**.
 
 ## A lost cluster
 
 If a server still has its data, do not restore: see "Most servers are gone" in the manual.
 
 1. Keep the old servers off, and stop any automatic unsealer. The restore reminds you with a warning.
-2. Start new servers with empty data folders, the same seal, and the backup's version or a newer one. Do not
-   initialise them. Their certificates must be from the CA in the first block, if it names one.
+2. Start new servers with empty data folders, the same seal, and the backup's version. Do not initialise
+   them, and upgrade only after the restore. Their certificates must be from the CA in the first block, if it
+   names one. Each needs free disk space and free memory of about twice the backup's size.
 3. Until you are done, each needs `http_read_timeout = "4h"` in its `listener` block, and for the root token
    @root_token_setting.
 
@@ -149,6 +159,40 @@ export @{prefix}_TOKEN="$RECOVERY_TOKEN"
 ```sh
 @client operator raft list-peers
 ```
+
+## Redo revocations and rotations
+
+After a roll-back or a lost cluster, tokens, secret IDs and certificates that were revoked since the backup
+are valid again. Transit keys and database passwords that were rotated since then have their old values.
+The manual has all the commands, under this heading in "Roll a cluster back".
+
+**Keep the safety backup until you have finished: it may hold the only copy of the newer keys and passwords.**
+Set `SAFETY` to its ID, which is in the printed undo command. A lost cluster has no safety backup, so use a
+newer backup than the restored one. If there is none, the newer key versions are lost, and you must reset the
+passwords in the database.
+
+**The safety backup also holds the bad change.** Restore only named items, never a whole engine, and run each
+restore with `--dry-run` first. After an intrusion, review the revocations, set new database passwords, and
+use recovered keys only to decrypt.
+
+Log in as an administrator. Add `--identity "$IDENTITY" @open_keys` to each `bao-backup` command below,
+and `"${SERVERS[@@]}"` to each restore.
+
+1. Revoke the tokens and secret IDs again that the audit log shows as revoked, including a lost host's.
+   The log has only hashes: `@client write sys/audit-hash/DEVICE input=ACCESSOR` prints an accessor's hash.
+   Without the log, run `bao-backup browse "$SAFETY"`, and in its shell `@client list auth/token/accessors`.
+   A token from before the restore was revoked if its accessor is missing there.
+2. See what else was undone: `bao-backup secrets diff ID "$SAFETY"`, with the ID of the restored backup.
+3. Revoke the certificates again: `bao-backup secrets restore "$SAFETY" pki/cert/ --recursive`.
+4. Restore each rotated transit key under another name:
+   `bao-backup secrets restore "$SAFETY" transit/keys/NAME --into transit/keys/NAME-recovered`.
+   Rotate the original key again. Decrypt the newer data with the recovered key, and encrypt it anew with the
+   original one. **Delete neither key.**
+5. Restore each database connection whose password was rotated:
+   `bao-backup secrets restore "$SAFETY" database/config/NAME --overwrite`. If the dry run shows an unwanted
+   role, reset the password in the database instead, and write it to the connection. Then rotate each static
+   role: `@client write -f database/rotate-role/NAME`.
+6. Register and reload each plugin that was upgraded since the backup.
 
 ## A lost host
 
@@ -203,11 +247,19 @@ _FOR_OPENBAO = {
     "client": "bao",
     "prefix": "BAO",
     "root_token_setting": "`disable_unauthed_generate_root_endpoints = false` there",
+    "roll_back_risk": """\
+**If the options of an `audit` block have changed since the backup, first give the block a new name** on
+  every server, and restart them one at a time. Otherwise the roll-back leaves no leader. Putting the old
+  options back beforehand causes the same outage. The new name changes the hashes in the audit log.""",
 }
 _FOR_VAULT = {
     "client": "vault",
     "prefix": "VAULT",
     "root_token_setting": '`enable_unauthenticated_access = ["generate-root"]` at the top level (Vault 2)',
+    "roll_back_risk": """\
+In rare cases, Vault hangs: the leader logs `stopping raft active node`, and a minute later still no
+  `pre-seal teardown complete`. If your seal has unseal keys, have their holders ready first. Then end the
+  leader with `kill -9`, start it, and unseal it with the keys from before the restore.""",
 }
 _FOR_SHAMIR = {"open_keys": "--unseal-keys -", "unseal_keys": " --unseal-keys -", "root_keys": "unseal keys"}
 _FOR_AUTOMATIC_SEAL = {"open_keys": '"${SEAL[@]}"', "unseal_keys": "", "root_keys": "recovery keys"}
