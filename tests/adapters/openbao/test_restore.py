@@ -16,6 +16,7 @@ from tests.adapters.scripted import End, Script, ScriptedServer, reply
 from tests.harness.process import wait_until
 
 from bao_backup.adapters.openbao import HttpBao
+from bao_backup.adapters.openbao.new_servers import HttpNewServers
 from bao_backup.adapters.openbao.restore import HOLD_BACK_BYTES
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.restore import (
@@ -180,8 +181,27 @@ def test_a_server_that_reads_no_longer(script: Script, tmp_path: Path) -> None:
         site = Site(server, tmp_path, long=0.0)
         with pytest.raises((RestoreRefusedError, RestoreCutOffError)) as caught:
             site.restore(endless(), 1 << 30)
-    assert "http_read_timeout" in caught.value.hint
+    assert 'http_read_timeout = "4h"' in caught.value.hint
+    assert "unseal" in caught.value.hint
     assert caught.value.hint.startswith("nothing was applied")
+
+
+@pytest.mark.parametrize(
+    ("script", "setting"),
+    [
+        (reply(500, b'{"errors":["failed to read snapshot file: i/o timeout"]}'), 'http_read_timeout = "4h"'),
+        (reply(413, ERRORS), "max_request_size"),
+    ],
+)
+def test_a_new_server_is_not_to_be_unsealed_after_a_listener_limit(script, setting, tmp_path):
+    """Nobody has its throwaway keys."""
+    with ScriptedServer({FORCE: script}) as server:
+        servers = HttpNewServers(settings_for(server.url, folder=tmp_path))
+        node = servers.node(*servers.fetch_statuses())
+        with pytest.raises(RestoreRefusedError) as caught:
+            node.force_restore(pieces(), len(BODY))
+    assert setting in caught.value.hint
+    assert "unseal" not in caught.value.hint
 
 
 @pytest.mark.parametrize("path", [PLAIN, FORCE])

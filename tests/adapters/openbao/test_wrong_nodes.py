@@ -154,7 +154,7 @@ def test_the_503_of_nginx_is_no_sealed_node(tmp_path: Path) -> None:
     [
         (
             refusal(500, "failed to read snapshot file: read tcp 127.0.0.1:8200: i/o timeout"),
-            "http_read_timeout",
+            'http_read_timeout = "4h"',
         ),
         (refusal(500, "failed to read snapshot file: http: request body too large"), "max_request_size"),
         (refusal(500, "context deadline exceeded"), "max_request_duration"),

@@ -222,7 +222,14 @@ class HttpNewNode:
 
     def force_restore(self, chunks: Iterator[bytes], size: int) -> None:
         upload_snapshot(
-            self._connect(), self.token, chunks, size, force=True, response_timeout=_RESTORE_TIMEOUT
+            self._connect(),
+            self.token,
+            chunks,
+            size,
+            force=True,
+            response_timeout=_RESTORE_TIMEOUT,
+            # Nobody has the keys to unseal this server after a restart.
+            restart_hint="the setting takes effect when you start over",
         )
 
     def is_token_valid(self) -> bool:

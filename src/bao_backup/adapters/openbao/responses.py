@@ -14,6 +14,7 @@ import msgspec
 
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.server import (
+    READ_TIMEOUT_SETTING,
     ROLLING_RESTART_HINT,
     LeaderLostError,
     NoSnapshotsError,
@@ -30,11 +31,11 @@ STANDBY_RESPONDED_HINT = (
 )
 #: Errors with the status 500 from a node that has just lost its leadership, or is sealing itself.
 _LEADERSHIP_LOST_ERRORS = ("not active", "no active", "context canceled", "is sealed", "shutting down")
-#: The substrings of an error message, and the listener setting that causes it.
+#: The substrings of an error message, and the change to the listener that prevents it.
 _LISTENER_LIMITS = (
-    (("request body too large",), "max_request_size"),
-    (("failed to read", "i/o timeout"), "http_read_timeout"),
-    (("context deadline exceeded",), "max_request_duration"),
+    (("request body too large",), "raise max_request_size"),
+    (("failed to read", "i/o timeout"), f"set {READ_TIMEOUT_SETTING}"),
+    (("context deadline exceeded",), "raise max_request_duration"),
 )
 #: Errors of a node that has not begun to handle a request, by their status.
 _NOT_FORWARDED_ERRORS = {500: ("active cluster node not found",), 503: ("is sealed", "no active")}
@@ -67,12 +68,12 @@ def classify_error_response(
     return LeaderLostError(doing, why) if response.status >= 500 else None
 
 
-def listener_hint(response: ApiResponse) -> str:
+def listener_hint(response: ApiResponse, restart_hint: str = ROLLING_RESTART_HINT) -> str:
     """Return a hint that names the listener limit which the request exceeded, or "" if there is none."""
     errors = " ".join(_error_messages(response))
-    for substrings, setting in _LISTENER_LIMITS:
+    for substrings, change in _LISTENER_LIMITS:
         if all(substring in errors for substring in substrings):
-            return f"raise {setting} in every server's listener configuration; {ROLLING_RESTART_HINT}"
+            return f"{change} in every server's listener configuration; {restart_hint}"
     return ""
 
 

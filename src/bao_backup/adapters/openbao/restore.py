@@ -28,7 +28,12 @@ from bao_backup.core.errors.restore import (
     RestoreUnknownError,
     restore_denied_hint,
 )
-from bao_backup.core.errors.server import ROLLING_RESTART_HINT, LeaderLostError, ServerThrottledError
+from bao_backup.core.errors.server import (
+    READ_TIMEOUT_SETTING,
+    ROLLING_RESTART_HINT,
+    LeaderLostError,
+    ServerThrottledError,
+)
 
 PATH = "sys/storage/raft/snapshot"
 FORCE_PATH = "sys/storage/raft/snapshot-force"
@@ -44,8 +49,8 @@ _ABORTED_MESSAGE = "bao-backup closed the connection"
 SLOW_UPLOAD_SECONDS = 25.0
 _TOO_SLOW_HINT = (
     "nothing was applied; by default a server stops reading a request after 30 s: restore from a machine near"
-    " the server (bao-backup download, then restore --from FILE), or raise http_read_timeout in every"
-    f" server's listener, and {ROLLING_RESTART_HINT}"
+    f" the server (bao-backup download, then restore --from FILE), or set {READ_TIMEOUT_SETTING} in every"
+    " server's listener"
 )
 
 
@@ -58,15 +63,19 @@ def upload_snapshot(
     force: bool,
     response_timeout: float,
     slow_upload_seconds: float = SLOW_UPLOAD_SECONDS,
+    restart_hint: str = ROLLING_RESTART_HINT,
 ) -> None:
     """Upload `size` bytes from `chunks`, and return when the server has accepted them.
 
     `response_timeout` is the seconds to wait after the last byte. If the connection breaks after
-    `slow_upload_seconds`, the hint mentions the server's read timeout. The connection is closed afterwards,
-    and `connection.shut_down` aborts it from any thread. Raises the errors of `Bao.restore`.
+    `slow_upload_seconds`, the hint mentions the server's read timeout. `restart_hint` says how to apply a
+    changed listener setting. The connection is closed afterwards, and `connection.shut_down` aborts it from
+    any thread. Raises the errors of `Bao.restore`.
     """
     path = FORCE_PATH if force else PATH
-    upload = _SnapshotUpload(connection, token, size, path, response_timeout, slow_upload_seconds)
+    upload = _SnapshotUpload(
+        connection, token, size, path, response_timeout, slow_upload_seconds, restart_hint=restart_hint
+    )
     try:
         upload.connect()
         upload.send_body(chunks)
@@ -96,6 +105,8 @@ class _SnapshotUpload:
         path: str,
         response_timeout: float,
         slow_upload_seconds: float,
+        *,
+        restart_hint: str,
     ) -> None:
         self._connection = connection
         self._doing = f"restore a snapshot to {connection.address}"
@@ -104,6 +115,7 @@ class _SnapshotUpload:
         self._path = path
         self._response_timeout = response_timeout
         self._slow_upload_seconds = slow_upload_seconds
+        self._restart_hint = restart_hint
         self._stall_seconds = connection.settings.stall_seconds
         self._bytes_sent = 0
         self._started = time.monotonic()
@@ -198,12 +210,12 @@ class _SnapshotUpload:
             hint = restore_denied_hint(force=self._path == FORCE_PATH)
             why = f"{why}; it takes a token of the root namespace that may update {self._path}"
             return RestoreDeniedError(self._doing, why, hint=hint)
-        if limit_hint := listener_hint(response):
+        if limit_hint := listener_hint(response, self._restart_hint):
             return RestoreRefusedError(self._doing, why, hint=f"nothing was applied; {limit_hint}")
         if response.status == _TOO_LARGE:
             hint = (
                 "raise the body size limit of any proxy (client_max_body_size), or raise max_request_size in"
-                f" every server's listener, and {ROLLING_RESTART_HINT}"
+                f" every server's listener; {self._restart_hint}"
             )
             return RestoreRefusedError(self._doing, why, hint=hint)
         # A server also responds with 500 to a body that it cannot read.
@@ -307,7 +319,8 @@ class _SnapshotUpload:
 
     def _slow_upload_hint(self) -> str | None:
         """Return a hint about the server's read timeout if the upload was slow, or else None."""
-        return _TOO_SLOW_HINT if time.monotonic() - self._started >= self._slow_upload_seconds else None
+        was_slow = time.monotonic() - self._started >= self._slow_upload_seconds
+        return f"{_TOO_SLOW_HINT}; {self._restart_hint}" if was_slow else None
 
     def _unknown_outcome_error(self, why: str) -> RestoreUnknownError:
         return RestoreUnknownError(self._doing, f"{why}, after all or nearly all of the snapshot was sent")

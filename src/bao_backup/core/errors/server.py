@@ -6,6 +6,8 @@ from bao_backup.core.errors.base import BaoBackupError
 
 #: How to apply a setting that the leader needs. Restarting only the leader would elect a node without it.
 ROLLING_RESTART_HINT = "restart and unseal the servers one at a time, the leader last, which moves the lead"
+#: As long as a restore's default deadline.
+READ_TIMEOUT_SETTING = 'http_read_timeout = "4h"'
 
 
 class LoginError(BaoBackupError):
