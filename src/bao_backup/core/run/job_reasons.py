@@ -12,6 +12,9 @@ class JobFailureInfo(Value, frozen=True, kw_only=True):
     hint: str
 
 
+#: Where a Job's resources are set. Drills ignore those of the template.
+RESOURCES_FIELDS = "spec.backup.jobTemplate.resources (for a drill, spec.backup.restoreTest.server.resources)"
+
 #: docs/reference/errors.md explains each.
 JOB_FAILURE_REASONS = {
     "ImageNotFound": JobFailureInfo(
@@ -36,10 +39,10 @@ JOB_FAILURE_REASONS = {
     "VolumeNotMounted": JobFailureInfo(exit_code=8, hint="check the events of the Job's pod, and its node"),
     "Unschedulable": JobFailureInfo(
         exit_code=8,
-        hint="add capacity, or fix resources, nodeSelector or tolerations in spec.backup.jobTemplate",
+        hint=f"add capacity, or fix {RESOURCES_FIELDS}, or the jobTemplate's nodeSelector or tolerations",
     ),
     "PodNotStarted": JobFailureInfo(exit_code=8, hint="check the events of the Job's pod, and its node"),
-    "OutOfMemory": JobFailureInfo(exit_code=8, hint="raise spec.backup.jobTemplate.resources.limits.memory"),
+    "OutOfMemory": JobFailureInfo(exit_code=8, hint=f"raise limits.memory in {RESOURCES_FIELDS}"),
     "Evicted": JobFailureInfo(
         exit_code=7,
         hint="the run is retried; if this happens often, set resource requests or a priorityClassName",

@@ -10,6 +10,7 @@ from bao_backup.adapters.kubernetes.job_outcome.job import Event, Job
 from bao_backup.adapters.kubernetes.job_outcome.not_started import find_start_failure, has_executor_started
 from bao_backup.adapters.kubernetes.job_outcome.pod import Pod, Terminated
 from bao_backup.adapters.kubernetes.job_outcome.reasons import RunExplanation, sanitize_message
+from bao_backup.core.run.job_reasons import RESOURCES_FIELDS
 from bao_backup.core.schedule.duration import format_duration
 
 #: If a Pod still exists this long after it should be gone, its node is lost.
@@ -106,7 +107,7 @@ def _explain_out_of_memory(job: Job, pod: Pod) -> RunExplanation:
         return RunExplanation(
             reason="OutOfMemory",
             summary=f"{summary}because the node ran out of memory (no memory limit is set)",
-            hint="set memory requests and limits in spec.backup.jobTemplate.resources",
+            hint=f"set memory requests and limits in {RESOURCES_FIELDS}",
         )
     return RunExplanation(reason="OutOfMemory", summary=f"{summary}for exceeding its memory limit of {limit}")
 
