@@ -163,7 +163,7 @@ def test_a_later_version_of_another_product_is_refused_by_name() -> None:
     """Nobody is sent to look for Vault 2.7.2."""
     with pytest.raises(SnapshotNewerError, match=r"from OpenBao 2\.7\.2, and the server is Vault") as caught:
         compare_versions("it", "2.7.2", "2.0.1", force=True, products=("OpenBao", "Vault"))
-    assert caught.value.hint == "restore into OpenBao 2.7.2 or a later version"
+    assert caught.value.hint == "restore into OpenBao 2.7.2"
 
 
 numbers = st.tuples(st.integers(0, 20), st.integers(0, 20), st.integers(0, 20))

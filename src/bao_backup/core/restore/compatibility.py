@@ -25,8 +25,8 @@ CONFIGURE_SEAL_HINT = "configure the backup's seal before the next start (no sea
 _REJECTION_WARNING = "the server will refuse it"
 _ENTERPRISE_SUFFIX = "+ent"
 _NEWER_SERIES_HINT = (
-    "restore into a server of that version or a newer one: an older server accepts it with force, but never"
-    " becomes active again"
+    "restore into a server of that version: an older server accepts it with force, but never becomes active"
+    " again"
 )
 
 
@@ -123,7 +123,7 @@ def compare_versions(
         hint = _NEWER_SERIES_HINT
         if warnings:
             why = f"the backup is from {products[0]} {snapshot}, and the server is {products[1]} {server}"
-            hint = f"restore into {products[0]} {snapshot} or a later version"
+            hint = f"restore into {products[0]} {snapshot}"
         if snapshot_numbers[:2] > server_numbers[:2]:
             raise SnapshotNewerError(f"restore {backup_name}", why, hint=hint)
         if not force:
