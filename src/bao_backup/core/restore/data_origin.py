@@ -37,10 +37,10 @@ class Basis(StrEnum):
     NONE = "none"
 
 
-_NOT_COMPARED_WARNING = (
-    "the server has other data than before, but its records were not compared with the backup's: no login"
-    " with permission to read them works"
+NOT_COMPARED_PREFIX = (
+    "the server has other data than before, but its records were not compared with the backup's: "
 )
+_NOT_COMPARED_WARNING = f"{NOT_COMPARED_PREFIX}no login with permission to read them works"
 
 
 class Evidence(Value, frozen=True, kw_only=True):

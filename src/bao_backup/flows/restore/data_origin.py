@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from msgspec.structs import replace
+
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.server import LoginError, SnapshotDeniedError
 from bao_backup.core.restore.data_origin import (
+    NOT_COMPARED_PREFIX,
     Basis,
     Evidence,
     combine_evidence,
@@ -206,7 +209,7 @@ class EvidenceGatherer:
         denied = isinstance(error, LoginError | SnapshotDeniedError)
         repeated = self._failed_comparisons >= MAX_FAILED_COMPARISONS
         if indirect.origin is DataOrigin.BACKUP and (denied or repeated):
-            return indirect
+            return indirect if denied else replace(indirect, doubt=NOT_COMPARED_PREFIX + error.summary)
         # A store may recover, and a leader may still respond about the marker. A denial is permanent.
         final = repeated and (sample.leader is None or (denied and not self._submitted.marker_expiry))
         return Evidence(origin=DataOrigin.UNKNOWN, text=self._why_not_compared, final=final)
@@ -224,12 +227,15 @@ class EvidenceGatherer:
     def _log_in(self, leader: Leader) -> None:
         """Log in again if the token is no longer valid.
 
-        After MAX_LOGIN_ATTEMPTS failures in a row, no further login is tried, and an invalid token raises
-        LoginError.
+        After MAX_LOGIN_ATTEMPTS refusals in a row, no further login is tried, and an invalid token raises
+        LoginError. A timeout is no refusal: a leader answers no login while it loads the snapshot.
         """
         if self._failed_logins < MAX_LOGIN_ATTEMPTS:
-            self._failed_logins += 1  # counted in advance, because a failed login raises
-            self._server.login.ensure(leader)
+            try:
+                self._server.login.ensure(leader)
+            except LoginError:
+                self._failed_logins += 1
+                raise
             self._failed_logins = 0
         elif not self._server.login.is_usable(leader):
             raise LoginError(f"log in to {leader.address}", f"it was refused {self._failed_logins} times")
