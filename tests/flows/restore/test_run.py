@@ -33,6 +33,7 @@ from bao_backup.core.errors.restore import (
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
+from bao_backup.core.restore.outcome import LOGINS_GONE_HINT, revocations_reminder
 from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.run.result import build_restore_result
 from bao_backup.core.server.auth_methods import AuthMethod
@@ -79,6 +80,7 @@ def test_a_proposal_touches_nothing() -> None:
         assert proposal.lines() == (
             f"overwrites: default/prod, all of its data: {NODES[0]} leads 3 nodes, version 2.4.4",
             f"with:       memory://bucket/{EARLIER}, taken 2026-11-22 02:00:07Z, {size}, {REST}",
+            "undoes:     every revocation, key rotation and password rotation since the backup",
             "before:     it is backed up first, to memory://bucket/default/prod",
             "keys:       unchanged: the current keys will still unseal the server",
             "sent to:    sys/storage/raft/snapshot",
@@ -376,7 +378,7 @@ def test_after_another_clusters_backup_the_leader_restarts_too(known: bool) -> N
         if known:
             done = flow.execute(proposal)
             assert done.next_steps[0].startswith("restart every node")
-            assert "systemctl restart" in done.next_steps[-2]
+            assert "systemctl restart" in done.next_steps[-3]
             assert "systemctl" not in build_restore_result(done).message
         else:
             site.cluster.applies = False
@@ -435,7 +437,7 @@ def test_by_force_with_the_same_keys_is_as_without() -> None:
     site = RestoreSite()
     restored = site.run(force=True)
     assert restored.warnings == ()
-    assert len(restored.next_steps) == 1
+    assert restored.next_steps == (LOGINS_GONE_HINT, revocations_reminder(restored.safety_key))
     assert [method for method, _ in site.bao.calls].count("snapshot") == 3
     assert site.bao.streams[0].closed
     site.check(data="old", submissions=1, safety=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 from tests.fakes.server import MemoryBao
 from tests.fakes.server.cluster import MARKER_PATH
 from tests.flows.restore.site import RestoreSite
@@ -13,7 +14,8 @@ from tests.flows.site import NODES
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreUnknownError
-from bao_backup.core.errors.server import ServerUntrustedError
+from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
+from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.server.auth_methods import TokenInfo
 from bao_backup.core.server.nodes import Leader
 
@@ -76,7 +78,55 @@ def test_one_kind_of_evidence_is_enough(method: str, doubts: int) -> None:
     site = RestoreSite()
     restored = site.run(bao=Failing(site, method, FAILURES["a defect"], 1000))
     assert len([warning for warning in restored.warnings if "were not compared" in warning]) == doubts
+    assert not any("no login" in warning for warning in restored.warnings)
     assert (site.data(), site.cluster.submissions) == ("old", 1)
+
+
+class Loading(Failing):
+    """A leader that looks healthy, and lets other requests time out for this many seconds."""
+
+    def __init__(self, site, seconds):
+        super().__init__(site, "", LeaderLostError("ask it", "timed out"), seconds)
+
+    def _fail(self, method):
+        if self._site.cluster.submissions and self._left:
+            if method != "nodes":
+                raise self._error
+            self._left -= 1
+
+
+@pytest.mark.parametrize("marker", [True, False])
+def test_timeouts_during_a_long_load_are_no_refused_logins(marker):
+    """Afterwards the restore logs in, and compares the records."""
+    site = RestoreSite()
+    if not marker:
+        del site.cluster.capabilities[MARKER_PATH]
+    restored = site.run(bao=Loading(site, 40))
+    assert "records of the backup" in restored.evidence
+    assert not site.last.login.exhausted
+    site.check(data="old", submissions=1, safety=True)
+
+
+def test_a_load_that_never_ends_leaves_the_outcome_unknown():
+    """The wait is bounded, and the login is not blamed."""
+    site = RestoreSite()
+    with pytest.raises(RestoreUnknownError, match="after 60 s"):
+        site.run(bao=Loading(site, 1000))
+    assert not site.last.login.exhausted
+
+
+@pytest.mark.parametrize(("product", "seconds", "hints"), [(VAULT, 40, 1), (VAULT, 5, 0), (OPENBAO, 40, 0)])
+def test_the_remedy_for_a_hang_is_printed_once_if_vault_is_late(product, seconds, hints):
+    """The restore keeps waiting, since a large backup looks the same."""
+
+    class Silent(Loading):
+        def _leader(self, address):
+            return replace(super()._leader(address), product=product)
+
+    site = RestoreSite()
+    site.cluster.looks_until_applied = 2 * seconds
+    site.run(bao=Silent(site, 0))
+    assert sum("kill -9" in line for line in site.reporter.words) == hints
 
 
 SERVES = f"{NODES[0]} serves restored data now; comparing it with the backup"

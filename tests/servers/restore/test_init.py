@@ -19,6 +19,7 @@ from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT
 from tests.harness.process import SLOWER, wait_until
 from tests.harness.proxies.tcp_proxy import TcpProxy
 from tests.servers.program import Site, Witness
+from tests.servers.restore.full_disk import without_room_for_snapshots
 from tests.terminal.keyboard import Keyboard
 
 from bao_backup import api
@@ -293,7 +294,7 @@ def test_a_signal_during_the_initialisation_says_how_to_start_over(site, lost, n
     ended = running.wait()
     assert (ended.code, ended.result["reason"]) == (7, "Interrupted"), ended.err
     if cluster.nodes[0].health() != NOT_INITIALISED:
-        assert "lacks the backup; stop all the new servers, empty their data folders" in ended.err
+        assert "lacks the backup; stop all the new servers (with kill -9" in ended.err
 
 
 @pytest.mark.parametrize(
@@ -331,5 +332,24 @@ def test_a_static_seal_is_checked_as_far_as_it_can_be(site, authority, tmp_path_
             ended = begin(site, lost, cluster).wait(120)
             assert ended.result["reason"] == reason, ended.err
             assert (cluster.nodes[0].health() == NOT_INITIALISED) == (reason == "OtherSeal")
+            assert ("Redo revocations" in ended.out + ended.err) == (reason != "OtherSeal")
+            assert "revocations" not in ended.result.get("nextStep", "")
             if reason == "RestoreSucceeded":
                 assert_serves(cluster, lost)
+
+
+def test_a_server_that_cannot_store_the_backup_is_not_said_to_have_it(site, authority, tmp_path_factory):
+    """It seals itself as with a wrong key, but is empty after a restart. The printed check shows that."""
+    seal = static_seal(tmp_path_factory.mktemp("keys"), "a")
+    lost = lose_cluster(tmp_path_factory.mktemp("lost"), OPENBAO, authority, seal)
+    with empty_servers(tmp_path_factory.mktemp("new"), OPENBAO, authority, seal=seal) as cluster:
+        (node,) = cluster.nodes
+        with without_room_for_snapshots(node):
+            ended = begin(site, lost, cluster).wait(120)
+        assert (ended.code, ended.result["reason"]) == (4, "RestoreSealed"), ended.err
+        assert re.search(f"log.*key.*audit.*disk.*restart.*{lost.cluster_id}", ended.result["message"])
+        assert "do not restore again" not in ended.err
+        cluster.kill(node)
+        node.start()
+        wait_until("the server to lead", node.health, equals=ACTIVE, seconds=60)
+        assert node.ask("GET", "sys/health")["cluster_id"] != lost.cluster_id

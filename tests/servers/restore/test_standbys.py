@@ -16,8 +16,10 @@ from tests.harness.openbao.node import RaftNode
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import not_printed, with_values
 from tests.harness.process import wait_until
+from tests.servers.restore.clients import clients
 from tests.servers.restore.disaster_pages import KEY_ASKED, SURVIVOR, blocks_below
 from tests.servers.restore.disaster_site import audited
+from tests.servers.restore.full_disk import without_room_for_snapshots
 from tests.servers.restore.services import Console
 
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
@@ -214,6 +216,37 @@ def test_a_standby_leads_to_the_same_command(cluster: RaftCluster, console: Cons
         again = re.search(r"run: (.*)$", refused.printed, re.MULTILINE)[1]
         assert (leader.url in again, standby.url in again) == (True, False), again
         run(console, again)
+
+
+def test_only_a_follower_that_lacks_the_backup_is_named(cluster, console, tmp_path):
+    """A client keeps writing. No step says to restart a node before that follower has caught up."""
+    target = f"--target file://{tmp_path}/backups"
+    everywhere = " ".join(f"--to {each}" for each in cluster.addresses)
+    restore = f"bao-backup restore {target} --latest --yes {everywhere}"
+    wait_until("all nodes to vote", cluster.voters, equals=3, seconds=60, every=0.2)
+    cluster.write_secret("followed", {"p": "good"})
+    healthy, stuck = cluster.standbys()
+    behind = re.compile(r"(\S+) is behind the leader, and may still be receiving")
+    with clients(cluster, [""]):
+        run(console, f"mkdir {tmp_path}/backups && bao-backup backup {target}")
+        printed = run(console, restore)
+        assert not re.search("behind|caught up|not checked", printed), printed
+
+        cluster.write_secret("followed", {"p": "bad"})
+        with without_room_for_snapshots(stuck):
+            printed = run(console, restore)
+            assert behind.findall(printed) == [stuck.url], printed
+            assert stuck.applied_index() < healthy.applied_index()
+            restarts = re.findall(r"^next: (wait|restart|node\d)", printed, re.MULTILINE)
+            assert restarts == (["wait", stuck.name, healthy.name] if cluster.program.is_openbao else [])
+            check = re.search(r"^To check .*?, run: (.*)$", printed, re.MULTILINE)[1]
+            found = run(console, check)
+            assert behind.findall(found) == [stuck.url], found
+            assert found.index("disk") < found.index("TLS") < found.index("systemctl")
+
+        index = cluster.leader().applied_index()
+        wait_until("the follower to catch up", lambda: stuck.applied_index() >= index, seconds=60)
+        assert behind.findall(run(console, check)) == []
 
 
 def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp_path) -> None:

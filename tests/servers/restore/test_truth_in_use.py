@@ -9,15 +9,12 @@
 | was changed in many records since the restore | unknown: another backup would look the same |
 """
 
-import itertools
-import threading
-from contextlib import contextmanager
 
 import pytest
 from tests.harness import client
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 from tests.harness.process import wait_until
-from tests.servers.restore.desk import quietly
+from tests.servers.restore.clients import clients
 
 from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreUnknownError, SnapshotNewerError
 
@@ -75,40 +72,6 @@ def test_an_old_backup(desk_of, name):
     assert desk.find_out(auth) == "old"
     desk.safety_key = ""
     assert desk.find_out(auth) == "old", "all other records are equal, so no safety backup is needed"
-
-
-@contextmanager
-def clients(cluster, namespaces):
-    """In each namespace they update three versioned secrets, create one, and delete an older one."""
-    ended, rounds = threading.Event(), itertools.count()
-
-    def write():
-        number = next(rounds)
-        for namespace in namespaces:
-            for hot in range(3):
-                cluster.ask("POST", f"{namespace}busy/data/hot{hot}", {"data": {"n": number}})
-            cluster.ask("POST", f"{namespace}busy/data/job{number}", {"data": {"n": number}})
-            cluster.ask("DELETE", f"{namespace}busy/metadata/job{number - 2}")
-
-    def keep_writing():
-        while not ended.wait(0.3):
-            quietly(write)
-
-    for namespace in namespaces:
-        cluster.ask("POST", f"{namespace}sys/mounts/busy", {"type": "kv-v2"})
-        wait_until(
-            "the engine",
-            lambda at=f"{namespace}busy/config": quietly(lambda: cluster.ask("GET", at)),
-            seconds=60,
-        )
-    write()
-    thread = threading.Thread(target=keep_writing)
-    thread.start()
-    try:
-        yield write
-    finally:
-        ended.set()
-        thread.join()
 
 
 @each_product

@@ -143,7 +143,11 @@ class InitIncompleteError(RestoreError):
     """A new server was initialised with throwaway keys, but the backup was not restored into it."""
 
     reason = "InitIncomplete"
-    default_hint = "stop the new servers, empty their data folders, start them, and restore again"
+    # Even one address may stand for several servers: a load balancer, or nodes that join by `retry_join`.
+    default_hint = (
+        "stop all the new servers (with kill -9 if one of them does not stop), empty their data folders,"
+        " start them, and restore again"
+    )
 
 
 class NodesNotJoinedError(RestoreError):

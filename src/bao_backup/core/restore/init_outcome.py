@@ -26,13 +26,13 @@ from bao_backup.core.restore.initialization import (
     drop_challenge_step,
 )
 from bao_backup.core.restore.node_commands import cli_name
+from bao_backup.core.restore.outcome import describe_self_seal_causes
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
 
 _NO_RETRY_HINT = "do not restore again"
-#: Even one given address may stand for several servers: a load balancer, or nodes that join by `retry_join`.
-_START_OVER_HINT = "stop all the new servers, empty their data folders, start them, and restore again"
+_START_OVER_HINT = InitIncompleteError.default_hint
 #: The phrase in general restore errors that says the server is untouched.
 _NOT_RESTORED_HINT = "nothing was restored"
 
@@ -91,9 +91,10 @@ def explain_init_failure(
             error = _convert_error(error, InitIncompleteError)
         return _with_hint(error, hint)
     if stage is InitStage.SENT:
-        return _with_steps(
-            _convert_error(error, RestoreUnknownError), _unknown_outcome_steps(proposal, joins)
-        )
+        steps = _unknown_outcome_steps(proposal, joins)
+        if isinstance(error, RestoreSealedError):
+            return _with_steps(error, (*_self_sealed_steps(proposal), *steps))
+        return _with_steps(_convert_error(error, RestoreUnknownError), steps)
     return _explain_failure_after_restore(error, proposal, joins, is_serving=stage is InitStage.SERVING)
 
 
@@ -101,7 +102,7 @@ def _explain_failure_after_restore(
     error: BaoBackupError, proposal: InitProposal, joins: JoinState, *, is_serving: bool
 ) -> BaoBackupError:
     """Return the error to report for a failure after the first node has the backup."""
-    if isinstance(error, RestoreSealedError | NodesNotJoinedError):
+    if isinstance(error, NodesNotJoinedError):
         return error
     first = proposal.new_nodes[0]
     steps = remaining_init_steps(proposal, joins, sealed=not is_serving, waiting=proposal.new_nodes[1:])
@@ -169,17 +170,13 @@ def _unknown_outcome_steps(proposal: InitProposal, joins: JoinState) -> tuple[st
     )
 
 
-def wrong_seal_key_error(proposal: InitProposal) -> RestoreSealedError:
-    """Build the error for a server with an automatic seal that sealed itself during the restore."""
-    first = proposal.new_nodes[0]
-    seal = proposal.contents.inventory.seal_in_words
-    why = f"it has sealed itself, which happens if its seal lacks the backup's key ({seal})"
-    hint = (
-        "give every server the seal of the backup with the same key as at the time of the backup, and"
-        " restart it; recovery keys do not replace that key; if it stays sealed, its log says why: then"
-        f" {_START_OVER_HINT}"
+def _self_sealed_steps(proposal: InitProposal) -> tuple[str, ...]:
+    """Return how to revive a first node that has sealed itself despite its automatic seal."""
+    first = proposal.new_nodes[0].name
+    return (
+        f"read the log of {first}: {describe_self_seal_causes(proposal.contents.inventory.seal_in_words)}",
+        f"remove the cause on every server, and restart {first}, which is empty if its disk was full",
     )
-    return RestoreSealedError(f"restore into {first.name}", why, hint=hint)
 
 
 def not_joined_error(
@@ -189,9 +186,13 @@ def not_joined_error(
     first = proposal.new_nodes[0]
     why = "; ".join(f"{node.name}: {node.description}" for node in waiting)
     state = (
-        f"{first.name} serves the backup: {_NO_RETRY_HINT}; the logs of the others say why they do not join"
+        f"{first.name} serves the backup: {_NO_RETRY_HINT}; its log and the logs of the others say why they"
+        " do not join"
     )
-    causes = "check that the servers reach each other's cluster_addr, and that each has its own node_id"
+    causes = (
+        f"check that the audit devices of {first.name} work, that the servers reach each other's"
+        " cluster_addr, and that each has its own node_id"
+    )
     # A node that joins under the leader's id replaces the leader's address in the Raft configuration.
     shared_id = f"only if one had the node_id of {first.name}: correct it, {_START_OVER_HINT}"
     remaining = remaining_init_steps(proposal, joins, sealed=False, waiting=waiting)

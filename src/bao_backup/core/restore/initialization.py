@@ -15,7 +15,7 @@ from bao_backup.core.errors.server import (
     ServerUntrustedError,
 )
 from bao_backup.core.formatting import format_count, format_size
-from bao_backup.core.restore.proposal import CompletedRestore, Proposal, describe_backup
+from bao_backup.core.restore.proposal import UNDONE_CHANGES, CompletedRestore, Proposal, describe_backup
 from bao_backup.core.server.client_tls import ClientTls
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.server.node_status import NodeStatus
@@ -69,6 +69,7 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
             f"initialises: {first.name}, version {first.version or 'unknown'}",
             *(f"joins it:    {node.name}" for node in others),
             f"with:        {describe_backup(self)}, {details}, version {version}, verified",
+            f"undoes:      {UNDONE_CHANGES}",
             f"keys:        {self.keys_in_words}",
             *(f"warning:     {warning}" for warning in self.warnings),
         )

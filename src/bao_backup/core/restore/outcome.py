@@ -28,6 +28,23 @@ LOGINS_GONE_HINT = (
     "tokens and leases issued since the backup are gone: log in again, and revoke newer dynamic credentials"
     " in their own systems"
 )
+#: Vault's autopilot can deadlock with a restore (docs/decisions/0011-how-a-restore-ends.md).
+VAULT_HANG_HINT = (
+    'Vault may still be loading the backup; it hangs only if its log has "stopping raft active node", and a'
+    ' minute later still no "pre-seal teardown complete" after that line; in that case no standby takes over:'
+    " with a Shamir seal, first have the key holders ready; then end that server with kill -9, start it, and"
+    " unseal it with the keys from before the restore; leave this command running"
+)
+
+
+def revocations_reminder(safety_key: str) -> str:
+    """Return the line that leads to the remedies for what any restore undoes. `safety_key` may be empty."""
+    keep = "the safety backup" if safety_key else "any newer backup"
+    return (
+        "a restore revives revoked tokens and certificates, and reverts rotated keys and passwords: follow"
+        f' "Redo revocations and rotations" in the manual, and until then keep {keep}, which may hold the'
+        " only copy of newer keys"
+    )
 
 
 def steps_after_restore(
@@ -38,6 +55,7 @@ def steps_after_restore(
     other_seal: bool = False,
     stale: StaleStandbys | None = None,
     old_tls_key: bool = False,
+    catch_up_first: bool = False,
 ) -> tuple[str, ...]:
     """Return the manual steps that remain once the server has the backup's data, most urgent first.
 
@@ -48,12 +66,13 @@ def steps_after_restore(
         other_seal: the servers have another kind of seal than the backup.
         stale: the nodes that need a restart.
         old_tls_key: the leader may have kept its former Raft TLS key.
+        catch_up_first: a standby may lack the backup, so the restarts must wait for it.
     """
     sealed = [node.address for node in sample.nodes if node.state is NodeState.SEALED]
     keys = "the unseal keys from the time of the backup"
     steps: list[str] = []
     if stale:
-        steps.append(restart_headline(stale))
+        steps.append(restart_headline(stale, catch_up_first=catch_up_first))
     if other_seal:
         steps.append(f"on each server, {CONFIGURE_SEAL_HINT}")
     if stale:
@@ -92,6 +111,14 @@ def explain_rejection(error: RestoreRefusedError, inventory: Inventory) -> Resto
     return RestoreRefusedError(error.doing, error.why, hint=hint, details=error.details)
 
 
+def describe_self_seal_causes(seal: str) -> str:
+    """List why a server with an automatic seal seals itself in a restore. `seal` describes the backup's."""
+    return (
+        f"the usual causes are a seal that lacks the backup's key ({seal}), which recovery keys do not"
+        " replace, an audit block that differs from the backup's, and a full disk"
+    )
+
+
 def sealed_error(
     doing: str, submitted: SubmittedSnapshot, sample: HealthSample
 ) -> RestoreSealedError | RestoreUnknownError:
@@ -107,15 +134,13 @@ def sealed_error(
         )
         return RestoreUnknownError(doing, why, hint=hint)
     if submitted.may_seal and submitted.automatic_seal:
-        remedy = (
-            f"give every server the seal of the backup ({submitted.automatic_seal}) with the same key as at"
-            " the time of the backup, and restart it; recovery keys do not replace that key"
+        hint = (
+            f"read its log: {describe_self_seal_causes(submitted.automatic_seal)}; remove the cause on every"
+            f" server, and restart each; then {_FIND_OUT_HINT}"
         )
         if submitted.accepted:
-            outcome = f"the server has the backup, but lacks the key of its seal ({submitted.automatic_seal})"
-            hint = f"{remedy}; do not restore again; if it stays sealed, its log says why"
+            outcome = "the server accepted the backup, and has sealed itself"
             return RestoreSealedError(doing, states, hint=hint, outcome=outcome)
-        hint = f"restart every server; if it stays sealed, {remedy}; then {_FIND_OUT_HINT}"
         return RestoreUnknownError(doing, f"the server's response was lost; {states}", hint=hint)
     if submitted.may_seal and submitted.accepted:
         # Lead with the good news: users often read this during an outage.

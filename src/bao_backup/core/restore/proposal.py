@@ -18,6 +18,8 @@ from bao_backup.core.snapshot.contents import Contents, Seal
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Moment, Value
 
+#: A line of every plan. It is not a warning, since programs refuse a proposal that has one.
+UNDONE_CHANGES = "every revocation, key rotation and password rotation since the backup"
 _RECOVERY_KEYS_NOTE = "the recovery keys are those from the time of the backup"
 _UNKNOWN_SEAL_KEY_NOTE = (
     "; if the current seal lacks that key, the server stays sealed, whereas without force it would refuse"
@@ -170,6 +172,7 @@ class Proposal(Value, frozen=True, kw_only=True):
         return (
             f"overwrites: {self.namespace}/{self.name}{cluster_name}, all of its data: {server}",
             f"with:       {describe_backup(self)}, {details}",
+            f"undoes:     {UNDONE_CHANGES}",
             f"before:     {safety}",
             f"keys:       {self.keys_in_words}",
             f"sent to:    {self.path}",

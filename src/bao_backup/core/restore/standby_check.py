@@ -63,6 +63,11 @@ class NodeCheck(Value, frozen=True, kw_only=True):
         return one_line(f"{self.node.describe()}: {self.state}: {self.why}")
 
 
+def lagging_nodes(checks: Iterable[NodeCheck]) -> list[Standby]:
+    """Return the nodes that were found to be behind the leader."""
+    return [check.node for check in checks if check.behind]
+
+
 class RestoreChanges(NamedTuple):
     """What a restore changed, derived from the keys of the records that differ."""
 

@@ -21,7 +21,7 @@ from bao_backup.core.restore.node_commands import (
     restart_pod_commands,
     restart_service_commands,
 )
-from bao_backup.core.server.nodes import Leader, Node, NodeState, StaleStandbys, Standby
+from bao_backup.core.server.nodes import Leader, Node, NodeState, StaleStandbys, Standby, describe_address
 from bao_backup.core.snapshot.contents import Server
 from bao_backup.core.snapshot.inventory import version_sort_key
 
@@ -57,12 +57,38 @@ def infer_server_namespace(addresses: Sequence[str], job_namespace: str) -> str:
     return find_service_namespace(" ".join(addresses)) or job_namespace
 
 
-def restart_headline(stale: StaleStandbys) -> str:
-    """Summarise, after the restore, which nodes to restart and why."""
+def lagging_warning(node: Standby, product: str) -> str:
+    """Return the warning about a standby whose Raft index stands still behind the leader's."""
+    return (
+        f"{describe_address(node.address, node.ip)} is behind the leader, and may still be receiving the"
+        " backup: restart no node until it has caught up (compare the Raft Applied Index in"
+        f" `{cli_name(product)} status`); if it does not catch up, check its log and its free disk space"
+    )
+
+
+def steps_for_lagging_nodes(lagging: Iterable[Standby], stale: StaleStandbys) -> tuple[str, ...]:
+    """Return what to do about nodes that a later check finds behind the leader, likeliest cause first."""
+    last_resort = (
+        "when every node has caught up, run this check again; follow the steps below only if the log shows"
+        f" TLS errors, and neither a transfer nor a full disk: {_OLD_TLS_KEY}"
+    )
+    return (*(lagging_warning(node, stale.product) for node in lagging), last_resort, *restart_steps(stale))
+
+
+def restart_headline(stale: StaleStandbys, *, catch_up_first: bool = False) -> str:
+    """Summarise, after the restore, which nodes to restart and why.
+
+    Set `catch_up_first` if a node may lack the backup: restarting another one could then cost the quorum.
+    """
+    restart = (
+        "wait until every node has caught up with the leader, then restart" if catch_up_first else "restart"
+    )
     if stale.leader:
         nodes = _describe_restart_order(stale, stale.leader)
-        return f"restart {nodes}: the data is restored, but {_full_restart_reason(stale)}"
-    return f"restart the standbys {stale.names}: the data is restored, but until then they {_USE_STALE_DATA}"
+        return f"{restart} {nodes}: the data is restored, but {_full_restart_reason(stale)}"
+    return (
+        f"{restart} the standbys {stale.names}: the data is restored, but until then they {_USE_STALE_DATA}"
+    )
 
 
 def restart_warning(stale: StaleStandbys) -> str:
@@ -114,9 +140,10 @@ def restart_steps(stale: StaleStandbys) -> tuple[str, ...]:
     return (introduction, *steps)
 
 
-def format_restart_instructions(stale: StaleStandbys) -> str:
+def format_restart_instructions(stale: StaleStandbys, *, catch_up_first: bool = False) -> str:
     """Join the headline and all restart steps into one multi-line message, for a status condition."""
-    return "\n".join((one_line(restart_headline(stale)), *restart_steps(stale)))
+    headline = restart_headline(stale, catch_up_first=catch_up_first)
+    return "\n".join((one_line(headline), *restart_steps(stale)))
 
 
 def _restart_step(node: Standby, stale: StaleStandbys) -> str:
@@ -225,6 +252,12 @@ def standbys_needing_restart(
         # nodes. Those all forward reads, so it needs no restart.
         remaining = [standby for standby in remaining if standby.ip]
     return sort_for_restart(remaining)
+
+
+def lagging_first(standbys: Iterable[Standby], lagging: Iterable[Standby]) -> tuple[Standby, ...]:
+    """Move the `lagging` standbys to the front: the quorum needs them while another node restarts."""
+    endpoints = {(node.address, node.ip) for node in lagging}
+    return tuple(sorted(standbys, key=lambda standby: (standby.address, standby.ip) not in endpoints))
 
 
 def sort_for_restart(standbys: Iterable[Standby]) -> tuple[Standby, ...]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bao_backup.core.server.nodes import NodeState
+from bao_backup.core.server.nodes import NodeState, describe_address
 from bao_backup.core.values import Value
 
 
@@ -33,7 +33,7 @@ class NodeStatus(Value, frozen=True, kw_only=True):
     @property
     def name(self) -> str:
         """The address, with the IP address if its host is a name."""
-        return f"{self.address} ({self.ip})" if self.ip not in self.address else self.address
+        return describe_address(self.address, self.ip)
 
     @property
     def is_unsealed(self) -> bool:

@@ -157,6 +157,11 @@ class NodeResponse(NamedTuple):
     data: Mapping[str, object]
 
 
+def describe_address(address: str, ip: str) -> str:
+    """Return the address, with the IP address if its host is a name, which may stand for several nodes."""
+    return f"{address} ({ip})" if ip not in address else address
+
+
 def are_uninitialized(states: Iterable[NodeState]) -> bool:
     """Whether at least one node is reachable, and all reachable nodes are uninitialised."""
     return set(states) - {NodeState.UNREACHABLE} == {NodeState.NOT_INITIALISED}

@@ -20,12 +20,13 @@ from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.restore.compatibility import is_from_other_servers
 from bao_backup.core.restore.data_origin import describe_similarity
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.core.restore.standby_check import Freshness, NodeCheck, RestoreChanges
+from bao_backup.core.restore.standby_check import Freshness, NodeCheck, RestoreChanges, lagging_nodes
 from bao_backup.core.restore.standbys import (
     infer_server_namespace,
-    restart_steps,
+    lagging_first,
     sort_for_restart,
     standbys_serve_reads,
+    steps_for_lagging_nodes,
 )
 from bao_backup.core.server.nodes import Leader, StaleStandbys
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
@@ -133,7 +134,7 @@ def find_out(
         if standbys_serve_reads(leader):
             nodes = check_nodes(bao, leader, get_changes, context.cancellation)
         else:
-            nodes = find_lagging_standbys(bao, leader, context.cancellation)
+            nodes = find_lagging_standbys(bao, leader, bao.nodes(), context.cancellation)
         return nodes, _find_nodes_to_restart(settings, bao, leader, nodes, get_changes, context)
 
     nodes: tuple[NodeCheck, ...] = ()
@@ -168,13 +169,13 @@ def find_out(
 def _report_node_checks(
     checks: Sequence[NodeCheck], stale: StaleStandbys | None, warning: str, context: RunContext
 ) -> None:
-    """Report each node's verdict and `warning`, and the restart steps if a node is behind the leader."""
+    """Report each node's verdict and `warning`, and the next steps if a node is behind the leader."""
     verdicts = [check.describe() for check in checks]
     for line in filter(None, (*verdicts, warning)):
         context.reporter.report(line)
-    # A node that is behind needs a restart, whichever data the cluster has.
-    if stale and any(check.behind for check in checks):
-        for line in "\n".join(restart_steps(stale)).splitlines():
+    # A node that is behind needs attention, whichever data the cluster has.
+    if stale and (lagging := lagging_nodes(checks)):
+        for line in "\n".join(steps_for_lagging_nodes(lagging, stale)).splitlines():
             context.reporter.report(line)
 
 
@@ -237,13 +238,12 @@ def _find_nodes_to_restart(
     stale = sort_for_restart(check.node for check in nodes if check.state is Freshness.STALE)
     if not stale:
         return None
-    behind = {(check.node.address, check.node.ip) for check in nodes if check.behind}
+    behind = lagging_nodes(nodes)
     leader_node = None
     if behind or (changes := get_changes()) is None or changes.identity_changed:
         membership = read_membership(bao, leader, context.cancellation)
         standbys, leader_node = find_standbys_and_leader(bao, leader, bao.nodes(), membership)
-        # Restart the lagging standbys first: the quorum needs them while another node restarts.
-        stale = tuple(sorted(standbys, key=lambda standby: (standby.address, standby.ip) not in behind))
+        stale = lagging_first(standbys, behind)
     return StaleStandbys(
         nodes=stale,
         unseal_with="" if bao.seal(leader).automatic else "the unseal keys from the time of the backup",

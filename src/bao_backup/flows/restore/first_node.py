@@ -11,11 +11,12 @@ from bao_backup.core.errors.restore import (
     InitIncompleteError,
     RestoreCutOffError,
     RestoreRefusedError,
+    RestoreSealedError,
     RestoreUnknownError,
 )
 from bao_backup.core.errors.server import LeaderLostError
 from bao_backup.core.errors.verification import StoredDiffersError
-from bao_backup.core.restore.init_outcome import InitStage, wrong_seal_key_error
+from bao_backup.core.restore.init_outcome import InitStage
 from bao_backup.core.restore.initialization import InitProposal
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState, Standby
@@ -165,7 +166,7 @@ class FirstNode:
         """Confirm a restore with an automatic seal: the node must stay unsealed, and reject the root token.
 
         That throwaway token was created by `initialize`, so it is invalid once the backup has replaced the
-        data. Raises RestoreSealedError if the node seals itself instead.
+        data. Raises RestoreSealedError if the node seals itself instead, with or without the backup.
         """
 
         def has_applied(status: NodeStatus) -> bool:
@@ -176,8 +177,8 @@ class FirstNode:
 
         status = self._wait_for("apply the backup", has_applied, self._settle_seconds)
         if _is_sealed(status):
-            self.stage = InitStage.RESTORED
-            raise wrong_seal_key_error(self._proposal)
+            why = "it has sealed itself while it loaded the backup"
+            raise RestoreSealedError(f"restore into {self._name}", why)
         self.stage = InitStage.SERVING
         # The status above may predate the restored data.
         return self._wait_for("become active with the backup's data", _is_active, self._settle_seconds)

@@ -14,12 +14,17 @@ from typing import ClassVar, Self
 from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
-from bao_backup.core.errors.base import InternalError
+from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreRefusedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.restore.compatibility import slow_read_warnings
-from bao_backup.core.restore.outcome import evidence_warnings, explain_rejection, steps_after_restore
+from bao_backup.core.restore.outcome import (
+    evidence_warnings,
+    explain_rejection,
+    revocations_reminder,
+    steps_after_restore,
+)
 from bao_backup.core.restore.preconditions import unavailable_node_warnings
 from bao_backup.core.restore.proposal import (
     CompletedRestore,
@@ -29,14 +34,18 @@ from bao_backup.core.restore.proposal import (
     seal_after_restore,
 )
 from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.core.restore.standby_check import lagging_nodes
 from bao_backup.core.restore.standbys import (
     RESTART_ALL_NODES_HINT,
     RESTART_ANY_STANDBYS_HINT,
     infer_server_namespace,
+    lagging_first,
+    lagging_warning,
     restart_warning,
     standbys_serve_reads,
 )
-from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
+from bao_backup.core.server.nodes import Leader, Node, StaleStandbys, Standby, describe_address
 from bao_backup.core.snapshot.blocks import BLOCK_SIZE
 from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.restore.compare import StoredSnapshot
@@ -49,6 +58,7 @@ from bao_backup.flows.restore.session import RestoreLogin, RestoreRetryPolicy, R
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.restore.standbys import (
     Membership,
+    find_lagging_standbys,
     find_stale_standbys,
     find_standbys_and_leader,
     read_membership,
@@ -200,13 +210,13 @@ class RestoreFlow:
         return replace(proposal, stale_standbys=stale, warnings=(*self.warnings, *predictions))
 
     def _find_nodes_to_restart(
-        self, proposal: Proposal, leader: Leader, nodes: tuple[Node, ...]
+        self, proposal: Proposal, leader: Leader, nodes: tuple[Node, ...], lagging: Sequence[Standby] = ()
     ) -> StaleStandbys | None:
         """Return the nodes that need a restart after the restore, or None if no such node is known.
 
         If the backup may be from other nodes, all nodes need one. Otherwise only the standbys that serve
         reads do. If no standby is found and the Raft members are unknown, a general restart hint is added to
-        the warnings.
+        the warnings. The `lagging` standbys come first.
         """
         membership = self._membership
         if membership is None:
@@ -225,7 +235,7 @@ class RestoreFlow:
             return None
         job_namespace = self._settings.namespace if self._settings.restore else ""
         return StaleStandbys(
-            nodes=standbys,
+            nodes=lagging_first(standbys, lagging),
             more=0 if membership.members else None,
             unseal_with=describe_unseal_keys(proposal),
             namespace=infer_server_namespace([node.address for node in nodes], job_namespace),
@@ -296,7 +306,20 @@ class RestoreFlow:
         self.release()
         contents = proposal.contents
         seal = seal_after_restore(proposal)
-        stale = self._find_nodes_to_restart(proposal, leader, outcome.sample.nodes)
+        lagging, all_checked = self._check_replication(leader, outcome.sample.nodes)
+        self._warn(lagging_warning(node, proposal.leader.product) for node in lagging)
+        stale = self._find_nodes_to_restart(proposal, leader, outcome.sample.nodes, lagging)
+        next_steps = steps_after_restore(
+            outcome.sample,
+            other_keys=proposal.other_keys,
+            automatic_seal=seal.automatic,
+            other_seal=seal.type != proposal.seal.type,
+            stale=stale,
+            old_tls_key=proposal.of_other_nodes and seal.automatic,
+            catch_up_first=bool(lagging) or not all_checked,
+        )
+        if not self._settings.restore:  # a manager writes the reminder into the status itself
+            next_steps += (revocations_reminder(self.safety_key),)
         return CompletedRestore(
             namespace=self._settings.namespace,
             name=self._settings.name,
@@ -310,17 +333,28 @@ class RestoreFlow:
             finished=self._context.clock.now(),
             safety_key=self.safety_key,
             evidence=outcome.evidence.text,
-            next_steps=steps_after_restore(
-                outcome.sample,
-                other_keys=proposal.other_keys,
-                automatic_seal=seal.automatic,
-                other_seal=seal.type != proposal.seal.type,
-                stale=stale,
-                old_tls_key=proposal.of_other_nodes and seal.automatic,
-            ),
+            next_steps=next_steps,
             stale_standbys=stale,
             warnings=self.warnings,
         )
+
+    def _check_replication(self, leader: Leader, nodes: Sequence[Node]) -> tuple[list[Standby], bool]:
+        """Return the standbys that are behind the leader, and whether every standby could be asked.
+
+        The restore has succeeded, so an error or an interruption only adds a warning about that one node.
+        """
+        lagging: list[Standby] = []
+        all_checked = True
+        for node in nodes:
+            try:
+                checks = find_lagging_standbys(self._server.bao, leader, [node], self._context.cancellation)
+            except BaoBackupError as error:
+                name = describe_address(node.address, node.ip)
+                self._warn((f"{NOT_CHECKED_PREFIX}whether {name} has the backup: {error.summary}",))
+                all_checked = False
+            else:
+                lagging += lagging_nodes(checks)
+        return lagging, all_checked
 
     def _warn(self, warnings: Iterable[str]) -> None:
         self._warnings = (*self._warnings, *warnings)

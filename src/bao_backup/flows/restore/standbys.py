@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from functools import cache
 from typing import NamedTuple
@@ -130,12 +130,14 @@ def _forwards_reads(bao: Bao, node: Standby) -> bool:
     return False
 
 
-def find_lagging_standbys(bao: Bao, leader: Leader, cancellation: Cancellation) -> tuple[NodeCheck, ...]:
-    """Return the configured standbys that do not receive the leader's writes. Sends no token.
+def find_lagging_standbys(
+    bao: Bao, leader: Leader, nodes: Iterable[Node], cancellation: Cancellation
+) -> tuple[NodeCheck, ...]:
+    """Return the standbys among `nodes` that do not receive the leader's writes. Sends no token.
 
     This is all that can be wrong with a standby that serves no reads.
     """
-    standbys = [standby_from_node(node) for node in bao.nodes() if node.state is NodeState.STANDBY]
+    standbys = [standby_from_node(node) for node in nodes if node.state is NodeState.STANDBY]
     checks = (_check_replication(bao, leader, standby, cancellation) for standby in standbys)
     return tuple(check for check in checks if check is not None and check.behind)
 
@@ -163,7 +165,7 @@ def _check_replication(
     why = f"it is behind the leader, at Raft index {second_index} of {leader_index}"
     if second_index != first_index:
         return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=f"{why}, and is catching up")
-    return NodeCheck(node=node, state=Freshness.STALE, why=f"{why}, and is not catching up", behind=True)
+    return NodeCheck(node=node, state=Freshness.STALE, why=f"{why}, and its index stands still", behind=True)
 
 
 def check_nodes(

@@ -6,8 +6,14 @@ from collections import deque
 from typing import NamedTuple
 
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.products import VAULT
 from bao_backup.core.restore.data_origin import Basis, Evidence, Verdict, decide_verdict
-from bao_backup.core.restore.outcome import not_applied_error, sealed_error, unknown_outcome_error
+from bao_backup.core.restore.outcome import (
+    VAULT_HANG_HINT,
+    not_applied_error,
+    sealed_error,
+    unknown_outcome_error,
+)
 from bao_backup.core.restore.settling import (
     MAX_WAIT_SAMPLES,
     Assessment,
@@ -58,6 +64,7 @@ def wait_for_restore(
     started = clock.monotonic()
     samples: deque[HealthSample] = deque(maxlen=MAX_WAIT_SAMPLES)
     last_reported = ("", False)
+    hang_hint_due = submitted.leader.product == VAULT
     while True:
         sample, sample_error = _try_sample_health(server)
         samples.append(sample)
@@ -91,6 +98,9 @@ def wait_for_restore(
                 message = f"waiting for the server: {observation}"
                 reporter.report(message if is_late else Detail(message))
                 last_reported = (observation, is_late)
+            if hang_hint_due and is_late and sample.leader is None:
+                reporter.report(f"{submitted.leader.address}: {VAULT_HANG_HINT}")
+                hang_hint_due = False
             if clock.monotonic() - started >= timeout:
                 when = f"after {timeout:g} s"
                 raise unknown_outcome_error(

@@ -141,8 +141,8 @@ def test_without_verbose_it_fits_a_screen(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes")
     lines = [line for line in (answer.err + answer.out).splitlines() if not line.startswith("waiting for")]
     assert [line.split()[0] for line in lines] == [
-        *["verifying", "the", "This", "server", "backup", "id", "taken", "contents", "unseal", "safety"],
-        *["backing", "the", "sending", "next:", "To", site.key],
+        *["verifying", "the", "This", "server", "backup", "id", "taken", "contents", "also", "unseal"],
+        *["safety", "backing", "the", "sending", "next:", "next:", "To", site.key],
     ]
 
 
@@ -277,7 +277,8 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
     assert answer.out == ""
     if reason in {"RestoreSealed", "RestoreUnknown"}:
         (safety,) = site.safety_keys()
-        *_, complaint, following, before, back, asks = answer.err.splitlines()
+        *_, complaint, following, reminder, before, back, asks = answer.err.splitlines()
+        assert "keep the safety backup" in reminder
         assert complaint == answer.complaint
         assert asks.startswith(f"{CHECK_PREFIX}bao-backup restore --find-out --key default/prod/")
         assert f"--former {safety} --config " in asks

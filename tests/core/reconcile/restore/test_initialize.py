@@ -11,6 +11,7 @@ from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts
 from bao_backup.core.documents.restore import RestorePhase
 from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.reconcile.restore.decide import decide_restore
+from bao_backup.core.restore.outcome import revocations_reminder
 from bao_backup.core.server.nodes import Standby
 
 INITIALIZE = {"spec.initialize": True}
@@ -91,7 +92,7 @@ def test_servers_outside_kubernetes_get_the_runs_own_step():
     step = "unseal https://a.example:8200"
     status = completed(awaiting_keys=True, restored_node=machine, next_step=step).status()
     assert status.condition("ActionRequired").message == step
-    assert status.message.endswith(f"next: {step}")
+    assert status.message.endswith(f"next: {step}; next: {revocations_reminder('')}")
 
 
 def test_the_condition_has_a_pin_for_each_backup():

@@ -6,8 +6,10 @@ from tests.core.reconcile.restore.world import KEY, SAFETY, RestoreWorld
 
 from bao_backup.core.health.one_time_findings import restore_findings
 from bao_backup.core.reconcile.restore.warnings import status_warnings
+from bao_backup.core.restore.outcome import revocations_reminder
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
 from bao_backup.core.run.result import decode_result, encode_result
+from bao_backup.core.server.nodes import StaleStandbys, Standby
 
 
 def ended(source=None, **result):
@@ -31,6 +33,21 @@ def test_each_warning_reaches_status_events_and_receivers(reason):
     assert world.told().count("RunWarning") == 3
     *_, told = restore_findings("default", "back", status)
     assert told.message == f"the restore back warned: {lacks}; use spec.force: true"
+
+
+@pytest.mark.parametrize(("reason", "count"), [("", 1), ("RestoreSealed", 1), ("RestoreRefused", 0)])
+def test_the_message_leads_to_the_remedies_if_data_was_replaced(reason, count):
+    """That is neither a warning nor a required action."""
+    status = ended(reason=reason, safety_key=SAFETY).status()
+    assert status.message.count(revocations_reminder(SAFETY)) == count
+    assert (status_warnings(status), status.condition("ActionRequired")) == ([], None)
+
+
+@pytest.mark.parametrize(("warnings", "first_word"), [((), "restart"), (("b is behind the leader",), "wait")])
+def test_the_restarts_wait_for_a_node_that_is_behind(warnings, first_word):
+    """The condition is read without the warnings."""
+    status = ended(warnings=warnings, stale_standbys=StaleStandbys(nodes=(Standby(name="b"),))).status()
+    assert status.condition("RestartRequired").message.split()[0] == first_word
 
 
 def test_without_warnings_nothing_is_told():

@@ -22,6 +22,7 @@ from bao_backup.cli.commands.restore.messages import (
     format_init_success,
     format_possibly_applied,
     format_proposal,
+    format_reminder,
     format_success,
 )
 from bao_backup.cli.commands.restore.request import RestoreRequest
@@ -171,7 +172,8 @@ class InteractiveRestoreRequest(RestoreRequest):
             undo_lines = format_undo_instructions(self.source, self.choice, self.settings, safety_key, state)
         check_lines = self._check_lines(self.settings, outcome)
         if (completed := outcome.restored) is not None:
-            needs_check = completed.stale_standbys or outcome.no_login_works
+            new_warnings = set(completed.warnings) - set(self.shown_warnings)
+            needs_check = completed.stale_standbys or outcome.no_login_works or new_warnings
             return format_success(
                 completed, undo_lines, check_lines if needs_check else (), verbose=self.verbose
             )
@@ -198,7 +200,7 @@ class InteractiveRestoreRequest(RestoreRequest):
             return format_init_success(outcome.restored, pin_lines)
         # An interrupted restore has steps once the server has the backup.
         has_steps = outcome.error and outcome.error.steps
-        return pin_lines if outcome.may_be_applied or has_steps else []
+        return [format_reminder(), *pin_lines] if outcome.may_be_applied or has_steps else []
 
     def _suggest_other_target(self, error: BaoBackupError | None) -> list[str]:
         """If the backup was unreadable in the target of --target-name, suggest another that has it."""

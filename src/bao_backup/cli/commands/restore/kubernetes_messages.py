@@ -23,7 +23,7 @@ from bao_backup.core.reconcile.restore.next_steps import (
     UNDO_INSTRUCTIONS_PREFIX,
     distrusts_safety_backup,
 )
-from bao_backup.core.restore.outcome import LOGINS_GONE_HINT
+from bao_backup.core.restore.outcome import LOGINS_GONE_HINT, revocations_reminder
 from bao_backup.core.restore.rewording import fields_to_options
 from bao_backup.flows.catalog.hints import DocumentLookupHints
 
@@ -63,6 +63,7 @@ def format_next_steps(status: RestoreStatus) -> Iterator[str]:
             yield f"next: {condition.message}"
     if LOGINS_GONE_HINT in status.message:
         yield f"next: {LOGINS_GONE_HINT}"
+    yield f"next: {revocations_reminder(status.safety_backup_key)}"
 
 
 def format_find_out_lines(status: RestoreStatus) -> list[str]:

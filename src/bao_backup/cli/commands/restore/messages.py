@@ -9,7 +9,8 @@ from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.formatting import format_age, format_size, format_time
 from bao_backup.core.restore.initialization import CompletedInit, InitProposal
-from bao_backup.core.restore.proposal import CompletedRestore, Proposal, time_taken
+from bao_backup.core.restore.outcome import revocations_reminder
+from bao_backup.core.restore.proposal import UNDONE_CHANGES, CompletedRestore, Proposal, time_taken
 
 _LABEL_WIDTH = 14
 #: Line prefixes for the suggested commands, and for the requirements of the undo command.
@@ -58,6 +59,7 @@ def _format_backup(proposal: Proposal, now: datetime, *, verbose: bool) -> Itera
         yield from (format_field(*pair) for pair in _backup_details(proposal))
     if inventory.sealed_namespaces:
         yield format_field("own seals", inventory.sealed_namespaces_in_words)
+    yield format_field("also undoes", UNDONE_CHANGES)
 
 
 def format_field(name: str, value: str) -> str:
@@ -102,7 +104,7 @@ def format_success(
     result = f"{completed.key} is restored to {completed.namespace}/{completed.name}"
     stale = completed.stale_standbys
     if stale:
-        result += f"; now restart {'every node' if stale.leader else 'the standbys'} as shown above"
+        result += f"; follow the steps above to restart {'every node' if stale.leader else 'the standbys'}"
     lines = []
     if verbose:
         lines.append(one_line(f"{completed.leader.address} {completed.evidence}"))
@@ -126,11 +128,16 @@ def format_possibly_applied(
         undo_lines: the commands that restore the old data.
         check_lines: the command that checks which data the server has, after what it needs.
     """
-    lines = [f"next: {error.hint}"]
+    lines = [f"next: {error.hint}", format_reminder(safety_key)]
     if safety_key:
         of_cluster = f" of the cluster {one_line(old_cluster_name)}" if old_cluster_name else ""
         lines.append(f"the old data{of_cluster} is in the safety backup {safety_key}")
     return [*lines, *undo_lines, *check_lines]
+
+
+def format_reminder(safety_key: str = "") -> str:
+    """Format the reminder of what a restore undoes, for when it is not among the next steps."""
+    return f"note: {revocations_reminder(safety_key)}"
 
 
 def format_init_proposal(proposal: InitProposal, now: datetime, *, verbose: bool) -> list[str]:
@@ -151,6 +158,7 @@ def format_init_success(completed: CompletedInit, pin_lines: Sequence[str]) -> l
     return [
         *(f"{name} has joined, and is unsealed" for name in completed.joined),
         *(f"next: {step}" for step in completed.next_steps),
+        format_reminder(),
         *pin_lines,
         one_line(completed.headline),
     ]

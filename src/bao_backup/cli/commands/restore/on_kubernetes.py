@@ -49,6 +49,7 @@ from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.resolve.restore_job import restore_problems
 from bao_backup.core.restore.missing_identity import MISSING_IDENTITY_WARNING, lacks_identity
 from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP_WARNING
+from bao_backup.core.restore.proposal import UNDONE_CHANGES
 from bao_backup.core.restore.rewording import fields_to_options
 from bao_backup.core.restore.standbys import RESTART_ALL_NODES_HINT, RESTART_ANY_STANDBYS_HINT
 from bao_backup.core.run.outcome import DRY_RUN_NOTICE, NOT_CHECKED_PREFIX
@@ -232,6 +233,7 @@ def _format_proposal(cluster: _ClusterToRestore, document: Json, now: datetime) 
     for name, value in spec["source"].items():
         if name.startswith("expected"):
             yield format_field("requires", f"{name} {value}")
+    yield format_field("also undoes", UNDONE_CHANGES)
     if spec.get("initialize"):
         if spec.get("force"):
             yield format_field("force", "accepts a backup from a newer version")

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, merge_condition
-from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
+from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.formatting import format_size
 from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
 from bao_backup.core.reconcile.restore.next_steps import (
@@ -27,7 +27,7 @@ from bao_backup.core.reconcile.restore.next_steps import (
 )
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
 from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, status_warnings, warning_condition
-from bao_backup.core.restore.outcome import FIND_OUT_COMMAND
+from bao_backup.core.restore.outcome import FIND_OUT_COMMAND, revocations_reminder
 from bao_backup.core.restore.rewording import options_to_fields
 from bao_backup.core.restore.standbys import format_restart_instructions
 from bao_backup.core.run.outcome import Result
@@ -41,6 +41,8 @@ STALE_STANDBYS = "StaleStandbys"
 #: Follows the message of a run that warned.
 SEE_WARNINGS = f"; read the warnings in the condition {RUN_WARNING}"
 _MAX_EVENT_LENGTH = 1000
+#: The failures after which the server may have the backup's data.
+_MAY_BE_APPLIED_REASONS = (RestoreSealedError.reason, NodesNotJoinedError.reason, RestoreUnknownError.reason)
 _UNKNOWN_OUTCOME_MESSAGE = (
     f"it is unknown whether the server applied the snapshot: {RestoreUnknownError.default_hint}"
 )
@@ -73,6 +75,9 @@ def status_after_run(observed: ObservedRestore, run: Run, now: datetime) -> tupl
         status = replace(status, conditions=merge_condition(status.conditions, action))
         message += NEXT_STEP_PREFIX + summarize_action(action)
     observed = replace(observed, status=status)
+    if result.succeeded or result.reason in _MAY_BE_APPLIED_REASONS:
+        # The manager adds this, because the end of a Job's message may be truncated.
+        message += NEXT_STEP_PREFIX + revocations_reminder(result.safety_key)
     if result.safety_key or _is_outcome_unknown(result.reason, result):
         message = _append_undo_hint(message, observed)
     if not result.succeeded:
@@ -90,7 +95,8 @@ def status_after_run(observed: ObservedRestore, run: Run, now: datetime) -> tupl
             type=RESTART_REQUIRED,
             status="True",
             reason=STALE_STANDBYS,
-            message=format_restart_instructions(stale),
+            # Only a warning tells of a node that is behind, and waiting is right after any other, too.
+            message=format_restart_instructions(stale, catch_up_first=bool(result.warnings)),
             last_transition_time=result.finished,
             observed_generation=observed.generation,
         )

@@ -1,0 +1,47 @@
+"""The end of a restore names the standbys that lack the backup, and never fails because of them."""
+
+import pytest
+from tests.fakes.server import MemoryBao
+from tests.flows.restore.site import RestoreSite
+from tests.flows.site import NODES
+
+from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
+from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
+from bao_backup.core.server.nodes import NodeResponse
+
+TIMEOUT = LeaderLostError("ask it", "timed out")
+
+
+class WithIndexes(MemoryBao):
+    """Each node reports its Raft index, or raises the error that is given in its place."""
+
+    def __init__(self, cluster, indexes):
+        super().__init__(cluster)
+        self._indexes = dict(zip(NODES, indexes, strict=True))
+
+    def read_without_forwarding(self, node, path, *, login=True):
+        assert (path, login) == ("sys/leader", False)
+        if isinstance(index := self._indexes[node.address], Exception):
+            raise index
+        return NodeResponse(200, {"raft_applied_index": index})
+
+
+@pytest.mark.parametrize(
+    ("indexes", "unknown", "behind"),
+    [
+        ((9, 9, 10), [], []),
+        ((9, TIMEOUT, 7), [1], [2]),
+        ((TIMEOUT, 9, 7), [1, 2], []),
+        ((9, ServerUntrustedError("ask it", "another certificate"), 9), [1], []),
+        ((9, 9, InterruptedRunError("wait", "SIGTERM")), [2], []),
+    ],
+)
+def test_a_node_without_an_answer_is_unknown_and_hides_no_other(indexes, unknown, behind):
+    """The restore succeeds in every case."""
+    site = RestoreSite()
+    warnings = site.run(bao=WithIndexes(site.cluster, indexes)).warnings
+    expected = [f"{NOT_CHECKED_PREFIX}whether {NODES[number]}" for number in unknown]
+    expected += [f"{NODES[number]} is behind" for number in behind]
+    assert all(warning.startswith(start) for warning, start in zip(warnings, expected, strict=True))
+    site.check(data="old", submissions=1, safety=True)

@@ -1,0 +1,42 @@
+"""Clients that keep writing during a restore."""
+
+import itertools
+import threading
+from contextlib import contextmanager
+
+from tests.harness.process import wait_until
+from tests.servers.restore.desk import quietly
+
+
+@contextmanager
+def clients(cluster, namespaces):
+    """In each namespace they update three versioned secrets, create one, and delete an older one."""
+    ended, rounds = threading.Event(), itertools.count()
+
+    def write():
+        number = next(rounds)
+        for namespace in namespaces:
+            for hot in range(3):
+                cluster.ask("POST", f"{namespace}busy/data/hot{hot}", {"data": {"n": number}})
+            cluster.ask("POST", f"{namespace}busy/data/job{number}", {"data": {"n": number}})
+            cluster.ask("DELETE", f"{namespace}busy/metadata/job{number - 2}")
+
+    def keep_writing():
+        while not ended.wait(0.3):
+            quietly(write)
+
+    for namespace in namespaces:
+        cluster.ask("POST", f"{namespace}sys/mounts/busy", {"type": "kv-v2"})
+        wait_until(
+            "the engine",
+            lambda at=f"{namespace}busy/config": quietly(lambda: cluster.ask("GET", at)),
+            seconds=60,
+        )
+    write()
+    thread = threading.Thread(target=keep_writing)
+    thread.start()
+    try:
+        yield write
+    finally:
+        ended.set()
+        thread.join()
