@@ -9,15 +9,21 @@ import json
 import shutil
 import subprocess
 from collections import defaultdict
+from pathlib import Path
 
 import jmespath
 
 #: The tools are shell functions that ask the test's process. The real ones are not on the PATH.
 _TOOLS = """exec 3>&1 4<&0 > /dev/null
-ask() { printf '%s\\0' "$@" >&3; echo >&3; read -r code fd text <&4; echo "$text" >&"$fd"; return "$code"; }
+ask() {
+  printf '%s\\0' "$PWD" "$@" >&3; echo >&3
+  read -r code fd text <&4; printf '%s\\n' "$text" >&"$fd"; return "$code"
+}
 gcloud() { ask gcloud "$@"; }; az() { ask az "$@"; }; aws() { ask aws "$@"; }; mc() { ask mc "$@"; }
 """
 
+#: How people run the scripts.
+SHELLS = ("/bin/sh -eu", "/bin/bash -euo pipefail")
 
 #: IAM User Guide, "IAM and STS character limits": for all inline policies of one identity.
 _INLINE_QUOTAS = {"user": 2048, "role": 10240}
@@ -35,10 +41,11 @@ def _require(condition, message):
 class Cloud:
     """An account at each vendor."""
 
-    def __init__(self, folder):
-        self._folder = folder
+    def __init__(self, folder, shell=SHELLS[0]):
+        self._shell = shell
+        self._folder = self._current_folder = folder
         (folder / "bin").mkdir(parents=True)
-        for tool in ("cat", "grep", "tr", "wc"):
+        for tool in ("cat", "grep", "mktemp", "rm", "tr", "wc"):
             (folder / "bin" / tool).symlink_to(shutil.which(tool))
         #: Name -> its permissions. On AWS: its trust policy.
         self.roles = {}
@@ -53,17 +60,20 @@ class Cloud:
         #: The number of calls that the last script made.
         self.calls = 0
 
-    def run(self, script, *, failing_call=0, options="-eu"):
-        """Run a script. Returns its exit code and its standard error."""
+    def run(self, script, *, failing_call=0, failing=(), options=""):
+        """Run a script. Returns its exit code and its standard error. Calls with a word in `failing` fail."""
         self.calls = 0
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-        command = ["/bin/sh", options, "-c", _TOOLS + script]
-        with subprocess.Popen(command, cwd=self._folder, env={"PATH": "bin"}, text=True, **pipes) as shell:
+        command = [*self._shell.split(), *options.split(), "-c", _TOOLS + script]
+        variables = {"PATH": str(self._folder / "bin"), "TMPDIR": str(self._folder)}
+        with subprocess.Popen(command, cwd=self._folder, env=variables, text=True, **pipes) as shell:
             for line in shell.stdout:
                 self.calls += 1
+                self._current_folder, *words, _ = line.split("\0")
                 try:
-                    _require(self.calls != failing_call, "503 Service Unavailable")
-                    reply = f"0 1 {self._call(line.split(chr(0))[:-1])}"
+                    is_available = self.calls != failing_call and set(failing).isdisjoint(words)
+                    _require(is_available, "503 Service Unavailable")
+                    reply = f"0 1 {self._call(words)}"
                 except RefusedError as error:
                     reply = f"1 2 {error}"
                 print(reply, file=shell.stdin, flush=True)
@@ -95,7 +105,10 @@ class Cloud:
         return "\t".join(result) if isinstance(result, list) else result or ""
 
     def _read(self, file):
-        return file and (self._folder / file.removeprefix("@").removeprefix("file://")).read_text().strip()
+        return (
+            file
+            and Path(self._current_folder, file.removeprefix("@").removeprefix("file://")).read_text().strip()
+        )
 
     def _rules(self, owner, error):
         _require(owner in self.documents, error)
@@ -196,6 +209,8 @@ class Cloud:
         if "policy-name" in options:
             return self._inline_policy(*words[1].split("-")[:2], options)
         match words[1]:
+            case "get-access-key-last-used":
+                return {"UserName": f"owner-of-{options['access-key-id']}"}
             case "get-role":
                 return {"Role": {"Arn": role, "AssumeRolePolicyDocument": self.roles[role]}}
             case "update-assume-role-policy":

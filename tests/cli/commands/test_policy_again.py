@@ -1,12 +1,13 @@
 """The stores' scripts, run twice, after a failure, and after the scripts that earlier releases printed."""
 
+import json
 from copy import deepcopy
 from datetime import timedelta
 
 import pytest
 from msgspec.structs import replace
 from tests.core.policies.cases import CASES, FOLDER
-from tests.fakes.cloud_tools import Cloud
+from tests.fakes.cloud_tools import SHELLS, Cloud
 
 from bao_backup.core.policies.bundle import to_script
 from bao_backup.core.policies.registry import SUBJECTS
@@ -17,10 +18,10 @@ OLD = {file.stem: file.read_text() for file in sorted(FOLDER.parent.glob("polici
 QUIET = (0, "")
 
 
-@pytest.fixture
-def cloud(tmp_path):
+@pytest.fixture(params=SHELLS)
+def cloud(request, tmp_path):
     """Nothing is set up yet."""
-    return Cloud(tmp_path / "cloud")
+    return Cloud(tmp_path / "cloud", request.param)
 
 
 def script(case, subjects=("store", "lifecycle"), **changes):
@@ -59,15 +60,15 @@ def test_all_purposes_twice(cloud, case):
         *((case, True) for case in OLD if case != "aws-keys"),  # that one keeps its former name
     ],
 )
-def test_a_failure_at_each_call(cloud, tmp_path, case, upgraded):
+def test_a_failure_at_each_call(tmp_path, case, upgraded):
     """Nobody loses a permission meanwhile, also without -e. The next run ends as a first one does."""
-    printed = script(case)
+    cloud, printed = Cloud(tmp_path / "cloud"), script(case)
     assert cloud.run(printed) == QUIET
     for call in range(1, cloud.calls + 2):
         other = Cloud(tmp_path / str(call))
         assert other.run(OLD[case] if upgraded else "") == QUIET
         before = other.grants()
-        other.run(printed, failing_call=call, options="-u" if upgraded else "-eu")
+        other.run(printed, failing_call=call, options="+e" if upgraded else "")
         assert before <= other.grants()
         assert other.run(printed) == QUIET
         assert state(other) == state(cloud)
@@ -154,11 +155,12 @@ def test_the_printed_command_ends_a_crossed_policy_on_aws(cloud):
 
 
 def test_a_user_without_room_for_both_policies_keeps_the_former_name(cloud):
-    """The permission to delete still ends."""
+    """The permission to delete still ends. Another site's script may advise deleting that policy."""
     prefix = "x" * 100
     cloud.run(OLD["aws-keys"].replace(CASES["aws-keys"].prefix, prefix))
     for _ in range(2):
-        assert cloud.run(script("aws-keys", prefix=prefix, has_prune_secret=True)) == QUIET
+        code, err = cloud.run(script("aws-keys", prefix=prefix, has_prune_secret=True))
+        assert (code, "Do not delete" in err, CASES["aws-keys"].label in err) == (0, True, True)
     assert list(cloud.inline["<USER>"]) == [CASES["aws-keys"].label]
     assert "DeleteObject" not in str(cloud.inline)
 
@@ -190,6 +192,45 @@ def test_a_rule_that_is_named_like_ours_stays(cloud, case):
     theirs = cloud.documents[owner] = rules.replace('-openbao-prod"', '-openbao-prod-old-versions"')
     code, err = cloud.run(printed)
     assert (code, "lifecycle.json" in err, cloud.documents) == (0, True, {owner: theirs})
+
+
+@pytest.mark.parametrize(
+    ("case", "ours", "theirs"),
+    [
+        *((case, '/20"]', '/20", "logs/"]') for case in ("gcs", "azure")),
+        ("gcs", 'Prefix": [', 'Prefix": ["logs/", '),
+        ("azure", 'prefixMatch": [', 'prefixMatch": ["logs/", '),
+        ("gcs", '/20"]', '/nested/prod/20"]'),
+        ("gcs", '/20"]', '/20"], "numNewerVersions": 1'),
+        ("gcs", '"matchesPrefix', '"daysSinceNoncurrentTime": 7, "matchesPrefix'),
+    ],
+)
+def test_a_rule_with_a_further_prefix_or_condition_stays(cloud, case, ours, theirs):
+    """Somebody else wrote it, or relies on it."""
+    printed = script(case, ["lifecycle"], prefix="a[1] *.$^\\/prod")
+    assert (cloud.run(printed), cloud.run(printed)) == (QUIET, QUIET)
+    ((owner, rules),) = cloud.documents.items()
+    changed = cloud.documents[owner] = json.dumps(json.loads(rules)).replace(ours, theirs)
+    code, err = cloud.run(printed)
+    assert (code, "lifecycle.json" in err, cloud.documents) == (0, True, {owner: changed})
+
+
+@pytest.mark.parametrize("case", ["aws-role", "aws-pod-identity", "minio-keys", "minio-role", "gcs", "azure"])
+def test_no_failed_call_is_hidden(cloud, case):
+    """Its error is shown, and nothing changes."""
+    printed = script(case)
+    assert (cloud.run(printed), cloud.run(printed)) == (QUIET, QUIET)
+    before = state(cloud)
+    for call in range(1, cloud.calls + 1):
+        _, err = cloud.run(printed, failing_call=call)
+        assert ("503" in err, state(cloud)) == (True, before)
+
+
+def test_an_unreadable_google_role_does_not_count_as_gone(cloud):
+    """Its binding may still allow deleting."""
+    cloud.run(OLD["gcs"])
+    (legacy,) = cloud.roles.keys() - {"baoBackupList"}
+    assert cloud.run(script("gcs"), failing=("remove-iam-policy-binding", legacy))[0] == 1
 
 
 def test_an_assignment_with_another_condition_is_reported(cloud):

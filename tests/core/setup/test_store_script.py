@@ -4,6 +4,7 @@ import json
 import subprocess
 
 import pytest
+from tests.fakes.cloud_tools import SHELLS, Cloud
 from tests.project.tree import ROOT
 
 from bao_backup.core.documents.cluster import parse_cluster
@@ -66,6 +67,26 @@ def test_a_machines_identity_is_bound_to_no_pod(target):
     """`policy store` assumes Kubernetes wherever there are no keys."""
     text = script_for(target, with_keys=False).text
     assert [word for word in ("aws eks", "svc.id.goog", "federated-credential") if word in text] == []
+
+
+@pytest.mark.parametrize("shell", SHELLS)
+@pytest.mark.parametrize("with_keys", [True, False])
+@pytest.mark.parametrize("target", [AMAZON, MINIO, GOOGLE, AZURE])
+def test_it_runs_twice(tmp_path, shell, target, with_keys):
+    """It warns of nothing."""
+    cloud = Cloud(tmp_path, shell)
+    cloud.roles["machine"] = {}
+    text = "MC_ALIAS=store IAM_ROLE=machine\n" + script_for(target, with_keys=with_keys).text
+    assert [cloud.run(text), cloud.run(text)] == [(0, "")] * 2
+    assert cloud.grants() or cloud.inline
+
+
+@pytest.mark.parametrize("shell", SHELLS)
+def test_a_failed_lookup_of_the_user_stops_it(tmp_path, shell):
+    """No command gets an empty name."""
+    cloud = Cloud(tmp_path, shell)
+    code, err = cloud.run(script_for(AMAZON).text, failing_call=1)
+    assert (code, "503" in err, cloud.calls) == (1, True, 1)
 
 
 def test_a_missing_variable_stops_it_at_once():

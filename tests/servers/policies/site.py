@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from tests.fakes.cloud_tools import SHELLS
 from tests.harness.openbao.cluster import RaftCluster
 from tests.servers.places import FolderPlace
 from tests.servers.program import Ended, Site
@@ -58,7 +59,15 @@ def tokens(cluster: RaftCluster) -> set[str]:
     return set(cluster.ask("LIST", "auth/token/accessors")["data"]["keys"])
 
 
-def paste(cluster: RaftCluster, script: str, folder: Path, *, token: str = "", fails: bool = False) -> str:
+def paste(
+    cluster: RaftCluster,
+    script: str,
+    folder: Path,
+    *,
+    token: str = "",
+    fails: bool = False,
+    shell: str = SHELLS[0],
+) -> str:
     """Run a script in this folder, where `bao` is the server's own command line. Returns its standard error.
 
     Without `token`, it runs with the root token.
@@ -74,7 +83,7 @@ def paste(cluster: RaftCluster, script: str, folder: Path, *, token: str = "", f
     }
     variables = {f"{tool}_{name}": value for tool in ("VAULT", "BAO") for name, value in given.items()}
     done = subprocess.run(
-        ["sh", "-e", "-u", "-c", script],
+        [*shell.split(), "-c", script],
         cwd=folder,
         env=variables | {"PATH": f"{tools}:{os.environ['PATH']}", "HOME": str(folder)},
         capture_output=True,

@@ -32,7 +32,7 @@ class Store:
     def run(self, script, user=""):
         """Run a script as the administrator, and return its warnings."""
         done = subprocess.run(
-            ["sh", "-eu"],
+            ["bash", "-euo", "pipefail"],
             input=script.replace("<ALIAS>", "store").replace("<USER>", user),
             cwd=self._folder,
             env={"PATH": f"{self._folder}:{os.defpath}"},

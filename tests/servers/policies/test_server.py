@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from tests.fakes.cloud_tools import SHELLS
 from tests.harness.certificates import Authority, Certificate
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.logins import enable_approle
@@ -58,21 +59,31 @@ def printed(openbao: RaftCluster, site: Site, in_folder: FolderPlace) -> Printed
         ("token", ("token",)),
     ],
 )
+@pytest.mark.parametrize("shell", SHELLS)
 def test_the_commands_make_a_login_that_backs_up(
-    printed: Printed, tmp_path: Path, method: str, files: tuple[str, ...]
+    printed: Printed, tmp_path: Path, method: str, files: tuple[str, ...], shell: str
 ) -> None:
     """Pasted unchanged; the run has no warning, and its token only has the printed policy."""
     printed.describe(by_secret(method, printed.mount if method != "token" else ""))
     script = printed.script()
-    printed.paste(script, tmp_path / "pasted")
+    printed.paste(script, tmp_path / "pasted", shell=shell)
     # Neither a second run, nor one in which every command fails, harms the first login.
-    printed.paste(script, tmp_path / "again")
+    printed.paste(script, tmp_path / "again", shell=shell)
     printed.paste(f"set +e\n{script}", tmp_path / "pasted", token="expired", fails=True)
     printed.give(tmp_path / "pasted", *files)
     before = tokens(printed.openbao)
     ended = printed.back_up()
     assert (ended.code, ended.result.get("warnings", [])) == (0, []), ended.err
     assert tokens(printed.openbao) == before
+
+
+def test_a_failed_read_of_the_auth_method_is_shown(printed, tmp_path):
+    """The script then tries to enable the method, and that error alone would mislead."""
+    printed.describe(by_secret("approle", printed.mount))
+    printed.paste(printed.script(), tmp_path)
+    printed.openbao.policy("writer", 'path "*" { capabilities = ["create", "update", "sudo"] }')
+    token = printed.openbao.ask("POST", "auth/token/create", {"policies": ["writer"]})["auth"]["client_token"]
+    assert "permission denied" in printed.paste(printed.script(), tmp_path, token=token, fails=True)
 
 
 def test_each_backup_renews_the_printed_token(printed: Printed, tmp_path: Path) -> None:

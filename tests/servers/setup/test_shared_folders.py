@@ -4,6 +4,7 @@ import shlex
 
 import pytest
 from tests.core.policies.cases import asked, cluster
+from tests.fakes.cloud_tools import SHELLS
 from tests.servers.setup.neighbours import NEIGHBOUR, SERVICE, needs_root
 
 from bao_backup.core.policies.bundle import to_script
@@ -16,11 +17,15 @@ OWN = shlex.quote(f"target/{PREFIX}/openbao/prod")
 WRITE = f"mkdir -p {OWN} && touch {OWN}/backup"
 
 
-def grant(machine):
-    """Run the folder's script twice, and return its warnings."""
+def script(machine):
+    """The folder's script."""
     target = {"provider": "file", "path": str(machine.folder / "target"), "pathPrefix": PREFIX}
-    script = to_script((store_bundle(asked(cluster(target))),))
-    first, second = (machine.run(f"umask 077\n{script}") for _ in range(2))
+    return to_script((store_bundle(asked(cluster(target))),))
+
+
+def grant(machine):
+    """Run the folder's script in each shell, and return its warnings."""
+    first, second = (machine.run(f"umask 077; {shell} -c {shlex.quote(script(machine))}") for shell in SHELLS)
     assert (first.returncode, second.returncode, first.stderr) == (0, 0, second.stderr)
     return first.stderr
 
@@ -37,6 +42,7 @@ def test_a_folder_without_other_users_becomes_the_services(machine, before):
     assert machine.succeeds(before)
     assert grant(machine) == ""
     assert (machine.folder / "target").stat().st_uid == SERVICE
+    assert machine.succeeds(WRITE, SERVICE)
     assert not machine.succeeds("ls target", NEIGHBOUR)
 
 
@@ -48,6 +54,10 @@ def test_a_folder_without_other_users_becomes_the_services(machine, before):
         (f"install -d -o {NEIGHBOUR} {OWN}-2", f"{OWN}-2"),
         (f"install -d -o {NEIGHBOUR} target", "target"),
         ("mkdir -m 1777 target", "target"),
+        (
+            "mkdir -m 1777 target; cd target; seq -f %0200g 2000 | xargs touch",
+            "target",
+        ),  # more than a pipe holds
     ],
 )
 def test_of_a_shared_folder_the_service_gets_its_subfolder(machine, before, theirs):
@@ -68,10 +78,37 @@ def test_a_closed_folder_is_reported(machine):
     assert not machine.succeeds(WRITE, SERVICE)
 
 
-def test_a_link_gives_nothing_away(machine):
+def test_a_folder_that_cannot_be_listed_keeps_its_owner(machine):
+    """It may be shared. Root lacks these capabilities on some network shares."""
+    assert machine.succeeds(f'install -d -o {NEIGHBOUR} -m 700 "$(dirname {OWN})"')
+    before = rights(machine.folder / "target")
+    limited = "setpriv --bounding-set=-dac_override,-dac_read_search --inh-caps=-all"
+    done = machine.run(f"{limited} sh -ec {shlex.quote(script(machine))}")
+    assert (done.returncode, "find" in done.stderr, rights(machine.folder / "target")) == (1, True, before)
+
+
+@pytest.mark.parametrize("before", ["", f"mkdir -p {OWN}-2"])
+def test_the_printed_command_gives_the_service_roots_earlier_backups(machine, before):
+    """It follows no link, not even one that appears after the script ran."""
+    private = "private/openbao/prod"
+    assert machine.succeeds(
+        f'{before}\numask 027; {WRITE}; mkdir -p {private}; ln -s "$PWD/private" {OWN}/link'
+    )
+    repair = grant(machine).partition("run: ")[2]
+    assert not machine.succeeds(f"cat {OWN}/backup", SERVICE)
+    assert machine.succeeds(repair)
+    assert machine.succeeds(f"cat {OWN}/backup; touch {OWN}/next", SERVICE)
+    assert grant(machine) == ""
+    assert machine.succeeds(f"mv 'target/{PREFIX}' moved; ln -s ../private 'target/{PREFIX}'")
+    assert not machine.succeeds(repair)
+    assert machine.run("find private moved/openbao/prod-2 ! -user root").stdout == ""
+
+
+@pytest.mark.parametrize("mode", ["777", "755"])
+def test_a_link_gives_nothing_away(machine, mode):
     """Another user made it."""
     assert machine.succeeds(
-        f'mkdir -p private "$(dirname {OWN})"; chmod 777 target; ln -s "$PWD/private" {OWN}'
+        f'mkdir -p private "$(dirname {OWN})"; chmod {mode} target; ln -s "$PWD/private" {OWN}'
     )
     private = rights(machine.folder / "private")
     assert "link" in grant(machine)

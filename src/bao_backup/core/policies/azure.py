@@ -30,6 +30,7 @@ from bao_backup.core.policies.stores import (
     LIFECYCLE_JSON_FILE,
     LifecycleExpiry,
     StorePolicies,
+    below_pattern,
     own_rule_names,
     replace_own_rules,
 )
@@ -289,7 +290,10 @@ def azure_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...
     create = shell_command(*az, "create", *account, "--policy", f"@{LIFECYCLE_JSON_FILE}")
     read = tolerate(show, "ManagementPolicyNotFound")
     prefix = f"{request.target.bucket}/{request.prefix}"
-    command = replace_own_rules(read, create, prefix, ['"definition":'], own_rule_names(request, "name"))
+    sole_prefix = rf'"prefixMatch":\[{below_pattern(prefix)}]'
+    command = replace_own_rules(
+        read, create, ['"definition":'], own_rule_names(request, "name"), [sole_prefix]
+    )
     file = File(name=LIFECYCLE_JSON_FILE, content=azure_rules(request, expiries))
     why = "Set the account's lifecycle rules, unless it has others."
     return (PolicyStep(why=why, files=(file,), commands=(command,)),)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 
+from bao_backup.core import shell
 from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep, shell_command, shell_if
-from bao_backup.core.policies.repeatable import subshell, warn
+from bao_backup.core.policies.repeatable import for_each, if_else, subshell, warn, warn_if_differs
 from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.policies.stores import StorePolicies
 
@@ -58,17 +59,26 @@ def _give_to_service(request: PolicyRequest) -> str:
         *("find", ".", "-path", own_pattern, "-prune", "-o", "-path", "./lost+found", "-prune", "-o"),
         *(word for folder in above for word in ("!", "-path", folder)),
         "-print",
+        "-quit",
     )
     is_shared = ("(", "!", "-user", "root", "-o", "-perm", "-020", ")")
     find_users = shell_command("find", ".", "-prune", "!", "-user", SERVICE_USER, *is_shared)
-    enter_own = (
-        f"(umask 022; {shell_command('mkdir', '-p', own)})",
-        f"expected=${{PWD%/}}/{shell_command(request.prefix)}",
-        shell_command("cd", "-P", own),
+    give = shell_command("install", "-d", "-o", SERVICE_USER, "-g", SERVICE_USER, "-m", _MODE, ".")
+
+    def enter(word: str) -> tuple[str, ...]:
         # Whoever can write to the folder could otherwise choose what root gives away.
-        shell_if(
-            '[ "$PWD" != "$expected" ]', warn(f"{own} leads through a link, so it keeps its owner"), "exit 0"
-        ),
+        refuse = (warn(f"{own} leads through a link, so it keeps its owner"), "exit 0")
+        return (
+            f"expected=${{PWD%/}}/{word}",
+            f"cd -P ./{word}",
+            shell_if('[ "$PWD" != "$expected" ]', *refuse),
+        )
+
+    prefix = shell_command(request.prefix)
+    give_subfolder = (f"(umask 022; {shell_command('mkdir', '-p', own)})", *enter(prefix), give)
+    # Root's earlier backups leave folders that the service cannot enter.
+    give_each_level = for_each(
+        "part", request.prefix.split("/"), '[ -d "./$part" ] || break', *enter('"$part"'), give
     )
     as_service = ("setpriv", "--reuid", SERVICE_USER, "--regid", SERVICE_USER, "--init-groups")
     unreachable = (
@@ -78,10 +88,31 @@ def _give_to_service(request: PolicyRequest) -> str:
     return subshell(
         shell_command("cd", "-P", request.target.path),
         f"users=$({find_users})",
-        f"content=$({find_content} | head -n 1)",
-        shell_if('[ -n "$users$content" ]', *enter_own),
-        shell_command("install", "-d", "-o", SERVICE_USER, "-g", SERVICE_USER, "-m", _MODE, "."),
+        f"content=$({find_content})",
+        f"subfolder=${{PWD%/}}/{prefix}",
+        if_else('[ -n "$users$content" ]', give_subfolder, (give, give_each_level)),
         f'{shell_command(*as_service)} test -w "$PWD" || {warn(unreachable)}',
+        shell_if('[ "$PWD" = "$subfolder" ]', _warn_of_earlier_backups(request)),
+    )
+
+
+def _warn_of_earlier_backups(request: PolicyRequest) -> str:
+    """Warn if the current folder has files that the service does not own, and print the repair."""
+    prefix = shell.quote(request.prefix)
+    # A link may appear before the command is pasted, and chown follows those that lead to its operand.
+    repair = (
+        shell.join(("cd", "-P", request.target.path)),
+        f"own=${{PWD%/}}/{prefix}",
+        'cd -P "$own"',
+        '[ "$PWD" = "$own" ]',
+        f"chown -hR {SERVICE_USER}:{SERVICE_USER} .",
+    )
+    message = (
+        f"the user {SERVICE_USER} does not own the earlier backups in {request.prefix}, so the service's "
+        f"runs may fail. To give it only that subfolder, as root, run: ({' && '.join(repair)})"
+    )
+    return warn_if_differs(
+        shell_command("find", ".", "!", "-user", SERVICE_USER, "-print", "-quit"), "", message
     )
 
 

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from bao_backup.core import shell
-from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command, shell_if
-from bao_backup.core.policies.repeatable import if_else, subshell, tolerate
+from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, shell_command
+from bao_backup.core.policies.repeatable import attempt, create_if_missing, subshell, tolerate
 from bao_backup.core.policies.request import (
     Operation,
     Permissions,
@@ -26,6 +26,7 @@ from bao_backup.core.policies.stores import (
     LIFECYCLE_JSON_FILE,
     LifecycleExpiry,
     StorePolicies,
+    below_pattern,
     replace_own_rules,
 )
 
@@ -109,16 +110,12 @@ def _role_command(request: PolicyRequest, verb: str, role: str, *options: str) -
     return shell_command("gcloud", "iam", "roles", verb, role, "--project", _project_id(request), *options)
 
 
-def _role_exists(request: PolicyRequest, role: str) -> str:
-    return _role_command(request, "describe", role) + " > /dev/null 2>&1"
-
-
 def _roles_step(request: PolicyRequest) -> PolicyStep:
     def define(role: str, title: str, allowed: list[str], update_option: str) -> str:
         permissions = ",".join(allowed)
         update = _role_command(request, "update", role, update_option, permissions)
         create = _role_command(request, "create", role, "--title", title, "--permissions", permissions)
-        return if_else(_role_exists(request, role), (update,), (create,))
+        return subshell(create_if_missing(_role_command(request, "describe", role), create, existing=update))
 
     base_title = f"bao-backup, {request.purpose}"
     commands = []
@@ -159,7 +156,9 @@ def _bindings_step(request: PolicyRequest) -> PolicyStep:
         # Other targets may still use the legacy role, so only this binding goes.
         legacy_role = _legacy_role_id(request, suffix)
         unbind = binding("remove", legacy_role, condition)
-        removals.append(tolerate(unbind, "not found", shell_if(_role_exists(request, legacy_role), "exit 1")))
+        describe = _role_command(request, "describe", legacy_role)
+        fail_unless_missing = attempt(describe, {"NOT_FOUND": ()}, then=("exit 1",))
+        removals.append(tolerate(unbind, "not found", fail_unless_missing))
     commands.append(binding("add", LIST_ROLE, "--condition=None"))
     why = "Bind the roles: the first for objects under the prefix, the second for listing the bucket."
     if len(files) > 1:
@@ -291,8 +290,10 @@ def gcs_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...])
     describe = shell_command(
         "gcloud", "storage", "buckets", "describe", f"gs://{request.target.bucket}", "--format=json"
     )
-    marks = (['"action":'], ['"type":"Delete"'], ['"age":'])
-    command = replace_own_rules(f"output=$({describe})", update, request.prefix, *marks)
+    # Google's rules have no names. One with a further prefix or condition was written by somebody else.
+    condition = rf'"condition":{{"age":[0-9]*,"matchesPrefix":\[{below_pattern(request.prefix)}]}}'
+    marks = (['"action":'], ['"type":"Delete"'], [condition])
+    command = replace_own_rules(f"output=$({describe})", update, *marks)
     file = File(name=LIFECYCLE_JSON_FILE, content=gcs_rules(expiries))
     why = "Set the bucket's lifecycle rules, unless it has others."
     return (PolicyStep(why=why, files=(file,), commands=(command,)),)

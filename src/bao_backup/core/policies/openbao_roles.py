@@ -11,8 +11,16 @@ from typing import Any
 from msgspec.structs import replace
 
 from bao_backup.core.documents.auth import Auth
-from bao_backup.core.policies.bundle import PolicyStep, shell_command, shell_if
-from bao_backup.core.policies.repeatable import attempt, if_else, save_output, subshell, warn, warn_if_differs
+from bao_backup.core.policies.bundle import PolicyStep, shell_command
+from bao_backup.core.policies.repeatable import (
+    attempt,
+    create_if_missing,
+    if_else,
+    save_output,
+    subshell,
+    warn,
+    warn_if_differs,
+)
 from bao_backup.core.policies.request import DEFAULT_AUDIENCE, PolicyRequest, Purpose
 from bao_backup.core.policies.s3_policy import find_partition, role_arn
 from bao_backup.core.server.auth_methods import AuthMethod
@@ -290,10 +298,10 @@ def _enable_method_step(
     With `body`, it writes that JSON instead, and only compares `settings` with an existing configuration.
     """
     enable = shell_command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
-    is_missing = f"! {shell_command('bao', 'read', f'sys/auth/{auth.mount}')} > /dev/null 2>&1"
+    read = shell_command("bao", "read", f"sys/auth/{auth.mount}")
     why = "Enable the auth method, unless it is already enabled."
     if not settings:
-        return PolicyStep(why=why, commands=(shell_if(is_missing, enable),))
+        return PolicyStep(why=why, commands=(subshell(create_if_missing(read, enable)),))
     path = f"auth/{auth.mount}/{endpoint}"
     if body is None:
         write = shell_command("bao", "write", path, *settings)
@@ -309,9 +317,8 @@ def _enable_method_step(
     errors = {_NO_VALUE: ("configure",), "Code: 403": (denied,)}
     inspect = attempt(shell_command("bao", "read", path), errors, then=comparisons)
     why += " Configure it, unless it has a configuration, which other logins may use."
-    return PolicyStep(
-        why=why, commands=(subshell(configure, if_else(is_missing, (enable, "configure"), (inspect,))),)
-    )
+    define = create_if_missing(read, enable, "configure", existing=inspect)
+    return PolicyStep(why=why, commands=(subshell(configure, define),))
 
 
 def _compare_setting(path: str, setting: str) -> str:

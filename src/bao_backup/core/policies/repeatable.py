@@ -27,6 +27,11 @@ def if_else(condition: str, then: Sequence[str], otherwise: Sequence[str]) -> st
     return f"if {condition}; then\n{_indent(*then)}\nelse\n{_indent(*otherwise)}\nfi"
 
 
+def for_each(variable: str, values: Sequence[str], *commands: str) -> str:
+    """Format a shell loop over these values. For use in a `subshell`."""
+    return f"for {variable} in {shell_command(*values)}; do\n{_indent(*commands)}\ndone"
+
+
 def if_contains(word: str, text: str, then: Sequence[str], otherwise: Sequence[str]) -> str:
     """Branch on whether a word of the shell, such as `"$output"`, contains this text."""
     return _case(word, _branch(f"*{shell_command(text)}*", then), _branch("*", otherwise))
@@ -40,6 +45,14 @@ def attempt(command: str, errors: Mapping[str, Sequence[str]], then: Sequence[st
     """
     handlers = [_branch(f"*{shell_command(text)}*", commands) for text, commands in errors.items()]
     return if_else(f"output=$({command} 2>&1)", then, (_case("$output", *handlers, f"*) {FAIL} ;;"),))
+
+
+def create_if_missing(read: str, create: str, *then: str, existing: str = ":") -> str:
+    """Run `create` and `then` if `read` fails, and otherwise `existing`. For use in a `subshell`.
+
+    `create` must refuse what exists. If it fails, the read's error is printed too, since it may be the cause.
+    """
+    return if_else(f"output=$({read} 2>&1)", (existing,), (f"{create} || {{ {FAIL}; }}", *then))
 
 
 def tolerate(command: str, error: str, otherwise: str = "exit 1") -> str:

@@ -43,6 +43,7 @@ from bao_backup.core.policies.stores import (
     LIFECYCLE_JSON_FILE,
     LifecycleExpiry,
     StorePolicies,
+    below_pattern,
     own_rule_names,
     replace_own_rules,
     rule_name,
@@ -138,7 +139,8 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[LifecycleExpiry, ...]) 
         why += " The command is for MinIO; the XML file has the same rules for other stores."
     else:
         return (_stale_uploads_step(request),)
-    command = replace_own_rules(read, put, request.prefix, ['"Status":'], own_rule_names(request, "ID"))
+    own_prefix = below_pattern(request.prefix)
+    command = replace_own_rules(read, put, ['"Status":'], own_rule_names(request, "ID"), [own_prefix])
     step = PolicyStep(why=why, files=files, commands=(command,))
     return (step,) if is_amazon(request) else (step, _stale_uploads_step(request))
 

@@ -48,7 +48,11 @@ def aws_grant(request: PolicyRequest, policy: Mapping[str, Any], kind: str, iden
     errors = {"NoSuchEntity": (), "AccessDenied": (_warn_unchecked(request),)}
     compare = if_contains('"$output"', "true", ("former=ours",), ("former=foreign",))
     # The inline policies of a user may have 2,048 characters in all, which two of ours can exceed.
-    replace_former = shell_if('[ "$former" = ours ]', put(request.label), "exit 0")
+    still_needed = (
+        f"the {kind} has no room for another inline policy, so this site keeps using {request.label}, which "
+        "was updated. Do not delete that policy, even if another site's script prints a command to delete it"
+    )
+    replace_former = shell_if('[ "$former" = ours ]', put(request.label), warn(still_needed), "exit 0")
     too_large = (replace_former, FAIL)
     delete = words("delete", request.label)
     retire = (

@@ -6,6 +6,7 @@ Each provider has a module of the same name in this package, which defines `POLI
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Sequence
 from importlib import import_module
 from typing import NamedTuple
@@ -53,25 +54,35 @@ def rule_name(request: PolicyRequest, suffix: str) -> str:
     return f"bao-backup-{request.namespace}-{request.name}{suffix}"[:255]
 
 
+def _string_pattern(text: str) -> str:
+    """Return a pattern for `replace_own_rules` that matches this text as a JSON string."""
+    return re.sub(r"[\\[.*^$]", r"\\\g<0>", json.dumps(text, ensure_ascii=False).replace(" ", ""))
+
+
 def own_rule_names(request: PolicyRequest, field: str) -> list[str]:
     """Return a mark for `replace_own_rules`: this field with any name that the cluster's rules have."""
-    return [f'"{field}":"{rule_name(request, suffix)}"' for suffix in RULE_SUFFIXES]
+    return [f'"{field}":{_string_pattern(rule_name(request, suffix))}' for suffix in RULE_SUFFIXES]
 
 
-def replace_own_rules(read: str, put: str, prefix: str, *marks: Sequence[str]) -> str:
+def below_pattern(prefix: str) -> str:
+    """Return a pattern for `replace_own_rules` that matches a path directly below `prefix`, in JSON."""
+    return _string_pattern(f"{prefix}/").removesuffix('"') + '[^"/]*"'
+
+
+def replace_own_rules(read: str, put: str, *marks: Sequence[str]) -> str:
     """Run `put`, which replaces all lifecycle rules, only if all of them are this cluster's.
 
-    `read` leaves the rules in $output, as JSON. Every rule has the first of the `marks` once, if spaces are
-    removed. A rule of this cluster also has the others, and a filter below `prefix`. Each mark is a list of
-    alternatives.
+    `read` leaves the rules in $output, as JSON. Every rule has the first of the `marks` once, if whitespace
+    is removed. A rule of this cluster also has the others. Each mark is a list of alternative grep patterns.
     """
 
     def count(mark: Sequence[str]) -> str:
         return f"$({shell_command('count', *(f'-e{text}' for text in mark))})"
 
-    define = """count() { printf '%s\\n' "$output" | tr -d ' ' | grep -oF "$@" | wc -l; }"""
-    below_prefix = json.dumps(f"{prefix}/", ensure_ascii=False).removesuffix('"').replace(" ", "")
-    rules, *own = map(count, (*marks, [below_prefix]))
+    # Without a match, grep exits with 1, which would end the script under pipefail.
+    matches = '{ grep -o "$@" || [ $? = 1 ]; }'
+    define = rf"""count() {{ printf '%s\n' "$output" | tr -d ' \r\n' | {matches} | wc -l; }}"""
+    rules, *own = map(count, marks)
     are_all_own = " &&\n  ".join(f"[ {number} -eq $rules ]" for number in own)
     message = f"other lifecycle rules exist, so none were changed. Add those of {LIFECYCLE_JSON_FILE} to them"
     return subshell(read, define, f"rules={rules}", if_else(are_all_own, (put,), (warn(message),)))

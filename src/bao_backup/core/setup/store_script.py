@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.policies.bundle import ACCESS_TABLE, PLACEHOLDERS, PolicyBundle, to_script
+from bao_backup.core.policies.bundle import ACCESS_TABLE, PLACEHOLDERS, PolicyBundle, PolicyStep, to_script
 from bao_backup.core.policies.from_document import policy_request_for_document
 from bao_backup.core.policies.gcs import GKE_ACCOUNT_ANNOTATION
 from bao_backup.core.policies.registry import store_bundle
@@ -82,7 +82,10 @@ def _s3_bundle(request: PolicyRequest, access_key: str | None) -> PolicyBundle:
         return _fill_in(bundle, "<USER>", shlex.quote(access_key))
     find_user = ("aws", "iam", "get-access-key-last-used", "--access-key-id", access_key)
     name_only = ("--query", "UserName", "--output", "text")
-    return _fill_in(bundle, "<USER>", f'"$({shlex.join((*find_user, *name_only))})"')
+    # Only in an assignment does a failed lookup end the script.
+    lookup = f"user=$({shlex.join((*find_user, *name_only))})"
+    step = PolicyStep(why="Find the user who owns the access keys.", commands=(lookup,))
+    return _fill_in(replace(bundle, steps=(step, *bundle.steps)), "<USER>", '"$user"')
 
 
 def _fill_in(bundle: PolicyBundle, placeholder: str, word: str) -> PolicyBundle:

@@ -43,11 +43,11 @@ END
       printf '%s\n' "$output" >&2
       exit 1 ;;
   esac
-  count() { printf '%s\n' "$output" | tr -d ' ' | grep -oF "$@" | wc -l; }
+  count() { printf '%s\n' "$output" | tr -d ' \r\n' | { grep -o "$@" || [ $? = 1 ]; } | wc -l; }
   rules=$(count '-e"Status":')
   if [ $(count '-e"ID":"bao-backup-openbao-prod"' '-e"ID":"bao-backup-openbao-prod-pre-upgrade"' \
     '-e"ID":"bao-backup-openbao-prod-abandoned"') -eq $rules ] &&
-    [ $(count '-e"openbao/prod/') -eq $rules ]; then
+    [ $(count '-e"openbao/prod/[^"/]*"') -eq $rules ]; then
     aws s3api put-bucket-lifecycle-configuration --bucket backups --lifecycle-configuration \
       file://lifecycle.json
   else

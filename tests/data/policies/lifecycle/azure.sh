@@ -48,11 +48,11 @@ END
       printf '%s\n' "$output" >&2
       exit 1 ;;
   esac
-  count() { printf '%s\n' "$output" | tr -d ' ' | grep -oF "$@" | wc -l; }
+  count() { printf '%s\n' "$output" | tr -d ' \r\n' | { grep -o "$@" || [ $? = 1 ]; } | wc -l; }
   rules=$(count '-e"definition":')
   if [ $(count '-e"name":"bao-backup-openbao-prod"' '-e"name":"bao-backup-openbao-prod-pre-upgrade"' \
     '-e"name":"bao-backup-openbao-prod-abandoned"') -eq $rules ] &&
-    [ $(count '-e"backups/openbao/prod/') -eq $rules ]; then
+    [ $(count '-e"prefixMatch":\["backups/openbao/prod/[^"/]*"]') -eq $rules ]; then
     az storage account management-policy create --account-name acme --resource-group \
       '<RESOURCE-GROUP>' --policy @lifecycle.json
   else

@@ -31,11 +31,10 @@ END
 (
   set -e
   output=$(gcloud storage buckets describe gs://backups --format=json)
-  count() { printf '%s\n' "$output" | tr -d ' ' | grep -oF "$@" | wc -l; }
+  count() { printf '%s\n' "$output" | tr -d ' \r\n' | { grep -o "$@" || [ $? = 1 ]; } | wc -l; }
   rules=$(count '-e"action":')
   if [ $(count '-e"type":"Delete"') -eq $rules ] &&
-    [ $(count '-e"age":') -eq $rules ] &&
-    [ $(count '-e"openbao/prod/') -eq $rules ]; then
+    [ $(count '-e"condition":{"age":[0-9]*,"matchesPrefix":\["openbao/prod/[^"/]*"]}') -eq $rules ]; then
     gcloud storage buckets update gs://backups --lifecycle-file=lifecycle.json
   else
     printf 'warning: %s\n' \

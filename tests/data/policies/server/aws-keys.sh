@@ -25,9 +25,14 @@ command -v bao > /dev/null || bao() { vault "$@"; }
 bao policy write bao-backup bao-backup.hcl
 
 # 2. Enable the auth method, unless it is already enabled.
-if ! bao read sys/auth/approle > /dev/null 2>&1; then
-  bao auth enable -path=approle approle
-fi
+(
+  set -e
+  if output=$(bao read sys/auth/approle 2>&1); then
+    :
+  else
+    bao auth enable -path=approle approle || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
 
 # 3. Create the role.
 bao write auth/approle/role/bao-backup token_policies=bao-backup token_no_default_policy=true \

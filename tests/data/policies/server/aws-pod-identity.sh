@@ -31,10 +31,7 @@ bao policy write bao-backup bao-backup.hcl
   configure() {
     bao write auth/kubernetes/config kubernetes_host=https://kubernetes.default.svc
   }
-  if ! bao read sys/auth/kubernetes > /dev/null 2>&1; then
-    bao auth enable -path=kubernetes kubernetes
-    configure
-  else
+  if output=$(bao read sys/auth/kubernetes 2>&1); then
     if output=$(bao read auth/kubernetes/config 2>&1); then
       found=$(bao read -format=table -field=kubernetes_host auth/kubernetes/config)
       [ "$found" = https://kubernetes.default.svc ] || printf 'warning: %s\n' \
@@ -49,6 +46,9 @@ bao policy write bao-backup bao-backup.hcl
         *) printf '%s\n' "$output" >&2; exit 1 ;;
       esac
     fi
+  else
+    bao auth enable -path=kubernetes kubernetes || { printf '%s\n' "$output" >&2; exit 1; }
+    configure
   fi
 )
 

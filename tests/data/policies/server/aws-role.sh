@@ -33,10 +33,7 @@ bao policy write bao-backup bao-backup.hcl
       oidc_discovery_url=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC \
       bound_issuer=https://oidc.eks.eu-central-1.amazonaws.com/id/ABC
   }
-  if ! bao read sys/auth/jwt-operator > /dev/null 2>&1; then
-    bao auth enable -path=jwt-operator jwt
-    configure
-  else
+  if output=$(bao read sys/auth/jwt-operator 2>&1); then
     if output=$(bao read auth/jwt-operator/config 2>&1); then
       found=$(bao read -format=table -field=oidc_discovery_url auth/jwt-operator/config)
       [ "$found" = https://oidc.eks.eu-central-1.amazonaws.com/id/ABC ] || printf 'warning: %s\n' \
@@ -54,6 +51,9 @@ bao policy write bao-backup bao-backup.hcl
         *) printf '%s\n' "$output" >&2; exit 1 ;;
       esac
     fi
+  else
+    bao auth enable -path=jwt-operator jwt || { printf '%s\n' "$output" >&2; exit 1; }
+    configure
   fi
 )
 

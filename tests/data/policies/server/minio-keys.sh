@@ -25,9 +25,14 @@ command -v bao > /dev/null || bao() { vault "$@"; }
 bao policy write bao-backup bao-backup.hcl
 
 # 2. Enable the auth method, unless it is already enabled.
-if ! bao read sys/auth/userpass > /dev/null 2>&1; then
-  bao auth enable -path=userpass userpass
-fi
+(
+  set -e
+  if output=$(bao read sys/auth/userpass 2>&1); then
+    :
+  else
+    bao auth enable -path=userpass userpass || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
 
 # 3. Create the user with a random password. Store both files in the run's Secret, then delete the
 #    files.

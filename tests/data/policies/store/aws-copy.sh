@@ -107,6 +107,8 @@ END
         if [ "$former" = ours ]; then
           aws iam put-user-policy --user-name '<USER>' --policy-name bao-copy-openbao-prod --policy-document \
             file://store-policy.json
+          printf 'warning: %s\n' \
+            'the user has no room for another inline policy, so this site keeps using bao-copy-openbao-prod, which was updated. Do not delete that policy, even if another site'"'"'s script prints a command to delete it' >&2
           exit 0
         fi
         printf '%s\n' "$output" >&2; exit 1 ;;

@@ -15,7 +15,8 @@ if [ "$(id -u)" = 0 ] && id bao-backup > /dev/null 2>&1; then
     cd -P /srv/backups
     users=$(find . -prune '!' -user bao-backup '(' '!' -user root -o -perm -020 ')')
     content=$(find . -path ./openbao/prod -prune -o -path ./lost+found -prune -o '!' -path . '!' -path ./openbao \
-      -print | head -n 1)
+      -print -quit)
+    subfolder=${PWD%/}/openbao/prod
     if [ -n "$users$content" ]; then
       (umask 022; mkdir -p ./openbao/prod)
       expected=${PWD%/}/openbao/prod
@@ -24,9 +25,26 @@ if [ "$(id -u)" = 0 ] && id bao-backup > /dev/null 2>&1; then
         printf 'warning: %s\n' './openbao/prod leads through a link, so it keeps its owner' >&2
         exit 0
       fi
+      install -d -o bao-backup -g bao-backup -m 0750 .
+    else
+      install -d -o bao-backup -g bao-backup -m 0750 .
+      for part in openbao prod; do
+        [ -d "./$part" ] || break
+        expected=${PWD%/}/"$part"
+        cd -P ./"$part"
+        if [ "$PWD" != "$expected" ]; then
+          printf 'warning: %s\n' './openbao/prod leads through a link, so it keeps its owner' >&2
+          exit 0
+        fi
+        install -d -o bao-backup -g bao-backup -m 0750 .
+      done
     fi
-    install -d -o bao-backup -g bao-backup -m 0750 .
     setpriv --reuid bao-backup --regid bao-backup --init-groups test -w "$PWD" || printf 'warning: %s\n' \
       'the user bao-backup cannot reach its folder, so the service'"'"'s backups will fail. Let it enter /srv/backups and the folders above and below, or choose another target' >&2
+    if [ "$PWD" = "$subfolder" ]; then
+      found=$(find . '!' -user bao-backup -print -quit)
+      [ "$found" = '' ] || printf 'warning: %s\n' \
+        'the user bao-backup does not own the earlier backups in openbao/prod, so the service'"'"'s runs may fail. To give it only that subfolder, as root, run: (cd -P /srv/backups && own=${PWD%/}/openbao/prod && cd -P "$own" && [ "$PWD" = "$own" ] && chown -hR bao-backup:bao-backup .)' >&2
+    fi
   )
 fi

@@ -9,21 +9,27 @@
 # fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
 
 # 1. Create or update roles with only the required permissions.
-if gcloud iam roles describe bao_copy_openbao_prod_5b2d2aaf3d --project '<PROJECT>' > /dev/null 2>&1; then
-  gcloud iam roles update bao_copy_openbao_prod_5b2d2aaf3d --project '<PROJECT>' --permissions \
-    storage.objects.create,storage.objects.get,storage.objects.delete
-else
-  gcloud iam roles create bao_copy_openbao_prod_5b2d2aaf3d --project '<PROJECT>' --title \
-    'bao-backup, copy' --permissions \
-    storage.objects.create,storage.objects.get,storage.objects.delete
-fi
-if gcloud iam roles describe baoBackupList --project '<PROJECT>' > /dev/null 2>&1; then
-  gcloud iam roles update baoBackupList --project '<PROJECT>' --add-permissions \
-    storage.objects.list,storage.buckets.get
-else
-  gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
-    --permissions storage.objects.list,storage.buckets.get
-fi
+(
+  set -e
+  if output=$(gcloud iam roles describe bao_copy_openbao_prod_5b2d2aaf3d --project '<PROJECT>' 2>&1); then
+    gcloud iam roles update bao_copy_openbao_prod_5b2d2aaf3d --project '<PROJECT>' --permissions \
+      storage.objects.create,storage.objects.get,storage.objects.delete
+  else
+    gcloud iam roles create bao_copy_openbao_prod_5b2d2aaf3d --project '<PROJECT>' --title \
+      'bao-backup, copy' --permissions \
+      storage.objects.create,storage.objects.get,storage.objects.delete || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
+(
+  set -e
+  if output=$(gcloud iam roles describe baoBackupList --project '<PROJECT>' 2>&1); then
+    gcloud iam roles update baoBackupList --project '<PROJECT>' --add-permissions \
+      storage.objects.list,storage.buckets.get
+  else
+    gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
+      --permissions storage.objects.list,storage.buckets.get || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
 
 # 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket. Then
 #    unbind the roles of bao-backup 0.5 and earlier, for this account and prefix.
@@ -48,8 +54,13 @@ END
     *'not found'*) ;;
     *)
       printf '%s\n' "$output" >&2
-      if gcloud iam roles describe bao_copy_openbao_prod --project '<PROJECT>' > /dev/null 2>&1; then
+      if output=$(gcloud iam roles describe bao_copy_openbao_prod --project '<PROJECT>' 2>&1); then
         exit 1
+      else
+        case $output in
+          *NOT_FOUND*) ;;
+          *) printf '%s\n' "$output" >&2; exit 1 ;;
+        esac
       fi ;;
   esac
 )

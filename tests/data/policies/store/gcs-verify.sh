@@ -8,34 +8,46 @@
 # fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
 
 # 1. Create or update roles with only the required permissions.
-if gcloud iam roles describe bao_verify_openbao_prod_3aa03cf776 --project '<PROJECT>' > /dev/null 2>&1; then
-  gcloud iam roles update bao_verify_openbao_prod_3aa03cf776 --project '<PROJECT>' --permissions \
-    storage.objects.get
-else
-  gcloud iam roles create bao_verify_openbao_prod_3aa03cf776 --project '<PROJECT>' --title \
-    'bao-backup, verify' --permissions storage.objects.get
-fi
-if gcloud iam roles describe bao_verify_write_openbao_prod_3aa03cf776 --project '<PROJECT>' > /dev/null 2>&1; then
-  gcloud iam roles update bao_verify_write_openbao_prod_3aa03cf776 --project '<PROJECT>' \
-    --permissions storage.objects.create
-else
-  gcloud iam roles create bao_verify_write_openbao_prod_3aa03cf776 --project '<PROJECT>' --title \
-    'bao-backup, verify, write' --permissions storage.objects.create
-fi
-if gcloud iam roles describe bao_verify_delete_openbao_prod_3aa03cf776 --project '<PROJECT>' > /dev/null 2>&1; then
-  gcloud iam roles update bao_verify_delete_openbao_prod_3aa03cf776 --project '<PROJECT>' \
-    --permissions storage.objects.delete
-else
-  gcloud iam roles create bao_verify_delete_openbao_prod_3aa03cf776 --project '<PROJECT>' --title \
-    'bao-backup, verify, delete' --permissions storage.objects.delete
-fi
-if gcloud iam roles describe baoBackupList --project '<PROJECT>' > /dev/null 2>&1; then
-  gcloud iam roles update baoBackupList --project '<PROJECT>' --add-permissions \
-    storage.objects.list,storage.buckets.get
-else
-  gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
-    --permissions storage.objects.list,storage.buckets.get
-fi
+(
+  set -e
+  if output=$(gcloud iam roles describe bao_verify_openbao_prod_3aa03cf776 --project '<PROJECT>' 2>&1); then
+    gcloud iam roles update bao_verify_openbao_prod_3aa03cf776 --project '<PROJECT>' --permissions \
+      storage.objects.get
+  else
+    gcloud iam roles create bao_verify_openbao_prod_3aa03cf776 --project '<PROJECT>' --title \
+      'bao-backup, verify' --permissions storage.objects.get || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
+(
+  set -e
+  if output=$(gcloud iam roles describe bao_verify_write_openbao_prod_3aa03cf776 --project '<PROJECT>' 2>&1); then
+    gcloud iam roles update bao_verify_write_openbao_prod_3aa03cf776 --project '<PROJECT>' \
+      --permissions storage.objects.create
+  else
+    gcloud iam roles create bao_verify_write_openbao_prod_3aa03cf776 --project '<PROJECT>' --title \
+      'bao-backup, verify, write' --permissions storage.objects.create || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
+(
+  set -e
+  if output=$(gcloud iam roles describe bao_verify_delete_openbao_prod_3aa03cf776 --project '<PROJECT>' 2>&1); then
+    gcloud iam roles update bao_verify_delete_openbao_prod_3aa03cf776 --project '<PROJECT>' \
+      --permissions storage.objects.delete
+  else
+    gcloud iam roles create bao_verify_delete_openbao_prod_3aa03cf776 --project '<PROJECT>' --title \
+      'bao-backup, verify, delete' --permissions storage.objects.delete || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
+(
+  set -e
+  if output=$(gcloud iam roles describe baoBackupList --project '<PROJECT>' 2>&1); then
+    gcloud iam roles update baoBackupList --project '<PROJECT>' --add-permissions \
+      storage.objects.list,storage.buckets.get
+  else
+    gcloud iam roles create baoBackupList --project '<PROJECT>' --title 'bao-backup, list' \
+      --permissions storage.objects.list,storage.buckets.get || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
 
 # 2. Bind the roles: the first for objects under the prefix, the last for listing the bucket, and
 #    the others for specific object names. Then unbind the roles of bao-backup 0.5 and earlier, for
@@ -81,8 +93,13 @@ END
     *'not found'*) ;;
     *)
       printf '%s\n' "$output" >&2
-      if gcloud iam roles describe bao_verify_openbao_prod --project '<PROJECT>' > /dev/null 2>&1; then
+      if output=$(gcloud iam roles describe bao_verify_openbao_prod --project '<PROJECT>' 2>&1); then
         exit 1
+      else
+        case $output in
+          *NOT_FOUND*) ;;
+          *) printf '%s\n' "$output" >&2; exit 1 ;;
+        esac
       fi ;;
   esac
   output=$(gcloud storage buckets remove-iam-policy-binding gs://backups --member \
@@ -92,8 +109,13 @@ END
     *'not found'*) ;;
     *)
       printf '%s\n' "$output" >&2
-      if gcloud iam roles describe bao_verify_write_openbao_prod --project '<PROJECT>' > /dev/null 2>&1; then
+      if output=$(gcloud iam roles describe bao_verify_write_openbao_prod --project '<PROJECT>' 2>&1); then
         exit 1
+      else
+        case $output in
+          *NOT_FOUND*) ;;
+          *) printf '%s\n' "$output" >&2; exit 1 ;;
+        esac
       fi ;;
   esac
   output=$(gcloud storage buckets remove-iam-policy-binding gs://backups --member \
@@ -103,8 +125,13 @@ END
     *'not found'*) ;;
     *)
       printf '%s\n' "$output" >&2
-      if gcloud iam roles describe bao_verify_delete_openbao_prod --project '<PROJECT>' > /dev/null 2>&1; then
+      if output=$(gcloud iam roles describe bao_verify_delete_openbao_prod --project '<PROJECT>' 2>&1); then
         exit 1
+      else
+        case $output in
+          *NOT_FOUND*) ;;
+          *) printf '%s\n' "$output" >&2; exit 1 ;;
+        esac
       fi ;;
   esac
 )

@@ -6,21 +6,27 @@
 #   an earlier attempt of the same run. With a prune Secret, it is left out.
 
 # 1. Create or update roles with only the required permissions.
-if gcloud iam roles describe bao_backup_openbao_prod_3aa03cf776 --project acme > /dev/null 2>&1; then
-  gcloud iam roles update bao_backup_openbao_prod_3aa03cf776 --project acme --permissions \
-    storage.objects.create,storage.objects.get,storage.objects.delete
-else
-  gcloud iam roles create bao_backup_openbao_prod_3aa03cf776 --project acme --title \
-    'bao-backup, backup' --permissions \
-    storage.objects.create,storage.objects.get,storage.objects.delete
-fi
-if gcloud iam roles describe baoBackupList --project acme > /dev/null 2>&1; then
-  gcloud iam roles update baoBackupList --project acme --add-permissions \
-    storage.objects.list,storage.buckets.get
-else
-  gcloud iam roles create baoBackupList --project acme --title 'bao-backup, list' --permissions \
-    storage.objects.list,storage.buckets.get
-fi
+(
+  set -e
+  if output=$(gcloud iam roles describe bao_backup_openbao_prod_3aa03cf776 --project acme 2>&1); then
+    gcloud iam roles update bao_backup_openbao_prod_3aa03cf776 --project acme --permissions \
+      storage.objects.create,storage.objects.get,storage.objects.delete
+  else
+    gcloud iam roles create bao_backup_openbao_prod_3aa03cf776 --project acme --title \
+      'bao-backup, backup' --permissions \
+      storage.objects.create,storage.objects.get,storage.objects.delete || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
+(
+  set -e
+  if output=$(gcloud iam roles describe baoBackupList --project acme 2>&1); then
+    gcloud iam roles update baoBackupList --project acme --add-permissions \
+      storage.objects.list,storage.buckets.get
+  else
+    gcloud iam roles create baoBackupList --project acme --title 'bao-backup, list' --permissions \
+      storage.objects.list,storage.buckets.get || { printf '%s\n' "$output" >&2; exit 1; }
+  fi
+)
 
 # 2. Bind the roles: the first for objects under the prefix, the second for listing the bucket. Then
 #    unbind the roles of bao-backup 0.5 and earlier, for this account and prefix.
@@ -45,8 +51,13 @@ END
     *'not found'*) ;;
     *)
       printf '%s\n' "$output" >&2
-      if gcloud iam roles describe bao_backup_openbao_prod --project acme > /dev/null 2>&1; then
+      if output=$(gcloud iam roles describe bao_backup_openbao_prod --project acme 2>&1); then
         exit 1
+      else
+        case $output in
+          *NOT_FOUND*) ;;
+          *) printf '%s\n' "$output" >&2; exit 1 ;;
+        esac
       fi ;;
   esac
 )
