@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+from pathlib import Path
 
 import pytest
 from tests.cli.commands.test_verify import flip
@@ -121,6 +123,25 @@ def test_no_name_is_made_up(command, world, hook):
         command("verify", "--all", "--target", f"file://{folder}", "--notify", hook.address, config=None)
     assert [cluster for _, _, cluster in hook.told()] == ["", "", "default/prod"]
     assert json.loads(hook.accepted[0].body)["text"].startswith("Backups of an unknown cluster are failing")
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize("words", [("check",), ("notify", "test")])
+def test_receivers_in_the_default_folder_come_with_the_option_for_cron(command, world, hook, words):
+    """So does the hint that suggests the folder. With that option, a failed job notifies them."""
+    (folder,) = re.findall(r"--notify-file (/\S+notify)", command(*words).err)
+    Path(folder).mkdir(parents=True)
+    assert "cron" not in command(*words, "--notify", hook.address).err
+    Path(folder, "ops").write_text(hook.address)
+    answer = command(*words, "--output", "json")
+    assert answer.json
+    assert (f"--notify-file {folder}" in answer.err, "warning:" in answer.err) == (True, False)
+    assert "cron" not in command(*words, "--notify-file", folder).err
+    before = len(hook.accepted)
+    command(
+        "verify", "--all", "--target", f"file://{world.folder}/gone", "--notify-file", folder, config=None
+    )
+    assert len(hook.accepted) == before + 1
 
 
 def test_notify_test_says_where_receivers_belong(command, hook):

@@ -181,6 +181,11 @@ class Receivers:
                 )
         return {receiver.name: notifier for receiver, notifier in self._notifiers.items()} | problems
 
+    @property
+    def default_folder_in_use(self) -> Path | None:
+        """The optional path, if the last `read` found receivers in it."""
+        return self._path if self._optional and self._path_lines else None
+
     def _open(self, receiver: Receiver) -> Notifier | BaoBackupError:
         try:
             return open_notifier(receiver, command=self._commands.get(receiver, "backup"), page=self._page)

@@ -33,7 +33,7 @@ from bao_backup.cli.selection.encryption import (
 )
 from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.manager import ManagerSelection, import_with_operator_extra, manager_options
-from bao_backup.cli.selection.notify import NotifyOptions, notify_options
+from bao_backup.cli.selection.notify import NotifyOptions, cron_advice, notify_options
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
 from bao_backup.cli.selection.target import open_target
 from bao_backup.cli.selection.target_root import resolve_target_root
@@ -239,7 +239,8 @@ def _report_receivers(source: ClusterSelection, notify: NotifyOptions, *, quiet:
         return
     secrets = resolve_secrets_folder(source.config, source.secrets) if source.config else None
     descriptions = []
-    for name, receiver in notify.receivers(secrets).read().items():
+    receivers = notify.receivers(secrets)
+    for name, receiver in receivers.read().items():
         if isinstance(receiver, BaoBackupError):
             print_message(f"warning: {receiver.message}")
         else:
@@ -248,10 +249,13 @@ def _report_receivers(source: ClusterSelection, notify: NotifyOptions, *, quiet:
         return
     if descriptions:
         print_message(f"notifications go to: {', '.join(descriptions)}")
+        if default_folder := receivers.default_folder_in_use:
+            print_message(cron_advice(default_folder))
     else:
         remedy = "pass --notify or --notify-file to backup or serve"
         if secrets:
-            remedy += f", or save a URL for serve in a file in the secrets subfolder {RECEIVERS_SECRET}"
+            remedy += f", or save each receiver's URL in a file in the secrets subfolder {RECEIVERS_SECRET}"
+            remedy += f"; {cron_advice(Path(secrets, RECEIVERS_SECRET))}"
         print_message(f"warning: nobody is notified when backups fail; {remedy}")
 
 

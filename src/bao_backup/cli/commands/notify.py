@@ -8,12 +8,12 @@ import click
 
 from bao_backup.adapters.notify.receivers import send_test
 from bao_backup.cli.selection.cluster import resolve_secrets_folder, secrets_option, verbose_option
-from bao_backup.cli.selection.notify import NotifyOptions, notify_options
+from bao_backup.cli.selection.notify import NotifyOptions, cron_advice, notify_options
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.notify.receivers import RECEIVERS_SECRET
 from bao_backup.host.file_names import redact_path
-from bao_backup.terminal.output import output_option, print_error, print_json, print_table
+from bao_backup.terminal.output import output_option, print_error, print_json, print_message, print_table
 
 EPILOG = """\b
 Examples:
@@ -51,12 +51,16 @@ def trial_command(
     A --ping receiver gets only a log entry, not a success ping, so the test cannot hide a missing backup.
     """
     folder = resolve_secrets_folder(config or Path(), secrets) if config or secrets else None
-    receivers = notify.receivers(folder).read()
+    configured = notify.receivers(folder)
+    receivers = configured.read()
     if not receivers:
         hint = "pass --notify, --notify-file or --config"
         if folder is not None:
-            secret = redact_path(Path(folder, RECEIVERS_SECRET))
-            hint = f"save a receiver's URL in a file in {secret}, or pass --notify or --notify-file"
+            secret = Path(folder, RECEIVERS_SECRET)
+            hint = (
+                "pass --notify or --notify-file, or save each receiver's URL in a file in "
+                f"{redact_path(secret)}; {cron_advice(secret)}"
+            )
         raise ConfigurationError("send a test message", "no receiver is configured", hint=hint)
     if set(names) - receivers.keys():
         why = f"unknown receiver; the receivers are {', '.join(receivers)}"
@@ -89,4 +93,6 @@ def trial_command(
             [(name, state, kind or "-", why) for name, kind, state, why in rows],
             text="WHY",
         )
+    if default_folder := configured.default_folder_in_use:
+        print_message(cron_advice(default_folder))
     return max(map(print_error, errors), default=0)

@@ -11,7 +11,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 from click.core import ParameterSource
 
+from bao_backup.core import shell
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.host.file_names import redact_path
 
 if TYPE_CHECKING:
     from bao_backup.adapters.notify.receivers import Receivers
@@ -57,6 +59,12 @@ class NotifyOptions(NamedTuple):
             if isinstance(receiver, BaoBackupError):
                 raise receiver
         return self.receivers(secrets)
+
+
+def cron_advice(folder: Path) -> str:
+    """Say how cron jobs get the receivers in the default folder, which they do not read by themselves."""
+    option = f"--notify-file {shell.quote(redact_path(folder))}"
+    return f"serve finds these receivers by itself, but cron jobs need {option}"
 
 
 def _validate_page_url(_context: click.Context, _option: click.Parameter, url: str) -> str:
