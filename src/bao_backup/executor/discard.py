@@ -74,7 +74,9 @@ _DAMAGE_ERRORS = (*CORRUPTION_ERRORS, *_ERRORS_NEEDING_KEYS, DrillFailedError)
 NOT_NEEDED = "NotNeeded"
 #: The classes that retention never deletes, with a description for the confirmation prompt.
 _NEVER_PRUNED_CLASSES = {
-    PRE_RESTORE_KIND: "a safety backup, which is needed to undo its restore",
+    PRE_RESTORE_KIND: (
+        "a safety backup, which is needed to undo its restore, and may hold the only copy of rotated keys"
+    ),
     BREAK_GLASS_KIND: "a break-glass copy",
 }
 _KEPT = "the policy would keep it"
