@@ -69,8 +69,8 @@ def lagging_warning(node: Standby, product: str) -> str:
 def steps_for_lagging_nodes(lagging: Iterable[Standby], stale: StaleStandbys) -> tuple[str, ...]:
     """Return what to do about nodes that a later check finds behind the leader, likeliest cause first."""
     last_resort = (
-        "when every node has caught up, run this check again; follow the steps below only if the log shows"
-        f" TLS errors, and neither a transfer nor a full disk: {_OLD_TLS_KEY}"
+        "when every node has caught up, run this check again; follow the steps below only if there is no"
+        f' transfer and no full disk, and the leader logs "remote error: tls" for that node: {_OLD_TLS_KEY}'
     )
     return (*(lagging_warning(node, stale.product) for node in lagging), last_resort, *restart_steps(stale))
 
