@@ -64,7 +64,9 @@ def test_a_restore_that_is_followed_to_its_end(site: Site) -> None:
         "overrideOperationLock": False,
         "activeDeadlineSeconds": 6 * 3600,
     }
-    assert answer.out == document["status"]["message"].partition(": to go back, ")[0] + "\n"
+    reminder, result = answer.out.splitlines()
+    assert document["status"]["message"].startswith(f"{result}; {reminder}; the old data is at {SAFETY}")
+    assert "every revocation" in answer.err.partition("created the OpenBaoRestore")[0]
     assert len(restore_jobs(site, document["metadata"]["name"])) == 1
 
 
