@@ -209,6 +209,23 @@ def test_the_safe_gets_the_nodes_and_no_balancer(openbao_cluster, tmp_path, auth
     assert in_safe(host, "clusters.yaml")["connection"]["addresses"] == addresses
 
 
+def test_without_the_list_of_nodes_it_warns_of_a_balancer(site):
+    """The document's addresses then go into the safe as they are."""
+    site.cluster.policy(site.prefix, 'path "sys/auth" { capabilities = ["read"] }')
+    login = site.cluster.ask("POST", "auth/token/create", {"policies": [site.prefix]})
+    site.variables["BAO_TOKEN"] = login["auth"]["client_token"]
+    assert "SERVERS" in update(site).stderr
+
+
+@pytest.mark.parametrize("server_name", [OPENBAO, VAULT], indirect=True)
+def test_a_locked_role_keeps_its_hint(site):
+    """A new secret ID does not end a lockout."""
+    role_id = (site.safe / "secrets/restore-login/role_id").read_text().strip()
+    for _ in range(6):
+        site.cluster.leader().request("POST", "auth/approle/login", {"role_id": role_id, "secret_id": "old"})
+    assert "sys/locked-users" in update(site, code=2).stderr
+
+
 def test_a_filled_in_seal_is_kept(tmp_path, server_binary, authority):
     """The server does not say where its key is."""
     seal = static_seal(tmp_path / "keys", "one")

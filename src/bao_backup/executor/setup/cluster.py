@@ -165,8 +165,8 @@ def issue_login(cluster: Cluster, role: AppRole, folder: Path) -> None:
     try:
         bao.login(leader)
     except LoginError as error:
-        hint = f"for a new secret ID, move {shell.quote(str(folder))} away, and repeat the command"
-        raise LoginError(f"log in as {role.name}", error.why, hint=hint) from error
+        renew = f"to have a new secret ID saved, move {shell.quote(str(folder))} away, and repeat the command"
+        raise LoginError(f"log in as {role.name}", error.why, hint=f"{error.hint}; {renew}") from error
     bao.revoke(leader)
 
 

@@ -76,6 +76,11 @@ def _changes(update: Update) -> Iterator[str]:
 
 def _warnings(update: Update, host: HostFiles) -> Iterator[str]:
     yield from update.cluster.left_out
+    if update.cluster.left_out:
+        yield (
+            f"after each update, remove any load balancer from SERVERS in the safe's {layout.SAFE_PAGE},"
+            " and add the missing nodes: a restore needs each node's own address"
+        )
     if unlisted := missing_from(host.connection.addresses, update.cluster.connection.addresses):
         yield f"the host's document does not list {', '.join(unlisted)}: the safe's commands do"
     if update.lacking:
