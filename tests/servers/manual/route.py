@@ -66,7 +66,7 @@ LEFT_OUT = {
     (how_to("moving"), "From the OpenBao operator"): "needs its backups: cluster/node/test_serve pastes it",
     (how_to("moving"), "Run beside it"): KUBERNETES,
     "helm ": KUBERNETES,
-    how_to("keep-it-working"): "needs a site that changes: test_a_year_later pastes it",
+    how_to("keep-it-working"): "needs changes: test_a_year_later and setup/test_break_in paste it",
     how_to("azure"): CLOUD,
     how_to("gcs"): CLOUD,
     how_to("disaster-recovery"): DISASTER,

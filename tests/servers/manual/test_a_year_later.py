@@ -52,7 +52,8 @@ def test_backups_from_before_and_after_the_changes_are_recovered(reader, tmp_pat
         site.set_password("db", LATER)
         reader.export(BAO_TOKEN=cluster.root_token)
         reader.answers['type "production"'] = "production"
-        update, *routine = steps_of(PAGE)
+        update, *others = steps_of(PAGE)
+        routine = [step for step in others if step.heading == "Every quarter"]
         reader.run(site.fill_in(update.text), "warning: the safe names none of the document's servers")
         reader.run("unset BAO_TOKEN")
         after = reader.back_up()

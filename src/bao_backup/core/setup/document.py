@@ -59,6 +59,9 @@ def restore_document(production: Fields, recipient: str) -> Fields:
         "auth": _approle(layout.RESTORE_LOGIN),
         "target": target | {"encryption": {"recipients": [recipient]}},
     }
+    if trusted_keys := spec["backup"].get("trustedKeys"):
+        # `trustedKeys` is invalid without `signing`. A restore works without the private key that it names.
+        backup |= {"signing": spec["backup"]["signing"], "trustedKeys": trusted_keys}
     return new_document(production["metadata"], {"connection": spec["connection"], "backup": backup})
 
 

@@ -62,15 +62,15 @@ Choose a backup from before the damage. For another than the newest, set `BACKUP
 bao-backup list
 BACKUP="latest"
 ```
-
+@trust_note
 ## Test the safe
 
 While the cluster runs, this checks that the safe's identity and login can restore. It changes nothing,
-but prints the plan and the warnings of a real roll-back. If the safe's login fails, here or in a roll-back,
-add `--token-file FILE` with an administrator's token, and update the safe afterwards.
+but prints the plan and the warnings of a real roll-back. Keep the `< /dev/null`: without it, your own login
+could pass the test in place of the safe's. If the login fails, update the safe.
 
 ```sh
-bao-backup restore "$BACKUP" --dry-run "${SERVERS[@@]}" --identity "$IDENTITY"
+bao-backup restore "$BACKUP" --dry-run "${SERVERS[@@]}" --identity "$IDENTITY" < /dev/null
 ```
 
 ## A lost secret
@@ -97,7 +97,8 @@ bao-backup secrets restore "$BACKUP" "$SECRET" "${SERVERS[@@]}" --identity "$IDE
 
 The cluster runs, and **everything** goes back to the time of the backup. This uses the safe's login, and
 takes a safety backup first. It warns of the nodes that need a restart afterwards, such as OpenBao's standbys,
-so have the seal's keys at hand.
+so have the seal's keys at hand. If the safe's login fails, add `--token-file FILE` with an administrator's
+token.
 
 - **A roll-back is an outage.** Writes fail while the servers load the backup.
 - Each server needs free disk space and free memory of about twice the backup's size.
@@ -205,6 +206,17 @@ bao-backup init --production --safe . @init_options
 
 It makes a new login and a new drill identity, and prints the remaining steps. It leaves the safe as it is.
 
+If `clusters.yaml` has `signing`, make a new signing key before those steps, because the safe has none:
+
+1. Run `bao-backup key generate signing` in the host's `secrets/NAME`, a new folder with the name from
+   `signing.secretRef`. Give the folder and its files the group and the modes of the other Secrets.
+2. If the host's document has `trustedKeys`, add the printed public key. **Keep the old public keys**, because
+   earlier backups need them.
+3. If the lost host may be in other hands, so may its signing key. Set that key's `notAfter` to a time before
+   the loss. A thief can still backdate a backup, so treat that key's backups as suspect, and remove the key
+   once you have enough newer backups.
+4. Update the safe, so that it accepts the new host's backups.
+
 ## Afterwards
 
 If you made a root token in this shell, this revokes it. Every other token stays, also those that you made
@@ -219,7 +231,32 @@ fi
 
 Close this shell. If you logged in on a machine that is not yours, delete `~/.vault-token`. Remove this folder
 from the machine, once you know that you have another copy of it.
-""")
+@untrusted_backups""")
+_TRUST_NOTE = """
+`latest` is the newest backup that one of the `trustedKeys` in `restore.yaml` signed. If a command skips a
+newer backup, or fails with `BackupNotTrusted`, first read "A backup is not trusted" at the end of this page.
+"""
+_UNTRUSTED_BACKUPS = """
+## A backup is not trusted
+
+A newer backup that was skipped is either a forgery, or signed with a key that is newer than this safe.
+**Unless you know that the key was changed, treat the backup as a forgery**: do not use it, and find out who
+can write to the store. `download` and `secrets` do not refuse such a backup if you name it by its ID.
+
+If the key was changed, get the new public key from a source that you trust, and never from the store. Save it
+as `signing.pub`, and add `--trusted-key signing.pub` to each command that reads or pins a backup. That option
+replaces the safe's keys. Update the safe afterwards.
+
+A backup from before you began to sign has no signature, and neither has a safety backup that was made with
+this safe. If you are sure that such a backup is yours, set `BACKUP` to its ID, and download it:
+
+```sh
+bao-backup download "$BACKUP" unsigned.snap --identity "$IDENTITY"
+```
+
+Then replace `"$BACKUP"` with `--from unsigned.snap` in the `bao-backup restore` command, and delete the file
+afterwards.
+"""
 _STORE_LOGIN = _Page("""
 Enter the keys of the store's user that makes backups:
 
@@ -287,6 +324,7 @@ class Site(NamedTuple):
     role_prefix: str
     #: The line that sets SEAL, if the user has filled it in.
     seal: str | None = None
+    has_trusted_keys: bool = False
 
 
 def safe_page(site: Site) -> str:
@@ -307,6 +345,8 @@ def safe_page(site: Site) -> str:
         target=format_target_url(site.target),
         variables="\n".join(lines),
         store_login=_store_login(site.target, site.credential_names),
+        trust_note=_TRUST_NOTE if site.has_trusted_keys else "",
+        untrusted_backups=_UNTRUSTED_BACKUPS if site.has_trusted_keys else "",
         document=shell.quote(site.document),
         init_options=shell.join(("--file", site.document, *prefix)),
     )

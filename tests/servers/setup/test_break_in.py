@@ -1,0 +1,137 @@
+"""The safe's page and "Keep it working", pasted after a backup was forged or a login has leaked."""
+
+import os
+import re
+import shutil
+
+import pytest
+from tests.cli.world import plain_environment
+from tests.harness import forks
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
+from tests.harness.page import Terminal, blocks_of, with_values
+from tests.project.tree import ROOT
+from tests.servers.setup.host import Host, contents
+from tests.servers.setup.test_update_safe import edit, in_safe, try_the_safe, update
+
+pytestmark = pytest.mark.servers
+
+KEEP_IT_WORKING = ROOT / "docs/how-to/keep-it-working.md"
+CONFIRMATION = [("to continue", "default/vault")]
+
+
+@pytest.fixture(params=[OPENBAO, pytest.param(VAULT, marks=pytest.mark.repeat)])
+def site(request, tmp_path, authority):
+    """A set-up on a server of its own, since it is rolled back."""
+    with RaftCluster(tmp_path / "servers", program(request.param), authority=authority) as cluster:
+        host = Host(tmp_path, cluster)
+        host.init()
+        yield host
+
+
+@pytest.fixture
+def shell(site, tmp_path):
+    """An administrator's terminal, after "Start here"."""
+    home = tmp_path / "home"
+    home.mkdir()
+    (home / "bao").symlink_to(site.cluster.binary)
+    (home / ".vault-token").write_text(site.cluster.root_token)
+    path = f"{home}:{forks.INSTALLED}:{os.environ['PATH']}"
+    with Terminal(home, plain_environment(HOME=str(home), PATH=path, TERM="dumb")) as terminal:
+        paste(terminal, f"cd '{site.safe}'\n{of_safe(site, 'Start here')}\nBACKUP=latest")
+        yield terminal
+
+
+def section(page, heading):
+    """The blocks below a heading."""
+    return [block.text for block in blocks_of(page.read_text()) if block.heading == heading]
+
+
+def of_safe(site, heading):
+    """The first block of a section of the safe's page."""
+    return section(site.safe / "README.md", heading)[0]
+
+
+def paste(shell, text, answers=(), failed=""):
+    """Return what the commands print."""
+    done = shell.paste(text, answers)
+    assert done.failed == failed, done.printed
+    return done.printed
+
+
+def sign_with_a_new_key(site, shell):
+    """The former public keys stay. Returns the file of the new one."""
+    folder = site.folder / "secrets/signing"
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
+    printed = paste(shell, f"(cd {folder} && bao-backup key generate signing)")
+    key = {"publicKey": re.search(r"MCow\S+", printed)[0], "notAfter": "2999-01-01T00:00:00Z"}
+    keys = [*site.spec["backup"].get("trustedKeys", ()), key]
+    edit(
+        site, lambda spec: spec["backup"].update(signing={"secretRef": {"name": "signing"}}, trustedKeys=keys)
+    )
+    return folder / "signing.pub"
+
+
+def log_in(site, login):
+    """Return a token, or None if the login is refused."""
+    response = site.cluster.leader().request("POST", "auth/approle/login", login)
+    return response.json()["auth"]["client_token"] if response.status == 200 else None
+
+
+def read_login(folder):
+    """The credentials in an AppRole's Secret."""
+    return {name: (folder / name).read_text().strip() for name in ("role_id", "secret_id")}
+
+
+def test_the_safe_trusts_what_the_host_trusts(site, shell):
+    """An unsigned backup is restored only from a file, and a newer key's only with that key."""
+    without_key = shutil.copy(site.document, site.folder / "unsigned.yaml")
+    sign_with_a_new_key(site, shell)
+    signed = site.run("backup").stdout.split()[0]
+    update(site)
+    assert update(site).stdout == ""
+    assert in_safe(site, "restore.yaml")["backup"]["trustedKeys"] == site.spec["backup"]["trustedKeys"]
+    assert not any(b"PRIVATE KEY" in content for content in contents(site.safe).values())
+    unsigned = site.run("backup", config=without_key).stdout.split()[0]
+    assert signed in try_the_safe(site).stdout
+
+    test, roll_back = of_safe(site, "Test the safe"), of_safe(site, "A roll-back")
+    paste(shell, f"BACKUP={unsigned}\n{test}", failed="6:bao-backup")
+    paste(shell, of_safe(site, "A backup is not trusted"))
+    paste(shell, roll_back.replace('"$BACKUP"', "--from unsigned.snap"), CONFIRMATION)
+
+    new_host = Host(site.folder.parent, site.cluster, "new-host")
+    new_host.init()
+    public_key = sign_with_a_new_key(new_host, shell)
+    newer = new_host.run("backup").stdout.split()[0]
+    paste(shell, f"BACKUP={newer}\n{test}", failed="6:bao-backup")
+    paste(shell, f"{test} --trusted-key {public_key}")
+    update(new_host)
+    paste(shell, f"{test}\nBACKUP={signed}\n{test}")
+
+
+def test_a_copy_of_the_safe_is_locked_out(site, shell):
+    """Another role's token stays. The safe's test fails until the update, despite the shell's own login."""
+    site.run("backup")
+    copied = read_login(site.safe / "secrets/restore-login")
+    tokens = [log_in(site, copied), log_in(site, read_login(site.folder / "secrets/login"))]
+    (block,) = section(KEEP_IT_WORKING, "A copy of the safe in other hands")
+    paste(shell, with_values(block, {"ROLE": f"{site.prefix}-restore"}))
+    paste(shell, of_safe(site, "Test the safe"), failed="2:bao-backup")
+    update(site)
+    paste(shell, of_safe(site, "Test the safe"))
+    assert log_in(site, copied) is None
+    leader = site.cluster.leader()
+    snapshots = [leader.request("GET", "sys/storage/raft/snapshot", token=token) for token in tokens]
+    assert [response.status for response in snapshots] == [403, 200]
+
+
+def test_the_secret_id_of_the_host_is_replaced(site, shell):
+    """Only the new one logs in."""
+    old = read_login(site.folder / "secrets/login")
+    blocks = "\n".join(section(KEEP_IT_WORKING, "Replace the host's secret ID"))
+    blocks = blocks.replace("/etc/bao-backup", str(site.folder))
+    paste(shell, with_values(blocks, {"ROLE": f"{site.prefix}-backup"}))
+    assert log_in(site, old) is None
+    assert log_in(site, read_login(site.folder / "secrets/login"))
