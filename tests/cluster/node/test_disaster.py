@@ -25,6 +25,13 @@ SECRETS, _VALUES, DOCUMENT = (step.text for step in STEPS if step.language == YA
 VALUES = f"{_VALUES}\n{_PRIVATE_CA.text}"
 DISASTER = blocks_of((ROOT / "docs/how-to/disaster-on-kubernetes.md").read_text(encoding="utf-8"))
 SECRET, HIDDEN, JWKS = "secret/app/db", "will be hidden", "/openid/v1/jwks"
+NEWER_THAN_THE_SAFE = """\
+kubectl -n openbao patch secret openbao-backup-s3 -p 'stringData: {secretAccessKey: newer}'
+kubectl -n openbao patch baoc openbao --type merge -p 'spec: {backup: {retention: {keepMonthly: 84}}}'
+kubectl -n openbao delete secret openbao-prune-s3
+helm upgrade bao-backup ~/bao-backup/deploy/chart -n bao-backup --reuse-values --hide-notes \\
+  --set 'allowed.images={localhost/*,newer.example/*}'
+cat ca.crt ca.crt > new-ca.crt"""
 
 
 def commands(*headings):
@@ -34,9 +41,9 @@ def commands(*headings):
     return found
 
 
-def test_the_set_up_has_twelve_commands():
+def test_the_set_up_has_thirteen_commands():
     """As its first sentence says."""
-    assert len(commands(*"123456789")) == 12
+    assert sum(1 + command.count("&&") for command in commands(*"123456789")) == 13
 
 
 @pytest.mark.parametrize("server", [OPENBAO, pytest.param(VAULT, marks=pytest.mark.repeat)])
@@ -53,6 +60,7 @@ def test_from_the_set_up_to_a_new_kubernetes(tmp_path, authority, image_archive,
         bring_one_secret_back(site)
         roll_back(site)
         assert_quiet(site)
+        keep_what_survived(site)
 
         old_keys = site.plane.request("GET", JWKS).json()["keys"]
         site.replace_kubernetes()
@@ -166,6 +174,34 @@ def assert_quiet(site):
     assert {event["type"] for event in ours} == {"Normal"}, [event["message"] for event in ours]
     wait_until("a ping", lambda: "/ping" in {each.target for each in site.receiver.requests}, seconds=120)
     assert "/ping/fail" not in {request.target for request in site.receiver.requests}
+
+
+def keep_what_survived(site):
+    """The recovery keeps settings that are newer than the safe, and the quarterly comparison shows them."""
+
+    def read(kind, name):
+        return site.plane.kubectl("get", kind, site.for_product(name), "-n", site.namespace, "-o", "yaml")
+
+    apply, compare = (
+        block.text
+        for block in blocks_of((ROOT / "docs/how-to/keep-it-working.md").read_text(encoding="utf-8"))
+        if block.heading == "On Kubernetes"
+    )
+    site.paste(NEWER_THAN_THE_SAFE)
+    keys, ca = read("secret", "openbao-backup-s3"), read("secret", "openbao-ca")
+    fill_in, install, *_ = DISASTER
+    site.paste(with_values(fill_in.text, {"NEW_CA": "new-ca.crt"}))
+    # These commands fail for each survivor.
+    site.paste(re.sub(r"(?m)^kubectl create .*", r"\g<0> 2>&1 | grep -c AlreadyExists || true", install.text))
+    assert read("secret", "openbao-backup-s3") == keys
+    assert read("secret", "openbao-ca") != ca
+    assert read("secret", "openbao-prune-s3")
+    assert "keepMonthly: 84" in read("baoc", "openbao")
+    differences = site.paste(re.sub(r"(?m)^kubectl diff .*", r"! \g<0>", compare))
+    for changed in ("keepMonthly: 84", "secretAccessKey: '*** (before)'", "newer.example"):
+        assert changed in differences
+    site.paste(apply)
+    assert "newer.example" not in site.paste(compare)
 
 
 def recover(site, pods):
