@@ -139,8 +139,10 @@ OVER = failed_job("DeadlineExceeded")
             [OOM],
             [],
             "OutOfMemory",
-            "its memory limit of 512Mi; raise limits.memory in spec.backup.jobTemplate.resources"
-            " (for a drill, spec.backup.restoreTest.server.resources)",
+            (
+                "its memory limit of 512Mi; raise limits.memory in spec.backup.jobTemplate.resources"
+                " (for a drill, spec.backup.restoreTest.server.resources)"
+            ),
         ),
         (failed_job(), [EVICTED], [], "Evicted", "from node node-1: The node was low on resource: memory;"),
         (failed_job(), [DRAINED], [], "Evicted", "Eviction API: evicting"),
