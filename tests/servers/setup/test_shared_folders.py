@@ -50,10 +50,11 @@ def test_a_folder_without_other_users_becomes_the_services(machine, before):
     ("before", "theirs"),
     [
         (f"mkdir target; install -d -o {NEIGHBOUR} target/database", "target/database"),
-        (f"mkdir -m 711 target; install -d -o {NEIGHBOUR} target/.hidden", "target/.hidden"),
+        (f"mkdir target; install -d -o {NEIGHBOUR} target/.hidden", "target/.hidden"),
         (f"install -d -o {NEIGHBOUR} {OWN}-2", f"{OWN}-2"),
         (f"install -d -o {NEIGHBOUR} target", "target"),
         ("mkdir -m 1777 target", "target"),
+        (f"install -d -g {NEIGHBOUR} -m 2775 target", "target"),
         (
             "mkdir -m 1777 target; cd target; seq -f %0200g 2000 | xargs touch",
             "target",
@@ -71,11 +72,50 @@ def test_of_a_shared_folder_the_service_gets_its_subfolder(machine, before, thei
     assert not machine.succeeds(f"ls {OWN}", NEIGHBOUR)
 
 
-def test_a_closed_folder_is_reported(machine):
-    """Opening it is its owner's decision."""
-    assert machine.succeeds(f"install -d -o {NEIGHBOUR} -m 750 target")
-    assert "cannot reach" in grant(machine)
-    assert not machine.succeeds(WRITE, SERVICE)
+@pytest.mark.parametrize("mode", ["750", "711", "744"])
+@pytest.mark.parametrize("closed", ["target", f"target/{PREFIX}/openbao"])
+def test_a_closed_folder_is_named(machine, closed, mode):
+    """Opening it is its owner's decision. The store opens each folder for reading, as `ls` does."""
+    use = f"ls target 'target/{PREFIX}' 'target/{PREFIX}/openbao' && {WRITE}"
+    assert machine.succeeds(f"mkdir -p {OWN}-2; chmod {mode} '{closed}'")
+    (warning,) = grant(machine).splitlines()
+    assert f" {machine.folder / closed}," in warning
+    assert not machine.succeeds(use, SERVICE)
+    assert machine.succeeds(f"chmod o+rx '{closed}'")
+    assert grant(machine) == ""
+    assert machine.succeeds(use, SERVICE)
+
+
+@pytest.mark.parametrize(("mode", "works"), [(0o700, False), (0o711, True)])
+def test_above_the_target_the_service_only_has_to_enter(machine, mode, works):
+    """The store does not read those folders."""
+    machine.folder.chmod(mode)
+    assert (grant(machine) == "", machine.succeeds(WRITE, SERVICE)) == (works, works)
+
+
+@pytest.mark.parametrize("mode", ["750", "2750"])
+@pytest.mark.parametrize("share", ["", f"touch target/dump; chmod o+rx target target/*/ {OWN}/.."])
+def test_another_job_still_reads_through_its_group(machine, mode, share):
+    """Both after the script and after the command that it prints."""
+    assert machine.succeeds(
+        f"umask 027; {WRITE}; chgrp -R {NEIGHBOUR} target; "
+        f"find target -type d -exec chmod {mode} {{}} +; {share}"
+    )
+    read = f"ls -R target; cat {OWN}/backup"
+    repair = grant(machine).partition("run: ")[2]
+    assert machine.succeeds(read, NEIGHBOUR)
+    assert machine.succeeds(repair)
+    assert grant(machine) == ""
+    assert machine.succeeds(f"{read}; umask 027; touch {OWN}/next", SERVICE)
+    assert machine.succeeds(read, NEIGHBOUR)
+    assert machine.succeeds(f"cat {OWN}/next", NEIGHBOUR) == (mode == "2750")
+
+
+def test_no_folder_is_created_through_a_link(machine):
+    """The link is above the cluster's subfolder."""
+    assert machine.succeeds(f"mkdir -m 777 target private; ln -s ../private 'target/{PREFIX}'")
+    assert "link" in grant(machine)
+    assert not list((machine.folder / "private").iterdir())
 
 
 def test_a_folder_that_cannot_be_listed_keeps_its_owner(machine):

@@ -37,7 +37,7 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
     why = (
         "Create the folder, writable only by the user who takes backups. When run as root, this makes the "
         f"service user, {SERVICE_USER}, the owner, if that user exists. Of a folder that others use, it gets "
-        "only the cluster's subfolder."
+        "only the cluster's subfolder. A group other than root's keeps its access to an existing folder."
     )
     return PolicyBundle(
         subject="store",
@@ -63,36 +63,66 @@ def _give_to_service(request: PolicyRequest) -> str:
     )
     is_shared = ("(", "!", "-user", "root", "-o", "-perm", "-020", ")")
     find_users = shell_command("find", ".", "-prune", "!", "-user", SERVICE_USER, *is_shared)
-    give = shell_command("install", "-d", "-o", SERVICE_USER, "-g", SERVICE_USER, "-m", _MODE, ".")
-
-    def enter(word: str) -> tuple[str, ...]:
-        # Whoever can write to the folder could otherwise choose what root gives away.
-        refuse = (warn(f"{own} leads through a link, so it keeps its owner"), "exit 0")
-        return (
-            f"expected=${{PWD%/}}/{word}",
-            f"cd -P ./{word}",
-            shell_if('[ "$PWD" != "$expected" ]', *refuse),
-        )
-
-    prefix = shell_command(request.prefix)
-    give_subfolder = (f"(umask 022; {shell_command('mkdir', '-p', own)})", *enter(prefix), give)
+    give_with_group = shell_command("install", "-d", "-o", SERVICE_USER, "-g", SERVICE_USER, "-m", _MODE, ".")
+    # Another job may read the backups through the folder's group.
+    give_without_group = (f"chown {SERVICE_USER} .", "chmod u+rwx,o-rwx .")
+    give = if_else('[ "$(stat -c %g .)" = 0 ]', (give_with_group,), give_without_group)
+    linked = (
+        f"{own} leads through a link, so it keeps its owner, and backups will fail. Replace the link with a "
+        "folder, or choose another target"
+    )
+    # Whoever can write to the folder could otherwise choose what root gives away.
+    enter = (
+        'expected=${PWD%/}/"$part"',
+        'cd -P ./"$part"',
+        shell_if('[ "$PWD" != "$expected" ]', warn(linked), "exit 0"),
+    )
+    levels = request.prefix.split("/")
+    create = '[ -d "./$part" ] || { (umask 022; mkdir "./$part"); is_new=true; }'
+    give_subfolder = (
+        for_each("part", levels, "is_new=false", create, *enter),
+        # A new folder may have inherited the group of those who share the target.
+        shell_if('"$is_new"', f"chgrp {SERVICE_USER} ."),
+        give,
+    )
     # Root's earlier backups leave folders that the service cannot enter.
-    give_each_level = for_each(
-        "part", request.prefix.split("/"), '[ -d "./$part" ] || break', *enter('"$part"'), give
-    )
-    as_service = ("setpriv", "--reuid", SERVICE_USER, "--regid", SERVICE_USER, "--init-groups")
-    unreachable = (
-        f"the user {SERVICE_USER} cannot reach its folder, so the service's backups will fail. Let it enter "
-        f"{request.target.path} and the folders above and below, or choose another target"
-    )
+    give_each_level = for_each("part", levels, '[ -d "./$part" ] || break', *enter, give)
     return subshell(
         shell_command("cd", "-P", request.target.path),
         f"users=$({find_users})",
         f"content=$({find_content})",
-        f"subfolder=${{PWD%/}}/{prefix}",
+        "target=$PWD",
+        f"subfolder=${{PWD%/}}/{shell_command(request.prefix)}",
         if_else('[ -n "$users$content" ]', give_subfolder, (give, give_each_level)),
-        f'{shell_command(*as_service)} test -w "$PWD" || {warn(unreachable)}',
+        *_warn_of_missing_access(levels),
         shell_if('[ "$PWD" = "$subfolder" ]', _warn_of_earlier_backups(request)),
+    )
+
+
+def _warn_of_missing_access(levels: list[str]) -> tuple[str, ...]:
+    """Warn unless the service can read and enter each folder from `$target` down, and write to the last."""
+
+    def require(test: str, access: str, remedy: str) -> str:
+        as_service = f"setpriv --reuid {SERVICE_USER} --regid {SERVICE_USER} --init-groups"
+        template = (
+            f"warning: the user {SERVICE_USER} cannot {access} %s, so its backups will fail. {remedy}, "
+            "or choose another target\\n"
+        )
+        return f'{as_service} test {test} || {shell_command("printf", template)} "$PWD" >&2'
+
+    # Testing "." keeps one closed folder from failing all those below it.
+    each_level = for_each(
+        "part",
+        (".", *levels),
+        '[ -d "./$part" ] || break',
+        'cd -P ./"$part"',
+        require("-r . -a -x .", "read and enter", "Give it both permissions on that folder alone"),
+    )
+    return (
+        'cd -P "$target"',
+        require('-e "$PWD"', "reach", "Let it enter the folders above that one"),
+        each_level,
+        require("-w .", "write to", "Give it write permission on that folder alone"),
     )
 
 
@@ -105,7 +135,7 @@ def _warn_of_earlier_backups(request: PolicyRequest) -> str:
         f"own=${{PWD%/}}/{prefix}",
         'cd -P "$own"',
         '[ "$PWD" = "$own" ]',
-        f"chown -hR {SERVICE_USER}:{SERVICE_USER} .",
+        f"chown -hR {SERVICE_USER} .",
     )
     message = (
         f"the user {SERVICE_USER} does not own the earlier backups in {request.prefix}, so the service's "

@@ -109,8 +109,9 @@ def _notes(
     else:
         yield "If an earlier script set a rule that expires these backups, make sure that the rule is gone."
     yield (
-        "If the bucket is versioned, deleted backups remain as noncurrent versions. Add a rule that deletes "
-        "those and, on S3, expired delete markers (NoncurrentVersionExpiration, ExpiredObjectDeleteMarker)."
+        "If the bucket is versioned, deleted backups remain as noncurrent versions. Add a separate rule "
+        "that deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration, "
+        "ExpiredObjectDeleteMarker)."
     )
     if not facts.traits.sweeps:
         yield "Unfinished uploads from killed runs are not visible, and the store removes them after a week."

@@ -1,8 +1,8 @@
 # lifecycle: openbao/prod, for copy
 # - There is no retention policy: all backups are kept, so no rule to expire them is printed.
 # - If an earlier script set a rule that expires these backups, make sure that the rule is gone.
-# - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a rule that
-#   deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
+# - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a separate rule
+#   that deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
 #   ExpiredObjectDeleteMarker).
 
 # 1. Set the bucket's lifecycle rules, unless it has others.

@@ -4,8 +4,8 @@
 #   later.
 # - WARNING: the rule also deletes pinned backups. To protect them, add bao-backup-expires: "true"
 #   to spec.backup.target.tags, and print the policies again.
-# - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a rule that
-#   deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
+# - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a separate rule
+#   that deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
 #   ExpiredObjectDeleteMarker).
 # - Unfinished uploads from killed runs are not visible, and the store removes them after a week.
 # fill in <RESOURCE-GROUP>: the resource group of the storage account

@@ -5,8 +5,8 @@
 # - WARNING: the rule also deletes backups that are pinned with --until. For a pin without an end
 #   date, bao-backup pin sets a temporary hold, which the rule respects. That requires the
 #   storage.objects.update permission, which the printed roles do not have.
-# - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a rule that
-#   deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
+# - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a separate rule
+#   that deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
 #   ExpiredObjectDeleteMarker).
 # - Unfinished uploads from killed runs are not visible, and the store removes them after a week.
 

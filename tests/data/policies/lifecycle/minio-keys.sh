@@ -3,8 +3,8 @@
 #   settings keep. There is therefore no rule for ordinary backups; runs or bao-backup prune must
 #   apply retention.
 # - If an earlier script set a rule that expires these backups, make sure that the rule is gone.
-# - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a rule that
-#   deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
+# - If the bucket is versioned, deleted backups remain as noncurrent versions. Add a separate rule
+#   that deletes those and, on S3, expired delete markers (NoncurrentVersionExpiration,
 #   ExpiredObjectDeleteMarker).
 
 # 1. MinIO has no lifecycle rule for abandoned uploads. It removes them automatically, after one day
