@@ -9,7 +9,6 @@
 | was changed in many records since the restore | unknown: another backup would look the same |
 """
 
-
 import pytest
 from tests.harness import client
 from tests.harness.openbao.server_program import OPENBAO, VAULT

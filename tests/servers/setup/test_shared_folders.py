@@ -111,6 +111,14 @@ def test_another_job_still_reads_through_its_group(machine, mode, share):
     assert machine.succeeds(f"cat {OWN}/next", NEIGHBOUR) == (mode == "2750")
 
 
+def test_a_new_target_is_closed_to_the_group_of_its_parent(machine):
+    """The setgid bit would otherwise pass that group on to every backup."""
+    assert machine.succeeds(f"chgrp {NEIGHBOUR} .; chmod g+s .")
+    assert grant(machine) == ""
+    assert machine.succeeds(WRITE, SERVICE)
+    assert not machine.succeeds("ls target", NEIGHBOUR)
+
+
 def test_no_folder_is_created_through_a_link(machine):
     """The link is above the cluster's subfolder."""
     assert machine.succeeds(f"mkdir -m 777 target private; ln -s ../private 'target/{PREFIX}'")

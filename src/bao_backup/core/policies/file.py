@@ -37,7 +37,7 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
     why = (
         "Create the folder, writable only by the user who takes backups. When run as root, this makes the "
         f"service user, {SERVICE_USER}, the owner, if that user exists. Of a folder that others use, it gets "
-        "only the cluster's subfolder. A group other than root's keeps its access to an existing folder."
+        "only the cluster's subfolder. A group other than root's keeps its access to earlier backups."
     )
     return PolicyBundle(
         subject="store",
@@ -64,9 +64,12 @@ def _give_to_service(request: PolicyRequest) -> str:
     is_shared = ("(", "!", "-user", "root", "-o", "-perm", "-020", ")")
     find_users = shell_command("find", ".", "-prune", "!", "-user", SERVICE_USER, *is_shared)
     give_with_group = shell_command("install", "-d", "-o", SERVICE_USER, "-g", SERVICE_USER, "-m", _MODE, ".")
-    # Another job may read the backups through the folder's group.
+    # Another job may read earlier backups through the folder's group. A new folder merely inherits one.
     give_without_group = (f"chown {SERVICE_USER} .", "chmod u+rwx,o-rwx .")
-    give = if_else('[ "$(stat -c %g .)" = 0 ]', (give_with_group,), give_without_group)
+    give = (
+        f"readers=$({shell_command('find', '.', '-prune', '!', '-group', '0', '!', '-empty')})",
+        if_else('[ -z "$readers" ]', (give_with_group,), give_without_group),
+    )
     linked = (
         f"{own} leads through a link, so it keeps its owner, and backups will fail. Replace the link with a "
         "folder, or choose another target"
@@ -78,22 +81,17 @@ def _give_to_service(request: PolicyRequest) -> str:
         shell_if('[ "$PWD" != "$expected" ]', warn(linked), "exit 0"),
     )
     levels = request.prefix.split("/")
-    create = '[ -d "./$part" ] || { (umask 022; mkdir "./$part"); is_new=true; }'
-    give_subfolder = (
-        for_each("part", levels, "is_new=false", create, *enter),
-        # A new folder may have inherited the group of those who share the target.
-        shell_if('"$is_new"', f"chgrp {SERVICE_USER} ."),
-        give,
-    )
+    create = '[ -d "./$part" ] || (umask 022; mkdir "./$part")'
+    give_subfolder = (for_each("part", levels, create, *enter), *give)
     # Root's earlier backups leave folders that the service cannot enter.
-    give_each_level = for_each("part", levels, '[ -d "./$part" ] || break', *enter, give)
+    give_each_level = for_each("part", levels, '[ -d "./$part" ] || break', *enter, *give)
     return subshell(
         shell_command("cd", "-P", request.target.path),
         f"users=$({find_users})",
         f"content=$({find_content})",
         "target=$PWD",
         f"subfolder=${{PWD%/}}/{shell_command(request.prefix)}",
-        if_else('[ -n "$users$content" ]', give_subfolder, (give, give_each_level)),
+        if_else('[ -n "$users$content" ]', give_subfolder, (*give, give_each_level)),
         *_warn_of_missing_access(levels),
         shell_if('[ "$PWD" = "$subfolder" ]', _warn_of_earlier_backups(request)),
     )

@@ -7,8 +7,8 @@
 
 # 1. Create the folder, writable only by the user who takes backups. When run as root, this makes
 #    the service user, bao-backup, the owner, if that user exists. Of a folder that others use, it
-#    gets only the cluster's subfolder. A group other than root's keeps its access to an existing
-#    folder.
+#    gets only the cluster's subfolder. A group other than root's keeps its access to earlier
+#    backups.
 mkdir -p -m 0750 /srv/backups
 if [ "$(id -u)" = 0 ] && id bao-backup > /dev/null 2>&1; then
   (
@@ -21,8 +21,7 @@ if [ "$(id -u)" = 0 ] && id bao-backup > /dev/null 2>&1; then
     subfolder=${PWD%/}/openbao/prod
     if [ -n "$users$content" ]; then
       for part in openbao prod; do
-        is_new=false
-        [ -d "./$part" ] || { (umask 022; mkdir "./$part"); is_new=true; }
+        [ -d "./$part" ] || (umask 022; mkdir "./$part")
         expected=${PWD%/}/"$part"
         cd -P ./"$part"
         if [ "$PWD" != "$expected" ]; then
@@ -31,17 +30,16 @@ if [ "$(id -u)" = 0 ] && id bao-backup > /dev/null 2>&1; then
           exit 0
         fi
       done
-      if "$is_new"; then
-        chgrp bao-backup .
-      fi
-      if [ "$(stat -c %g .)" = 0 ]; then
+      readers=$(find . -prune '!' -group 0 '!' -empty)
+      if [ -z "$readers" ]; then
         install -d -o bao-backup -g bao-backup -m 0750 .
       else
         chown bao-backup .
         chmod u+rwx,o-rwx .
       fi
     else
-      if [ "$(stat -c %g .)" = 0 ]; then
+      readers=$(find . -prune '!' -group 0 '!' -empty)
+      if [ -z "$readers" ]; then
         install -d -o bao-backup -g bao-backup -m 0750 .
       else
         chown bao-backup .
@@ -56,7 +54,8 @@ if [ "$(id -u)" = 0 ] && id bao-backup > /dev/null 2>&1; then
             './openbao/prod leads through a link, so it keeps its owner, and backups will fail. Replace the link with a folder, or choose another target' >&2
           exit 0
         fi
-        if [ "$(stat -c %g .)" = 0 ]; then
+        readers=$(find . -prune '!' -group 0 '!' -empty)
+        if [ -z "$readers" ]; then
           install -d -o bao-backup -g bao-backup -m 0750 .
         else
           chown bao-backup .
