@@ -116,8 +116,15 @@ def test_a_copy_of_the_safe_is_locked_out(site, shell):
     site.run("backup")
     copied = read_login(site.safe / "secrets/restore-login")
     tokens = [log_in(site, copied), log_in(site, read_login(site.folder / "secrets/login"))]
-    (block,) = section(KEEP_IT_WORKING, "A copy of the safe in other hands")
-    paste(shell, with_values(block, {"ROLE": f"{site.prefix}-restore"}))
+    lock_out, revoke = section(KEEP_IT_WORKING, "A copy of the safe in other hands")
+    lock_out = lock_out.replace("/etc/bao-backup", str(site.folder))
+    for role in ("bao-backup", "bao-restore"):
+        site.cluster.ask("PUT", f"auth/approle/role/{role}", {"token_policies": role})
+    paste(shell, lock_out)
+    assert site.cluster.ask("GET", "auth/approle/role/bao-restore"), "a neighbour's role stays"
+    paste(shell, with_values(lock_out, {"PREFIX": site.prefix}))
+    assert site.cluster.leader().request("GET", "sys/storage/raft/snapshot", token=tokens[0]).status == 403
+    paste(shell, revoke)
     paste(shell, of_safe(site, "Test the safe"), failed="2:bao-backup")
     update(site)
     paste(shell, of_safe(site, "Test the safe"))

@@ -183,6 +183,8 @@ and `"${SERVERS[@@]}"` to each restore.
    The log has only hashes: `@client write sys/audit-hash/DEVICE input=ACCESSOR` prints an accessor's hash.
    Without the log, run `bao-backup browse "$SAFETY"`, and in its shell `@client list auth/token/accessors`.
    A token from before the restore was revoked if its accessor is missing there.
+   If you locked out a copy of this safe after the backup, its login works again: repeat "A copy of the safe
+   in other hands" in the manual.
 2. See what else was undone: `bao-backup secrets diff ID "$SAFETY"`, with the ID of the restored backup.
 3. Revoke the certificates again: `bao-backup secrets restore "$SAFETY" pki/cert/ --recursive`.
 4. Restore each rotated transit key under another name:

@@ -85,7 +85,10 @@ def _warnings(update: Update, host: HostFiles) -> Iterator[str]:
         yield f"the host's document does not list {', '.join(unlisted)}: the safe's commands do"
     if update.lacking:
         needs = ", ".join(update.lacking)
-        yield f"the document also needs {needs}, which the safe lacks: a new host must get that elsewhere"
+        yield (
+            f"the document also needs {needs}, which the safe lacks: a new host must get that elsewhere,"
+            " except for a signing key, which it makes anew"
+        )
     if update.other_addresses:
         yield "the safe names none of the document's servers: a copy of production must never get its safe"
 
