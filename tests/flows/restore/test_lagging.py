@@ -8,7 +8,7 @@ from tests.flows.site import NODES
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
-from bao_backup.core.server.nodes import NodeResponse
+from bao_backup.core.server.nodes import NodeResponse, NodeState
 
 TIMEOUT = LeaderLostError("ask it", "timed out")
 
@@ -45,3 +45,13 @@ def test_a_node_without_an_answer_is_unknown_and_hides_no_other(indexes, unknown
     expected += [f"{NODES[number]} is behind" for number in behind]
     assert all(warning.startswith(start) for warning, start in zip(warnings, expected, strict=True))
     site.check(data="old", submissions=1, safety=True)
+
+
+def test_the_restarts_wait_for_a_node_that_is_down():
+    """It is not called behind, but restarting another node would cost the quorum all the same."""
+    site = RestoreSite()
+    site.cluster.cluster_id = "another"
+    site.cluster.states[NODES[2]] = NodeState.UNREACHABLE
+    restored = site.run(force=True)
+    assert restored.next_steps[0].startswith("wait until every node")
+    assert not any("behind" in warning for warning in restored.warnings)

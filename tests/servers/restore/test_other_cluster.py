@@ -85,7 +85,11 @@ def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: Serv
         find_out = re.search(r"^To check .*?, run: (.*)$", done.printed, re.MULTILINE)[1]
         found = console.terminal.paste(f"{find_out} {everywhere}").printed
         assert re.search(rf"{first.url}\)?: stale: it is behind the leader", found), found
-        assert re.findall(r"^next: (node\d):", found, re.MULTILINE)[::2] == [first.name, leader.name], found
+        assert re.search(rf"restart and unseal all nodes .* first {first.name} .* then the leader", found), (
+            found
+        )
+        sign = re.search(r'the leader logs "(.*?)"', found)[1]
+        wait_until("that log line", lambda: sign in leader.process.log.read_text(), seconds=30)
 
         assert console.follow(done.printed)[2:] == [leader.name]
         assert_healed(cluster)

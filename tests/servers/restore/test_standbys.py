@@ -236,13 +236,15 @@ def test_only_a_follower_that_lacks_the_backup_is_named(cluster, console, tmp_pa
         with without_room_for_snapshots(stuck):
             printed = run(console, restore)
             assert behind.findall(printed) == [stuck.url], printed
+            assert "read the warnings" in printed.splitlines()[-1]
             assert stuck.applied_index() < healthy.applied_index()
             restarts = re.findall(r"^next: (wait|restart|node\d)", printed, re.MULTILINE)
             assert restarts == (["wait", stuck.name, healthy.name] if cluster.program.is_openbao else [])
             check = re.search(r"^To check .*?, run: (.*)$", printed, re.MULTILINE)[1]
             found = run(console, check)
             assert behind.findall(found) == [stuck.url], found
-            assert found.index("disk") < found.index("TLS") < found.index("systemctl")
+            assert found.index("disk") < found.index("TLS")
+            assert "systemctl" not in found
 
         index = cluster.leader().applied_index()
         wait_until("the follower to catch up", lambda: stuck.applied_index() >= index, seconds=60)

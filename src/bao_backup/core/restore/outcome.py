@@ -177,8 +177,9 @@ def not_applied_error(
         return RestoreNotAppliedError(doing, why)
     hint = (
         f"{sent_to} received the snapshot and may be the only node with the backup's data: before it becomes"
-        " leader again, remove it from the cluster, empty its data folder and let it join again; its log"
-        " says why it stopped leading; then restore again"
+        " leader again, remove it from the cluster, empty its data folder and let it join again (a Vault that"
+        ' hung before "pre-seal teardown complete" has applied nothing, and can stay); its log says why it'
+        " stopped leading; then restore again"
     )
     return RestoreNotAppliedError(doing, why, hint=hint)
 

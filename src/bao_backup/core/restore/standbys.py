@@ -67,12 +67,16 @@ def lagging_warning(node: Standby, product: str) -> str:
 
 
 def steps_for_lagging_nodes(lagging: Iterable[Standby], stale: StaleStandbys) -> tuple[str, ...]:
-    """Return what to do about nodes that a later check finds behind the leader, likeliest cause first."""
+    """Return what to do about nodes that a later check finds behind the leader, likeliest cause first.
+
+    The steps have no commands to paste: with a full disk, a restart of every node would cost the quorum.
+    """
     last_resort = (
-        "when every node has caught up, run this check again; follow the steps below only if there is no"
-        f' transfer and no full disk, and the leader logs "remote error: tls" for that node: {_OLD_TLS_KEY}'
+        'only if the leader logs "remote error: tls" for that node, restart and unseal all nodes one at a'
+        f" time, first {stale.names} and then the leader, and do not stop halfway: {_OLD_TLS_KEY}"
     )
-    return (*(lagging_warning(node, stale.product) for node in lagging), last_resort, *restart_steps(stale))
+    warnings = (lagging_warning(node, stale.product) for node in lagging)
+    return (*warnings, "when every node has caught up, run this check again", one_line(last_resort))
 
 
 def restart_headline(stale: StaleStandbys, *, catch_up_first: bool = False) -> str:
@@ -81,7 +85,9 @@ def restart_headline(stale: StaleStandbys, *, catch_up_first: bool = False) -> s
     Set `catch_up_first` if a node may lack the backup: restarting another one could then cost the quorum.
     """
     restart = (
-        "wait until every node has caught up with the leader, then restart" if catch_up_first else "restart"
+        "wait until every node is unsealed and has caught up with the leader, then restart"
+        if catch_up_first
+        else "restart"
     )
     if stale.leader:
         nodes = _describe_restart_order(stale, stale.leader)

@@ -111,7 +111,8 @@ bao-backup restore "$BACKUP" "${SERVERS[@@]}" --identity "$IDENTITY"
 ```
 
 Follow the steps that it prints. **If it warns that a node is behind the leader, restart no node until that
-one has caught up.** If it does not catch up, check its log and its free disk space.
+one has caught up.** If it does not catch up, check its log and its free disk space. If a node is down, start
+and unseal it first. The printed check needs an administrator's login to tell whether a standby is stale.
 
 Then run this on the backup host, because a roll-back erases the login of a host that is newer than the
 backup:
@@ -133,6 +134,7 @@ If a server still has its data, do not restore: see "Most servers are gone" in t
 2. Start new servers with empty data folders, the same seal, and the backup's version. Do not initialise
    them, and upgrade only after the restore. Their certificates must be from the CA in the first block, if it
    names one. Each needs free disk space and free memory of about twice the backup's size.
+   Keep any `audit` blocks as they were at the time of the backup.
 3. Until you are done, each needs `http_read_timeout = "4h"` in its `listener` block, and for the root token
    @root_token_setting.
 
@@ -165,7 +167,8 @@ export @{prefix}_TOKEN="$RECOVERY_TOKEN"
 
 After a roll-back or a lost cluster, tokens, secret IDs and certificates that were revoked since the backup
 are valid again. Transit keys and database passwords that were rotated since then have their old values.
-The manual has all the commands, under this heading in "Roll a cluster back".
+The manual has all the commands, under this heading in "Roll a cluster back". Use this safe's identity with
+them, because the host's does not decrypt a safety backup that was made here.
 
 **Keep the safety backup until you have finished: it may hold the only copy of the newer keys and passwords.**
 Set `SAFETY` to its ID, which is in the printed undo command. A lost cluster has no safety backup, so use a

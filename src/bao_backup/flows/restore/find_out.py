@@ -175,7 +175,7 @@ def _report_node_checks(
         context.reporter.report(line)
     # A node that is behind needs attention, whichever data the cluster has.
     if stale and (lagging := lagging_nodes(checks)):
-        for line in "\n".join(steps_for_lagging_nodes(lagging, stale)).splitlines():
+        for line in steps_for_lagging_nodes(lagging, stale):
             context.reporter.report(line)
 
 

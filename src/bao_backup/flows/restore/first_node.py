@@ -194,7 +194,7 @@ class FirstNode:
             if not reported and waited >= min(LONG_WAIT_SECONDS, timeout):
                 reporter.report(
                     f"still waiting for {self._name} to {doing} (up to {timeout:g} s): {status.description}; "
-                    "its log says why, such as a missing folder of an audit log"
+                    "its log says why, such as a full disk, or a missing folder of an audit log"
                 )
                 reported = True
             if waited >= timeout:

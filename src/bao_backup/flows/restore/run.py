@@ -302,7 +302,8 @@ class RestoreFlow:
         """Revoke the login token, and build the result of a successful restore."""
         leader = outcome.sample.leader or outcome.sample.forwarding_standby
         assert leader is not None  # noqa: S101 - the cluster has settled
-        self._warn(unavailable_node_warnings(outcome.sample.nodes))
+        unavailable = unavailable_node_warnings(outcome.sample.nodes)
+        self._warn(unavailable)
         self.release()
         contents = proposal.contents
         seal = seal_after_restore(proposal)
@@ -316,7 +317,7 @@ class RestoreFlow:
             other_seal=seal.type != proposal.seal.type,
             stale=stale,
             old_tls_key=proposal.of_other_nodes and seal.automatic,
-            catch_up_first=bool(lagging) or not all_checked,
+            catch_up_first=bool(lagging or unavailable) or not all_checked,
         )
         if not self._settings.restore:  # a manager writes the reminder into the status itself
             next_steps += (revocations_reminder(self.safety_key),)

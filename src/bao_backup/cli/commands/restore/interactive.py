@@ -172,10 +172,10 @@ class InteractiveRestoreRequest(RestoreRequest):
             undo_lines = format_undo_instructions(self.source, self.choice, self.settings, safety_key, state)
         check_lines = self._check_lines(self.settings, outcome)
         if (completed := outcome.restored) is not None:
-            new_warnings = set(completed.warnings) - set(self.shown_warnings)
-            needs_check = completed.stale_standbys or outcome.no_login_works or new_warnings
+            warned = not set(completed.warnings) <= set(self.shown_warnings)
+            needs_check = completed.stale_standbys or outcome.no_login_works or warned
             return format_success(
-                completed, undo_lines, check_lines if needs_check else (), verbose=self.verbose
+                completed, undo_lines, check_lines if needs_check else (), verbose=self.verbose, warned=warned
             )
         if error is not None and outcome.may_be_applied:
             old_cluster_name = self.proposal.leader.cluster_name if self.proposal is not None else ""

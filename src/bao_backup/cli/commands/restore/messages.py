@@ -98,10 +98,20 @@ def confirmation_prompt(cluster: str) -> str:
 
 
 def format_success(
-    completed: CompletedRestore, undo_lines: Sequence[str], check_lines: Sequence[str], *, verbose: bool
+    completed: CompletedRestore,
+    undo_lines: Sequence[str],
+    check_lines: Sequence[str],
+    *,
+    verbose: bool,
+    warned: bool,
 ) -> list[str]:
-    """Describe a successful restore: the next steps, how to undo it, and last the result."""
+    """Describe a successful restore: the next steps, how to undo it, and last the result.
+
+    `warned` says that there are warnings which the plan did not show.
+    """
     result = f"{completed.key} is restored to {completed.namespace}/{completed.name}"
+    if warned:
+        result += "; first read the warnings above"
     stale = completed.stale_standbys
     if stale:
         result += f"; follow the steps above to restart {'every node' if stale.leader else 'the standbys'}"
