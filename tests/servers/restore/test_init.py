@@ -127,7 +127,9 @@ def test_three_new_nodes_become_the_lost_cluster(site, lost, new, retry_join):
     ended = begin(site, lost, cluster, "--unseal-keys", lost.keys_file).wait(120)
     assert ended.code == 0, ended.err
     first, *others = cluster.addresses
-    *rest, pin, headline = ended.out.splitlines()
+    *rest, reminder, pin, headline = ended.out.splitlines()
+    assert "Redo revocations" in reminder
+    assert not ended.result.get("nextStep")
     pinned = site.begin(*shlex.split(pin.partition("bao-backup ")[2]), "-o", "json").wait()
     assert (pinned.code, pinned.json["key"]) == (0, lost.key), pinned.err
     assert headline.endswith(f"is restored: {first} leads the cluster {lost.cluster_id}")
