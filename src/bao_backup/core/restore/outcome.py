@@ -114,8 +114,9 @@ def explain_rejection(error: RestoreRefusedError, inventory: Inventory) -> Resto
 def describe_self_seal_causes(seal: str) -> str:
     """List why a server with an automatic seal seals itself in a restore. `seal` describes the backup's."""
     return (
-        f"the usual causes are a seal that lacks the backup's key ({seal}), which recovery keys do not"
-        " replace, an audit block that differs from the backup's, and a full disk"
+        "the usual causes are a seal that lacks the backup's key, an audit block that differs from the"
+        f" backup's, and a full disk; every server needs the seal of the backup ({seal}), whose key the"
+        " recovery keys do not replace"
     )
 
 
