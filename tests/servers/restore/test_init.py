@@ -340,17 +340,25 @@ def test_a_static_seal_is_checked_as_far_as_it_can_be(site, authority, tmp_path_
                 assert_serves(cluster, lost)
 
 
-def test_a_server_that_cannot_store_the_backup_is_not_said_to_have_it(site, authority, tmp_path_factory):
+def test_a_server_that_cannot_store_the_backup_is_not_said_to_have_it(authority, tmp_path_factory):
     """It seals itself as with a wrong key, but is empty after a restart. The printed check shows that."""
+
+    def delay_the_upload(progress):
+        # A new server tries its stored keys every 5 s, and its last try would undo the sealing.
+        if progress.message.startswith("sending the backup"):
+            time.sleep(10)
+
     seal = static_seal(tmp_path_factory.mktemp("keys"), "a")
     lost = lose_cluster(tmp_path_factory.mktemp("lost"), OPENBAO, authority, seal)
     with empty_servers(tmp_path_factory.mktemp("new"), OPENBAO, authority, seal=seal) as cluster:
         (node,) = cluster.nodes
-        with without_room_for_snapshots(node):
-            ended = begin(site, lost, cluster).wait(120)
-        assert (ended.code, ended.result["reason"]) == (4, "RestoreSealed"), ended.err
-        assert re.search(f"log.*key.*audit.*disk.*restart.*{lost.cluster_id}", ended.result["message"])
-        assert "do not restore again" not in ended.err
+        backups = api.open_catalogue(lost.target, cluster="default/openbao")
+        server = api.Server((node.url,), ca_file=cluster.ca_file)
+        with without_room_for_snapshots(node), pytest.raises(api.BaoBackupError) as caught:
+            backups.initialize("latest", server, confirm=lambda _: True, progress=delay_the_upload)
+        assert (caught.value.exit_code, caught.value.reason) == (4, "RestoreSealed")
+        assert re.search(f"log.*key.*audit.*disk.*restart.*{lost.cluster_id}", caught.value.hint)
+        assert "do not restore again" not in caught.value.hint
         cluster.kill(node)
         node.start()
         wait_until("the server to lead", node.health, equals=ACTIVE, seconds=60)
