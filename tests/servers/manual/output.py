@@ -44,7 +44,7 @@ def _command_at_start(text):
     while words and isinstance(command, click.Group):
         command = command.get_command(click.Context(command), words[0])
         taken.append(words.pop(0))
-    if command is None:
+    if command in (None, program):
         return None
     options = [each for each in command.params if isinstance(each, click.Option) and not each.is_flag]
     with_value = {name for option in options for name in option.opts}

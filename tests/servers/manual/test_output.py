@@ -34,6 +34,7 @@ def test_an_alarm_counts_unless_the_page_shows_it(line):
         ("bao-backup policy store --for prune prints them", ["policy store --for prune"]),
         ("run bao-backup list --target 's3://a?b=c&d=e', and choose", ["list --target 's3://a?b=c&d=e'"]),
         ("bao-backup show KEY lists the recipients", []),
+        ("chown bao-backup .", []),
         ("written by  bao-backup 0.4.0\n# runs or bao-backup prune must apply retention", []),
     ],
 )
