@@ -25,38 +25,36 @@ class _Page(Template):
 _PAGE = _Page("""\
 # The safe of @cluster
 
-**Keep this folder away from the backup host, the bucket and the cluster.** It decrypts every backup, and
-its login can overwrite the cluster. The backups are in `@target`.
-If that is lost, and `clusters.yaml` has `secondaryTargets`, put the location of one of them into the `target`
-of `restore.yaml`, and use its keys.
+**Keep this folder away from the backup host, the bucket and the cluster.** Its private key decrypts every
+backup, and its login can overwrite the cluster.
 
-| file | what it is |
+The backups are in `@target`.
+To recover, you also need the seal's keys, access to the store, and the programs `bao-backup` and `@client`.
+
+Always begin with "Start here". Then go to the section for your case:
+
+| what happened | section |
 |---|---|
-| `identity.txt` | the private key that decrypts the backups |
-| `clusters.yaml` | the host's document, for a new host |
-| `restore.yaml` | the document for the commands below |
-| `secrets` | the login for restores, the CAs, and the receivers |
-| `cluster-id` | the ID of the cluster that this safe belongs to |
-| `replaced` | the files that updates have replaced, if any |
+| a secret is wrong or deleted | "A lost secret" |
+| the cluster is running, but much of its data is wrong | "A roll-back" |
+| all servers are gone, or their data is gone | "A lost cluster" |
+| the machine that takes the backups is gone | "A lost host" |
+| nothing, but you want to check that this safe works | "Test the safe" |
 
-These are copies. After any change, bring the safe to the host, log in as an administrator, and run
-`bao-backup init --production --update-safe --safe . --file @document` in it.
-That writes this page anew, so keep your own notes in another file.
-
-You also need the seal's keys, access to the store, and the programs `bao-backup` and `@client`.
+Finish with "Afterwards".
 
 ## Start here
 
-Open `bash` in this folder, and paste the blocks one at a time: some ask a question. If the servers have
-moved, correct their addresses in this block. Each needs its own address, not a load balancer's.
-If a CA has changed, replace `secrets/server-ca/ca.crt`, or `secrets/store/caCert` for the store. If the block
-names no such file, export `@{prefix}_CACERT` or `AWS_CA_BUNDLE` instead.
+If the store is lost, or a CA has changed, first read "A lost store or a changed CA" below.
+
+Open `bash` in this folder. Paste the blocks one at a time, because some prompt for input. If the servers have
+moved, correct their addresses in the first block. Use each server's own address, not a load balancer's.
 
 ```sh
 @variables
 ```
 @store_login
-Choose a backup from before the damage. For another than the newest, set `BACKUP` to its ID:
+Choose a backup from before the damage. If that is not the newest backup, set `BACKUP` to its ID:
 
 ```sh
 bao-backup list
@@ -65,9 +63,11 @@ BACKUP="latest"
 @trust_note
 ## Test the safe
 
-While the cluster runs, this checks that the safe's identity and login can restore. It changes nothing,
-but prints the plan and the warnings of a real roll-back. Keep the `< /dev/null`: without it, your own login
-could pass the test in place of the safe's. If the login fails, update the safe.
+This dry run checks that the safe's private key and login can restore a backup. The cluster must be running.
+The command changes nothing, although it prints the same plan and warnings as a real roll-back.
+
+Keep the `< /dev/null`. Without it, the command could use your own login, and pass even though the safe's
+login is broken. If the login fails, follow "Update the safe" below.
 
 ```sh
 bao-backup restore "$BACKUP" --dry-run "${SERVERS[@@]}" --identity "$IDENTITY" < /dev/null
@@ -75,19 +75,22 @@ bao-backup restore "$BACKUP" --dry-run "${SERVERS[@@]}" --identity "$IDENTITY" <
 
 ## A lost secret
 
-The cluster runs, and everything else stays as it is. Log in with a token that may write the secret:
+These steps restore one secret into the running cluster, and change nothing else. Log in with a token that has
+permission to write the secret:
 
 ```sh
 @client login -no-print
 ```
 
-Put in the secret's path. If the newest backup has the damage too, set `BACKUP` to the ID that this shows
-under `RESTORE FROM`:
+Set `SECRET` to the secret's path, and list its history:
 
 ```sh
 SECRET="secret/app/db"
 bao-backup secrets history "$SECRET" --identity "$IDENTITY" @open_keys
 ```
+
+If the secret is also wrong or missing in the newest backup, set `BACKUP` to the ID that the history shows
+under `RESTORE FROM`. Then restore the secret:
 
 ```sh
 bao-backup secrets restore "$BACKUP" "$SECRET" "${SERVERS[@@]}" --identity "$IDENTITY" @open_keys
@@ -95,12 +98,13 @@ bao-backup secrets restore "$BACKUP" "$SECRET" "${SERVERS[@@]}" --identity "$IDE
 
 ## A roll-back
 
-The cluster runs, and **everything** goes back to the time of the backup. This uses the safe's login, and
-takes a safety backup first. It warns of the nodes that need a restart afterwards, such as OpenBao's standbys,
-so have the seal's keys at hand. If the safe's login fails, add `--token-file FILE` with an administrator's
-token.
+A roll-back returns **everything** in the running cluster to the time of the backup. The command first takes a
+safety backup of the current data. It uses the safe's login. If that login fails, add `--token-file FILE` with
+an administrator's token.
 
 - **A roll-back is an outage.** Writes fail while the servers load the backup.
+- Have the seal's keys ready. Some nodes, such as OpenBao's standbys, need a restart afterwards. The command
+  warns you which nodes are affected.
 - Each server needs free disk space and free memory of about twice the backup's size.
 - If sending the backup may take over 30 s, each server needs `http_read_timeout = "4h"` in its
   `listener` block.
@@ -110,122 +114,134 @@ token.
 bao-backup restore "$BACKUP" "${SERVERS[@@]}" --identity "$IDENTITY"
 ```
 
-Follow the steps that it prints. **If it warns that a node is behind the leader, restart no node until that
-one has caught up.** If it does not catch up, check its log and its free disk space. If a node is down, start
-and unseal it first. The printed check needs an administrator's login to tell whether a standby is stale.
+Follow the steps that the command prints. **If it warns that a node is behind the leader, do not restart any
+node until the lagging node has caught up.** If that node does not catch up, check its log and its free disk
+space. If a node is down, start and unseal it before you restart the others. Log in as an administrator before
+you run the printed `restore --find-out` command, or it cannot detect a stale standby.
 
-Then run this on the backup host, because a roll-back erases the login of a host that is newer than the
-backup:
+A roll-back erases the backup host's login if that login was created after the backup. To test the login, run
+this on the backup host:
 
 ```sh
 bao-backup check --config @document
 ```
 
-If the login fails, create a secret ID as it says, and put that into the host's `secrets/login/secret_id`.
+If the login fails, create a secret ID as the error describes, and save it in `secrets/login/secret_id` on the
+host.
 
-Continue with "Redo revocations and rotations" below. A roll-back also erases the safe's own login if that is
-newer than the backup, so **update the safe afterwards**.
+Continue with "Redo revocations and rotations" below. **Then follow "Update the safe"**, because a
+roll-back also erases the safe's own login if it was created after the backup.
 
 ## A lost cluster
 
 If a server still has its data, do not restore: see "Most servers are gone" in the manual.
 
-1. Keep the old servers off, and stop any automatic unsealer. The restore reminds you with a warning.
-2. Start new servers with empty data folders, the same seal, and the backup's version. Do not initialise
-   them, and upgrade only after the restore. Their certificates must be from the CA in the first block, if it
-   names one. Each needs free disk space and free memory of about twice the backup's size.
-   Keep any `audit` blocks as they were at the time of the backup.
-3. Until you are done, each needs `http_read_timeout = "4h"` in its `listener` block, and for the root token
-   @root_token_setting.
+If this is a rehearsal, first isolate the new servers from production and its databases. Otherwise, they
+rotate production's passwords. In a rehearsal, also skip the `pin` commands and "A lost host".
 
-For a rehearsal, first cut the servers off from production and its databases, or they rotate its passwords.
-Then skip the pins and "A lost host".
+1. Keep the old servers off. The restore prints a warning to remind you. Also stop any automatic unsealer.
+2. Prepare new servers with empty data folders and the server version that the backup was taken from. Upgrade
+   only after the restore. Each server needs free disk space and free memory of about twice the backup's size.
+3. Configure the same seal and the same `audit` blocks, if any, as at the time of the backup. If the block in
+   "Start here" names a CA for the servers, their certificates must be issued by that CA.
+4. For the duration of the recovery, add `http_read_timeout = "4h"` to each server's `listener` block.
+   To be able to generate a root token, also add
+   @root_token_setting.
+5. Start the servers, but do not initialise them.
+
+Restore the backup:
 
 ```sh
 bao-backup restore "$BACKUP" --init "${SERVERS[@@]}" --identity "$IDENTITY"@unseal_keys
 ```
 
-Follow the steps that it prints. Keep retention from deleting the restored backup and the newest one:
+Follow the steps that the command prints. Pin the restored backup and the newest backup, so that retention
+does not delete them:
 
 ```sh
 bao-backup pin "$BACKUP" --until 30d
 bao-backup pin latest --until 30d
 ```
 
-Logins from the time of the backup work again. If you have none, make a root token from the @root_keys:
+Logins from the time of the backup work again. If you have none, generate a root token from the @root_keys:
 
 ```sh
 RECOVERY_TOKEN="$(bao-backup root-token "${SERVERS[@@]}")"
 export @{prefix}_TOKEN="$RECOVERY_TOKEN"
 ```
 
+Check that every server has joined the cluster:
+
 ```sh
 @client operator raft list-peers
 ```
 
+Continue with "Redo revocations and rotations".
+
 ## Redo revocations and rotations
 
-After a roll-back or a lost cluster, tokens, secret IDs and certificates that were revoked since the backup
-are valid again. Transit keys and database passwords that were rotated since then have their old values.
-The manual has all the commands, under this heading in "Roll a cluster back". Use this safe's identity with
-them, because the host's does not decrypt a safety backup that was made here.
+A roll-back or the restore of a lost cluster undoes all revocations and rotations since the backup. Revoked
+tokens, secret IDs and certificates are valid again. Rotated transit keys and database passwords have their
+old values.
+
+This section is a summary. For the full commands, see the section of the same name in "Roll a cluster back" in
+the manual. Run them with this safe's `identity.txt`, because the host's private key cannot decrypt a safety
+backup that was taken with this safe.
 
 **Keep the safety backup until you have finished: it may hold the only copy of the newer keys and passwords.**
-Set `SAFETY` to its ID, which is in the printed undo command. A lost cluster has no safety backup, so use a
-newer backup than the restored one. If there is none, the newer key versions are lost, and you must reset the
-passwords in the database.
+Set `SAFETY` to its ID, which is in the undo command that the roll-back printed.
 
-**The safety backup also holds the bad change.** Restore only named items, never a whole engine, and run each
-restore with `--dry-run` first. After an intrusion, review the revocations, set new database passwords, and
-use recovered keys only to decrypt.
+If you restored a lost cluster, there is no safety backup. Set `SAFETY` to the ID of a backup that is newer
+than the restored backup. If you have no newer backup, the newer transit key versions are lost, and you must
+reset the passwords in the database.
 
-Log in as an administrator. Add `--identity "$IDENTITY" @open_keys` to each `bao-backup` command below,
-and `"${SERVERS[@@]}"` to each restore.
+**The safety backup also holds the bad change.** Restore individual items by name, never a whole engine, and
+run each restore with `--dry-run` first. After an intrusion, review each revocation before you repeat it, set
+new database passwords, and use recovered keys only to decrypt.
 
-1. Revoke the tokens and secret IDs again that the audit log shows as revoked, including a lost host's.
-   The log has only hashes: `@client write sys/audit-hash/DEVICE input=ACCESSOR` prints an accessor's hash.
-   Without the log, run `bao-backup browse "$SAFETY"`, and in its shell `@client list auth/token/accessors`.
-   A token from before the restore was revoked if its accessor is missing there.
-   If you locked out a copy of this safe after the backup, its login works again: repeat "A copy of the safe
-   in other hands" in the manual.
+Log in as an administrator. Add `--identity "$IDENTITY" @open_keys` to each `bao-backup` command in these
+steps. Also add `"${SERVERS[@@]}"` to each `secrets restore` command.
+
+1. Repeat each revocation of a token or secret ID that the audit log shows, including those for a lost host.
+   - The log contains only hashes. To get an accessor's hash, run
+     `@client write sys/audit-hash/DEVICE input=ACCESSOR`.
+   - If you have no audit log, run `bao-backup browse "$SAFETY"`. In the shell that it opens, run
+     `@client list auth/token/accessors`. If a token was created before the restore, and its accessor is
+     missing from that list, the token had been revoked.
+   - If you revoked the login of a copy of this safe after the backup, that login works again. Repeat the
+     steps of "A copy of the safe in other hands" in the manual.
 2. See what else was undone: `bao-backup secrets diff ID "$SAFETY"`, with the ID of the restored backup.
 3. Revoke the certificates again: `bao-backup secrets restore "$SAFETY" pki/cert/ --recursive`.
 4. Restore each rotated transit key under another name:
    `bao-backup secrets restore "$SAFETY" transit/keys/NAME --into transit/keys/NAME-recovered`.
-   Rotate the original key again. Decrypt the newer data with the recovered key, and encrypt it anew with the
-   original one. **Delete neither key.**
+   Rotate the original key again. Decrypt the newer data with the recovered key, and re-encrypt it with the
+   original key. **Delete neither key.**
 5. Restore each database connection whose password was rotated:
    `bao-backup secrets restore "$SAFETY" database/config/NAME --overwrite`. If the dry run shows an unwanted
-   role, reset the password in the database instead, and write it to the connection. Then rotate each static
-   role: `@client write -f database/rotate-role/NAME`.
+   role, reset the password in the database instead, and write the new password to the connection. Then rotate
+   each static role: `@client write -f database/rotate-role/NAME`.
 6. Register and reload each plugin that was upgraded since the backup.
 
 ## A lost host
 
-On the new host, as root, paste "Start here" unless you have. You need the keys of both users of the store,
-and the root token from above or an administrator's `@client login`:
+Work as root on the new host. Paste the blocks of "Start here", unless you have already done so in this shell.
+Log in as an administrator with `@client login`, or use the root token from "A lost cluster". You also need
+the access keys of both users of the store: the backup user and the prune user.
 
 ```sh
 bao-backup init --production --safe . @init_options
 ```
 
-It makes a new login and a new drill identity, and prints the remaining steps. It leaves the safe as it is.
+The command creates a new login for backups, and a new drill identity, the private key with which the host
+decrypts backups to test them. It does not change the safe.
 
-If `clusters.yaml` has `signing`, make a new signing key before those steps, because the safe has none:
-
-1. Run `bao-backup key generate signing` in the host's `secrets/NAME`, a new folder with the name from
-   `signing.secretRef`. Give the folder and its files the group and the modes of the other Secrets.
-2. If the host's document has `trustedKeys`, add the printed public key. **Keep the old public keys**, because
-   earlier backups need them.
-3. If the lost host may be in other hands, so may its signing key. Set that key's `notAfter` to a time before
-   the loss. A thief can still backdate a backup, so treat that key's backups as suspect, and remove the key
-   once you have enough newer backups.
-4. Update the safe, so that it accepts the new host's backups.
+If `clusters.yaml` has a `signing` section, follow "A signing key for a new host" below. Then follow the
+remaining steps that the command printed.
 
 ## Afterwards
 
-If you made a root token in this shell, this revokes it. Every other token stays, also those that you made
-with it:
+If you generated a root token in this shell, revoke it with this block. All other tokens stay valid, including
+those that you created with the root token:
 
 ```sh
 if [ -n "$RECOVERY_TOKEN" ]; then
@@ -236,6 +252,51 @@ fi
 
 Close this shell. If you logged in on a machine that is not yours, delete `~/.vault-token`. Remove this folder
 from the machine, once you know that you have another copy of it.
+
+## What the safe contains
+
+| file | what it is |
+|---|---|
+| `identity.txt` | the safe's identity: the private key that decrypts the backups |
+| `clusters.yaml` | the backup host's configuration, for setting up a new host |
+| `restore.yaml` | the configuration that the commands on this page use |
+| `secrets` | the login for restores, the CA certificates, and the notification receivers |
+| `cluster-id` | the ID of the cluster that this safe belongs to |
+| `replaced` | the files that updates have replaced, if any |
+
+## Update the safe
+
+The safe holds copies of the host's settings, so update it after any change to the set-up. Bring this folder
+to the backup host, and log in as an administrator. Then, in this folder, run
+`bao-backup init --production --update-safe --safe . --file @document`.
+The update overwrites this page, so keep your own notes in another file.
+
+## A lost store or a changed CA
+
+If the store is lost, look for `secondaryTargets` in `clusters.yaml`. Copy the location of one secondary
+target into `target` in `restore.yaml`, and use that target's access keys in "Start here".
+
+If a CA has changed, replace its file in this folder. If the first block of "Start here" does not name that
+file, export the variable instead, with the path of the new CA certificate:
+
+| CA of | file | variable |
+|---|---|---|
+| the servers | `secrets/server-ca/ca.crt` | `@{prefix}_CACERT` |
+| the store | `secrets/store/caCert` | `AWS_CA_BUNDLE` |
+
+## A signing key for a new host
+
+The safe does not contain the private signing key. If you sign your backups, a new host needs a new key:
+
+1. Create the folder `secrets/NAME` on the host, where `NAME` is the name in `signing.secretRef`. Run
+   `bao-backup key generate signing` in that folder. Give the folder and its files the same group and
+   permissions as the others in `secrets`.
+2. If the host's configuration has `trustedKeys`, add the printed public key. **Keep the old public keys**,
+   because they verify the earlier backups.
+3. If the lost host may be compromised, assume that its signing key was stolen. Set that key's `notAfter` to a
+   time before the loss. An attacker can still backdate a backup, so treat all backups signed with that key as
+   suspect. Remove the key once you have enough newer backups.
+4. Follow "Update the safe", so that the commands on this page accept the new host's backups.
 @untrusted_backups""")
 _TRUST_NOTE = """
 `latest` is the newest backup that one of the `trustedKeys` in `restore.yaml` signed. If a command skips a
@@ -250,35 +311,36 @@ can write to the store. `download` and `secrets` do not refuse such a backup if 
 
 If the key was changed, get the new public key from a source that you trust, and never from the store. Save it
 as `signing.pub`, and add `--trusted-key signing.pub` to each command that reads or pins a backup. That option
-replaces the safe's keys. Update the safe afterwards.
+overrides the `trustedKeys` in `restore.yaml`. Update the safe afterwards.
 
-A backup from before you began to sign has no signature, and neither has a safety backup that was made with
-this safe. If you are sure that such a backup is yours, set `BACKUP` to its ID, and download it:
+Two kinds of backup have no signature: backups from before you enabled signing, and safety backups that were
+taken with this safe. If you are sure that such a backup is yours, set `BACKUP` to its ID, and download it:
 
 ```sh
 bao-backup download "$BACKUP" unsigned.snap --identity "$IDENTITY"
 ```
 
-Then replace `"$BACKUP"` with `--from unsigned.snap` in the `bao-backup restore` command, and delete the file
-afterwards.
+Then replace `"$BACKUP"` with `--from unsigned.snap` in the `bao-backup restore` command, and delete
+`unsigned.snap` afterwards.
 """
 _STORE_LOGIN = _Page("""
-Enter the keys of the store's user that makes backups:
+Enter the store credentials that the host uses for backups:
 
 ```sh
 for name in @names; do read -rsp "$name: " "$name"; echo; export "$name"; done
 ```
 """)
 _GOOGLE_LOGIN = """
-Name the key file of the service account that makes backups:
+Enter the path of the key file for the service account that makes backups:
 
 ```sh
 read -erp "Key file: " GOOGLE_APPLICATION_CREDENTIALS; export GOOGLE_APPLICATION_CREDENTIALS
 ```
 """
 _CLOUD_IDENTITY = _Page("""
-The host reached the store with its machine's cloud identity. Use a machine that has the same one, or your own
-login, which must be allowed to read and write there: @login.
+The backup host accessed the store with its machine's cloud identity. Use a machine with the same identity,
+or use your own cloud login, which needs read and write permission on the store.
+To use your own login, @login.
 """)
 _OWN_LOGINS = {
     Provider.S3: "export `AWS_PROFILE`, or `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`",
@@ -288,20 +350,22 @@ _OWN_LOGINS = {
 _FOR_OPENBAO = {
     "client": "bao",
     "prefix": "BAO",
-    "root_token_setting": "`disable_unauthed_generate_root_endpoints = false` there",
+    "root_token_setting": "`disable_unauthed_generate_root_endpoints = false` to the `listener` block",
     "roll_back_risk": """\
 **If the options of an `audit` block have changed since the backup, first give the block a new name** on
-  every server, and restart them one at a time. Otherwise the roll-back leaves no leader. Putting the old
-  options back beforehand causes the same outage. The new name changes the hashes in the audit log.""",
+  every server, and restart the servers one at a time. Otherwise, the roll-back leaves the cluster without a
+  leader. Do not put the old options back beforehand, because that causes the same outage. Renaming the block
+  changes the hashes in the audit log.""",
 }
 _FOR_VAULT = {
     "client": "vault",
     "prefix": "VAULT",
     "root_token_setting": '`enable_unauthenticated_access = ["generate-root"]` at the top level (Vault 2)',
     "roll_back_risk": """\
-In rare cases, Vault hangs: the leader logs `stopping raft active node`, and a minute later still no
-  `pre-seal teardown complete`. If your seal has unseal keys, have their holders ready first. Then end the
-  leader with `kill -9`, start it, and unseal it with the keys from before the restore.""",
+In rare cases, Vault hangs during a roll-back. The leader logs `stopping raft active node`, and has not logged
+  `pre-seal teardown complete` a minute later. If this happens and you use unseal keys, have the key holders
+  ready before you act. Stop the hung leader with `kill -9`, start it again, and unseal it with the keys from
+  before the restore.""",
 }
 _FOR_SHAMIR = {"open_keys": "--unseal-keys -", "unseal_keys": " --unseal-keys -", "root_keys": "unseal keys"}
 _FOR_AUTOMATIC_SEAL = {"open_keys": '"${SEAL[@]}"', "unseal_keys": "", "root_keys": "recovery keys"}
