@@ -180,6 +180,19 @@ class RaftCluster(Running):
             seconds=60,
             log=self.nodes[0].process.log,
         )
+        wait_until(
+            "every node's heartbeat", self._leader_lists_all, seconds=60, log=self.nodes[0].process.log
+        )
+
+    def _leader_lists_all(self) -> bool:
+        # A standby's heartbeats are separate from Raft, and 5 s apart. Until one arrives, it looks down.
+        leader = self.find_leader()
+        if leader is None:
+            return False
+        answer = leader.request("GET", "sys/ha-status", token=self.root_token)
+        if answer.status != 200:
+            return False
+        return len(leader.content(answer, "GET sys/ha-status")["data"]["nodes"]) >= len(self.nodes)
 
     def _takes_write(self) -> bool:
         # The leader of a moment ago may still step down for the quorum that the last test took from it.

@@ -91,7 +91,7 @@ def test_with_an_automatic_seal_every_node_restarts(tmp_path: Path, server: Serv
         sign = re.search(r'the leader logs "(.*?)"', found)[1]
         wait_until("that log line", lambda: sign in leader.process.log.read_text(), seconds=30)
 
-        assert console.follow(done.printed)[2:] == [leader.name]
+        assert console.follow(done.printed)[2:] == [leader.name], done.printed
         assert_healed(cluster)
         assert cluster.read_secret("since") == {"written": "after the restart"}
         console.go_to(cluster.leader())
