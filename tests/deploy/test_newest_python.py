@@ -16,6 +16,7 @@ FOLDERS = ("adapters/openbao", "adapters/storage/http", "adapters/storage/s3", "
 
 @pytest.mark.servers
 @pytest.mark.repeat
+@pytest.mark.timeout(2700)  # a whole suite in one process, which shares the cores with all other parts
 def test_fast_tests_pass_on_the_newest_python(tmp_path: Path) -> None:
     """Those of all that speaks to servers, stores and the system."""
     python = build.binary("python3")
