@@ -210,7 +210,7 @@ def recover(site, pods):
     Returns the pod that the restore named.
     """
     # The page says to skip the new issuer for this login. tests/servers/policies pastes that step.
-    fill_in, install, prepare, restore, store_keys, choose_pod, join, unseal, ready, _, back_up = DISASTER
+    fill_in, install, prepare, restore, store_keys, choose_pod, join, unseal, ready, back_up, _ = DISASTER
     site.save_values(VALUES)
     for block in (fill_in, install, prepare):
         site.paste(block.text)
