@@ -21,7 +21,10 @@ def table() -> str:
     """A row for each server: all tests use the first one."""
     rows = [(name, _extent(name)) for name in PROGRAMS]
     rows.append((OLDEST_VAULT, "a backup, a restore, and `secrets restore`"))
-    rows += [(folder.name.replace("-", " "), "recorded answers, and a snapshot") for folder in _recordings()]
+    rows += [
+        (folder.name.replace("-", " "), "recorded responses and a stored snapshot only")
+        for folder in _recordings()
+    ]
     lines = [f"| {_named(name)} | {extent} |\n" for name, extent in rows]
     return "| server | tested with |\n|---|---|\n" + "".join(lines)
 
