@@ -2,8 +2,8 @@
 
 make screenshot
 
-The report is of a week of real backups, one of them damaged, under a clock that was set back. The status page
-shows the made-up clusters of `demo.fleet`.
+The report is of a week of real backups, under a clock that was set back. The status page shows the made-up
+clusters of `demo.fleet`.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from demo.picture import IMAGES
 from demo.stage import Stage, stage
 
 REPORT_HEIGHT = 1105
-#: Days ago: the first backup, the one that is opened with its keys, and the one that is damaged.
-DAYS, OPENED, DAMAGED = 6, 1, 2
+#: Days ago: the first backup, and the one that is opened with its keys.
+DAYS, OPENED = 7, 1
 #: Run the program at a time that the first argument names.
 AT = """
 import sys, time_machine
@@ -40,7 +40,7 @@ class Week:
         self._place = place
         self._document = place.work / "vault.yaml"
 
-    def run(self, days: float, *arguments: str, exit_code: int = 0) -> str:
+    def run(self, days: float, *arguments: str) -> str:
         """Run a command as if it were so many days ago; return what it prints."""
         today = datetime.now(UTC).replace(hour=2, minute=0, second=0, microsecond=0)
         moment = (today - timedelta(days=days)).isoformat()
@@ -52,7 +52,7 @@ class Week:
             text=True,
             check=False,
         )
-        if done.returncode != exit_code:
+        if done.returncode != 0:
             raise SystemExit(f"{' '.join(arguments)} ended with {done.returncode}")
         return done.stdout
 
@@ -70,22 +70,17 @@ class Week:
         self._document.write_text(yaml.safe_dump(document))
 
     def report(self) -> str:
-        """The report after a week of backups, checks and one accident."""
+        """The report after a week of daily backups and checks."""
         config = ("--config", "vault.yaml")
         self.sign()
         for days in range(DAYS, -1, -1):
             key = self.run(days, "backup", *config).split()[0]
-            if days == DAMAGED:
-                file = self._place.nightly / key
-                content = bytearray(file.read_bytes())
-                content[len(content) // 2] ^= 1
-                file.write_bytes(content)
-            self.run(days - 0.05, "verify", *config, key, exit_code=6 if days == DAMAGED else 0)
+            self.run(days - 0.05, "verify", *config, key)
             if days == OPENED:
                 self.run(days - 0.1, "prove", *config, key, "--unseal-keys", "keys")
         drill = ("drill", *config, "latest", "--unseal-keys", "keys", "--canary", "secret/app/db")
         self.run(-0.1, *drill)
-        return self.run(-0.2, "report", *config, "--since", f"{DAYS + 1}d", "--output", "html")
+        return self.run(-0.2, "report", *config, "--since", f"{DAYS}d", "--output", "html")
 
 
 def main() -> None:
