@@ -43,6 +43,9 @@ Always begin with "Start here". Then go to the section for your case:
 
 Finish with "Afterwards".
 
+After any change to the backup set-up, follow "Update the safe". An update overwrites this page, so keep your
+own notes in another file.
+
 ## Start here
 
 If the store is lost, or a CA has changed, first read "A lost store or a changed CA" below.
@@ -202,7 +205,8 @@ new database passwords, and use recovered keys only to decrypt.
 Log in as an administrator. Add `--identity "$IDENTITY" @open_keys` to each `bao-backup` command in these
 steps. Also add `"${SERVERS[@@]}"` to each `secrets restore` command.
 
-1. Repeat each revocation of a token or secret ID that the audit log shows, including those for a lost host.
+1. Repeat each revocation of a token or secret ID that the audit log shows. If you revoked a lost host's
+   secret ID after the backup, revoke it again, too.
    - The log contains only hashes. To get an accessor's hash, run
      `@client write sys/audit-hash/DEVICE input=ACCESSOR`.
    - If you have no audit log, run `bao-backup browse "$SAFETY"`. In the shell that it opens, run
@@ -266,10 +270,9 @@ from the machine, once you know that you have another copy of it.
 
 ## Update the safe
 
-The safe holds copies of the host's settings, so update it after any change to the set-up. Bring this folder
-to the backup host, and log in as an administrator. Then, in this folder, run
+The safe holds copies of the host's settings. To refresh them, bring this folder to the backup host, and log
+in as an administrator. Then, in this folder, run
 `bao-backup init --production --update-safe --safe . --file @document`.
-The update overwrites this page, so keep your own notes in another file.
 
 ## A lost store or a changed CA
 
