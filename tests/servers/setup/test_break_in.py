@@ -99,7 +99,10 @@ def test_the_safe_trusts_what_the_host_trusts(site, shell):
     test, roll_back = of_safe(site, "Test the safe"), of_safe(site, "A roll-back")
     paste(shell, f"BACKUP={unsigned}\n{test}", failed="6:bao-backup")
     paste(shell, of_safe(site, "A backup is not trusted"))
-    paste(shell, roll_back.replace('"$BACKUP"', "--from unsigned.snap"), CONFIRMATION)
+    printed = paste(shell, roll_back.replace('"$BACKUP"', "--from unsigned.snap"), CONFIRMATION)
+    download, undo = re.findall(r"^To undo .*?: (bao-backup .*)$", printed, re.MULTILINE)
+    assert download.endswith(".snap"), "the decrypted file must not look encrypted"
+    paste(shell, f"{download}\n{undo} --dry-run")
 
     new_host = Host(site.folder.parent, site.cluster, "new-host")
     new_host.init()

@@ -14,7 +14,7 @@ from bao_backup.cli.printed_commands import CommandLine, format_command
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import RestoreChoice
 from bao_backup.cli.selection.server_options import TOKEN_FILE
-from bao_backup.core.catalog.names import display_id, is_encrypted
+from bao_backup.core.catalog.names import display_id, is_encrypted, plain_key
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.restore.initialization import PIN_DURATION, InitProposal
 from bao_backup.core.restore.settings import RestoreSettings
@@ -59,9 +59,12 @@ def format_undo_instructions(
     selector = ["--key", display_id(safety_key)]
     if settings.trusted_keys and not settings.signing_key and "--config" in store_options:
         cluster = f"{settings.namespace}/{settings.name}"
-        file = safety_key.rpartition("/")[2]
+        file = plain_key(safety_key).rpartition("/")[2]  # `download` decrypts
         download = format_command(["download", *store_options, "--cluster", cluster, safety_key, file])
-        needs.append(f"the safety backup in a file, because no trusted key signed it: {download}")
+        needs.append(
+            "the safety backup in a file (delete it afterwards),"
+            f" because no trusted key signed it: {download}"
+        )
         selector = ["--from", file]
     arguments = [*selector, *store_options, *_server_options(choice, settings)]
     arguments += _to_arguments({"--deadline": choice.deadline, "--state": state})
