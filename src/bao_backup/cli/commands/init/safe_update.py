@@ -87,7 +87,7 @@ def _warnings(update: Update, host: HostFiles) -> Iterator[str]:
         needs = ", ".join(update.lacking)
         yield (
             f"the document also needs {needs}, which the safe lacks: a new host must get that elsewhere,"
-            " except for a signing key, which it makes anew"
+            " except for a signing key, which you replace with a new one"
         )
     if update.other_addresses:
         yield "the safe names none of the document's servers: a copy of production must never get its safe"
