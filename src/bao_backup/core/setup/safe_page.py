@@ -37,11 +37,12 @@ Always begin with "Start here". Then go to the section for your case:
 |---|---|
 | a secret is wrong or deleted | "A lost secret" |
 | the cluster is running, but much of its data is wrong | "A roll-back" |
+| a server still has its data, but there is no leader | "Most servers are gone" in the manual |
 | all servers are gone, or their data is gone | "A lost cluster" |
 | the machine that takes the backups is gone | "A lost host" |
 | nothing, but you want to check that this safe works | "Test the safe" |
 
-Finish with "Afterwards".
+Finish with "Afterwards". The manual is the `docs` folder of bao-backup's source.
 
 After any change to the backup set-up, follow "Update the safe". An update overwrites this page, so keep your
 own notes in another file.
@@ -119,8 +120,9 @@ bao-backup restore "$BACKUP" "${SERVERS[@@]}" --identity "$IDENTITY"
 
 Follow the steps that the command prints. **If it warns that a node is behind the leader, do not restart any
 node until the lagging node has caught up.** If that node does not catch up, check its log and its free disk
-space. If a node is down, start and unseal it before you restart the others. Log in as an administrator before
-you run the printed `restore --find-out` command, or it cannot detect a stale standby.
+space. If a node is down, first start it, unseal it and let it catch up. Then restart every listed node,
+including that node. Log in as an administrator before you run the printed `restore --find-out` command, or it
+cannot detect a stale standby.
 
 A roll-back erases the backup host's login if that login was created after the backup. To test the login, run
 this on the backup host:
@@ -240,7 +242,8 @@ The command creates a new login for backups, and a new drill identity, the priva
 decrypts backups to test them. It does not change the safe.
 
 If `clusters.yaml` has a `signing` section, follow "A signing key for a new host" below. Then follow the
-remaining steps that the command printed.
+remaining steps that the command printed. They include revoking the lost host's secret ID. Do that before
+"Afterwards", while you are still logged in.
 
 ## Afterwards
 
