@@ -15,6 +15,7 @@ import time
 from contextlib import closing
 from pathlib import Path
 
+import yaml
 from tests.cli.world import World, plain_environment
 from tests.deploy.rendering import call_helm
 from tests.harness.age import person
@@ -144,6 +145,7 @@ class Recording:
             self.package_chart()
         if self.has("notify"):
             self.leave_findings_open()
+            self.fail_under_cron()
         (self.out / "list.json").write_text(self.run("list", "--output", "json", *self.config))
         shutil.copytree(world.target, self.out / "bucket")
         if self.has("discard"):
@@ -197,6 +199,14 @@ class Recording:
         shutil.copy(state / "notifications.json", self.out / "troubled")
         copy_database(state, self.out / "troubled")
 
+    def fail_under_cron(self):
+        """Keep the ledger of a job that fails, and cannot reach its receiver."""
+        state = self.world.folder / "cron-state"
+        self.environment["STATE_DIRECTORY"] = str(state)
+        self.run("backup", "--config", "missing.yaml", "--notify", f"ops={NOWHERE}", code=1)
+        (ledger,) = state.rglob("*.json")
+        shutil.copy(ledger, self.out / "cron-ledger.json")
+
     def use_several_targets(self, server):
         """Encrypted copies, a fallback's backup, a hold in each target, an `unpin`, and a history."""
         folder = self.world.folder / "targets"
@@ -243,11 +253,29 @@ class Recording:
                 *("--address", server.addresses[0], "--token-file", self.out / "root-token.txt"),
                 *("--target", site / "target", "--keep-monthly", "84", "--notify-file", receivers),
             )
+            if "--update-safe" in self.run("init", "--help"):
+                self.sign_and_update_safe(document, site / "safe")
             self.run("backup", "--config", document)
         names = {str(site): SITE_FOLDER, server.addresses[0]: SITE_SERVER, hook.url: NOWHERE}
         replace_in_files(site / "safe", names)
         for kept in ("safe", "target"):
             shutil.copytree(site / kept, self.out / "production" / kept)
+
+    def sign_and_update_safe(self, document, safe):
+        """Let the host trust only its own signatures. The update keeps the safe's earlier files."""
+        secret = document.parent / "secrets/signing"
+        secret.mkdir()
+        public_key = self.run("key", "generate", secret / "signing").strip()
+        content = yaml.safe_load(document.read_text())
+        content["spec"]["backup"] |= {
+            "signing": {"secretRef": {"name": "signing"}},
+            "trustedKeys": [{"publicKey": public_key}],
+        }
+        document.write_text(yaml.safe_dump(content))
+        self.run(
+            *("init", "--production", "--update-safe", "--non-interactive"),
+            *("--file", document, "--safe", safe, "--token-file", self.out / "root-token.txt"),
+        )
 
     def package_chart(self):
         """Keep the chart as Helm packages it."""

@@ -11,6 +11,7 @@ from tests.harness.receivers import Hook
 from tests.upgrades.releases import RELEASES, having, lost
 
 from bao_backup.core.health.fleet import decode_findings
+from bao_backup.core.notify.ledger import decode_ledger, decode_notes, encode_ledger
 
 every_release = pytest.mark.parametrize("commit", having("troubled"))
 
@@ -22,6 +23,15 @@ def test_findings_are_read_whole(commit):
     written = [json.loads(line) for line in text.splitlines()]
     assert [each["code"] for each in written] == ["DocumentsUnreadable"]
     assert lost(written, json.loads(msgspec.json.encode(decode_findings(text)))) == []
+
+
+@pytest.mark.parametrize("commit", having("cron-ledger.json"))
+def test_a_cron_jobs_ledger_is_read_whole(commit):
+    """Including the finding that the job could not deliver, which fails the backup's ping."""
+    written = (RELEASES / commit / "cron-ledger.json").read_bytes()
+    notes = decode_notes(written)
+    assert [key.code for key in notes.job.undelivered] == ["BackupFailing"]
+    assert lost(json.loads(written), json.loads(encode_ledger(decode_ledger(written), notes))) == []
 
 
 @every_release

@@ -72,6 +72,9 @@ def test_a_safe_recovers_cluster_and_host(commit, empty_server, tmp_path):
     update = "bao-backup init --production --update-safe --non-interactive --safe safe --file host/*.yaml"
     with Terminal(site, variables | {"BAO_TOKEN": empty_server.root_token}) as terminal:
         pasted = terminal.paste(update)
-    assert (pasted.failed, "warning" in pasted.printed) == ("", False), pasted.printed
+    # A site that signs gets one warning: no safe holds the private signing key.
+    assert (pasted.failed, pasted.printed.count("warning")) == ("", int("signing" in old)), pasted.printed
+    for_restores = yaml.safe_load((safe / "restore.yaml").read_text())["spec"]["backup"]
+    assert for_restores.get("trustedKeys") == old.get("trustedKeys")
     assert "revoke -self" not in (safe / "README.md").read_text()
     assert set(before.values()) <= set(contents(safe).values())
