@@ -4,7 +4,7 @@ import json
 import os
 import shlex
 import threading
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
@@ -12,6 +12,7 @@ from tests.cli.commands.test_encryption import encrypt_to, flip, lines_of, place
 from tests.core.snapshot.archives import GENUINE
 from tests.harness.age import age, person
 from tests.harness.certificates import Authority
+from tests.harness.process import wait_until
 
 from bao_backup import api
 from bao_backup.adapters.openbao.connection import tls_context
@@ -267,6 +268,25 @@ def write_into(pipe, content):
     return writer
 
 
+def write_for_next_reader(pipe, content):
+    """Like `write_into`, but the writer has the pipe open when this returns.
+
+    Polling for the content instead would race with the writer's `open`, and could lose the write.
+    """
+    with open(os.open(pipe, os.O_RDONLY | os.O_NONBLOCK), "rb"):  # so that the next line does not block
+        stream = pipe.open("wb", buffering=0)
+
+    def try_write():
+        with suppress(BrokenPipeError):  # no reader yet
+            return stream.write(content)
+
+    def write():
+        with stream:
+            wait_until("a reader of the pipe", try_write, seconds=30)
+
+    threading.Thread(target=write, daemon=True).start()
+
+
 def test_rotated_secrets_are_seen(tmp_path):
     """A file always. A named pipe outside of a command, as in a manager, if it has a new writer."""
     file, pipe = tmp_path / "file", tmp_path / "pipe"
@@ -277,7 +297,5 @@ def test_rotated_secrets_are_seen(tmp_path):
     os.mkfifo(pipe)
     write_into(pipe, b"old")
     assert [read_bytes(pipe, "read it") for _ in range(2)] == [b"old", b"old"]
-    write_into(pipe, b"new")
-    while (content := read_bytes(pipe, "read it")) == b"old":
-        pass
-    assert content == b"new"
+    write_for_next_reader(pipe, b"new")
+    assert [read_bytes(pipe, "read it") for _ in range(2)] == [b"new", b"new"]
