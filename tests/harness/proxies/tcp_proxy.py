@@ -320,14 +320,14 @@ class _Pair:
         """
         if self.ended.is_set():
             return
+        if reset:  # first, because another thread may close the sockets as soon as `ended` is set
+            for each in (self.client, self.server):
+                with contextlib.suppress(OSError):
+                    each.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         self.ended.set()
         for each in (self.client, self.server):
             with contextlib.suppress(OSError):
-                if reset:
-                    each.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-                    each.shutdown(socket.SHUT_RD)
-                else:
-                    each.shutdown(socket.SHUT_RDWR)
+                each.shutdown(socket.SHUT_RD if reset else socket.SHUT_RDWR)
 
     def close(self) -> None:
         """Release the sockets, after no thread uses them."""
