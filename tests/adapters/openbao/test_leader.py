@@ -6,6 +6,7 @@ import contextlib
 import threading
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from tests.adapters.openbao.clients import settings_for
@@ -198,18 +199,21 @@ def test_no_address(tmp_path: Path) -> None:
         HttpBao(settings_for(folder=tmp_path))
 
 
-def test_a_node_that_hangs_behind_a_balancer(tmp_path):
+def test_a_node_that_hangs_behind_a_balancer(tmp_path, monkeypatch):
     """It uses up the time of the search, which then cannot tell that the address is wrong."""
-    states, ended = [429], threading.Event()
+    states, now = [429], 0
+    # With a short real deadline, a slow machine could use up the time before the second probe.
+    monkeypatch.setattr("bao_backup.adapters.openbao.leader.time", SimpleNamespace(monotonic=lambda: now))
 
     def answer(request):
+        nonlocal now
         if request.target != HEALTH:
             return HttpResponse(200, '{"leader_address": "http://127.0.0.1:1"}')
-        if not states:
-            ended.wait(60)
-        return HttpResponse(states.pop() if states else 503, '{"sealed": false}')
+        if states:
+            return HttpResponse(states.pop(), '{"sealed": false}')
+        now = 61
+        return HttpResponse(504)
 
-    with HttpServer(answer) as server, pytest.raises(LeaderError) as caught, contextlib.ExitStack() as stack:  # noqa: PT012
-        stack.callback(ended.set)
-        HttpBao(settings_for(server.url, folder=tmp_path, connect_seconds=0.5)).find_leader()
+    with HttpServer(answer) as server, pytest.raises(LeaderError) as caught:
+        HttpBao(settings_for(server.url, folder=tmp_path, connect_seconds=60)).find_leader()
     assert caught.value.reason == "NoLeader"
