@@ -59,9 +59,11 @@ def read_pipe(path: Path, status: os.stat_result, read: Callable[[BinaryIO], byt
     """Read a pipe or a terminal with `read`, and cache its content. Raises OSError.
 
     Outside `caching_pipe_reads`, as in a manager or a program that uses the API, a named pipe may get a new
-    writer with a rotated secret. Without a new writer, the cached content is returned. As with any reader of
-    a named pipe, a write between the end of file and the close is lost. Keeping the pipe open is no cure:
-    writers would no longer wait for a read, and their secrets would be concatenated.
+    writer with a rotated secret. Without a new writer, the cached content is returned. A pipe with a new
+    change time counts as another pipe, so the read waits for a writer.
+
+    As with any reader of a named pipe, a write between the end of file and the close is lost. Keeping the
+    pipe open is no cure: writers would no longer wait for a read, and their secrets would be concatenated.
     """
 
     def wait_and_read() -> bytes:
