@@ -43,6 +43,8 @@ def main() -> None:
             run_on_openbao(terminal, openbao, pause=options.pause)
         else:
             run_offline(terminal, pause=options.pause)
+    except KeyboardInterrupt:
+        raise SystemExit(130) from None
     finally:
         if not options.keep:
             shutil.rmtree(folder)
