@@ -18,7 +18,7 @@ pytestmark = pytest.mark.servers
 PAGE = (ROOT / "docs/start/first-backup.md").read_text(encoding="utf-8")
 #: It is installed already: the tests run it from its sources.
 INSTALL = "1. Install bao-backup"
-ASKED = "to continue (anything else cancels):"
+ASKED = "anything else cancels):"
 
 
 def port_with_a_free_neighbour() -> int:

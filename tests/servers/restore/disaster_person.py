@@ -16,7 +16,7 @@ from tests.servers.restore.disaster_site import KNOWN, NAME, OldCluster
 from tests.servers.restore.services import Console
 
 CLUSTER = f"default/{NAME}"
-CONFIRMATION = ("to continue (anything else cancels):", CLUSTER)
+CONFIRMATION = ("anything else cancels):", CLUSTER)
 
 Answer = tuple[str, str]
 

@@ -7,7 +7,7 @@ from tests.servers.manual.document import first_document
 from tests.servers.manual.route import PLAIN_INIT
 from tests.servers.manual.site import CLUSTER
 
-CONFIRMATION = "(anything else cancels):"
+CONFIRMATION = "anything else cancels):"
 #: What `secrets restore --help` lists for the engines of the pages.
 SECRETS_POLICY = """
 path "secret/*" { capabilities = ["create", "read", "update", "list"] }

@@ -94,7 +94,7 @@ def _format_areas(proposal: Proposal) -> Iterator[str]:
 
 def confirmation_prompt(cluster: str) -> str:
     """Return the prompt that confirms a restore into `cluster` ("namespace/name")."""
-    return f"Type {cluster} to continue (anything else cancels):"
+    return f'Type {cluster} to continue ("yes" works too; anything else cancels):'
 
 
 def format_success(
