@@ -68,6 +68,7 @@ nav:
       - The status page: docs/how-to/status-page.md
       - Report for an auditor: docs/how-to/report.md
       - Operate on Kubernetes: docs/how-to/kubernetes-operate.md
+      - Cloud identities on Kubernetes: docs/how-to/cloud-identities.md
       - Before an upgrade: docs/how-to/before-an-upgrade.md
       - S3: docs/how-to/s3.md
       - Google Cloud: docs/how-to/gcs.md

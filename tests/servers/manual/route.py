@@ -72,6 +72,7 @@ LEFT_OUT = {
     how_to("disaster-recovery"): DISASTER,
     how_to("disaster-other-cases"): DISASTER,
     how_to("disaster-on-kubernetes"): "needs Kubernetes: cluster/node/test_disaster pastes it",
+    how_to("cloud-identities"): "needs Kubernetes: cluster/node/test_cloud_identity pastes it",
     how_to("lost-quorum"): DISASTER,
     "bao-backup root-token": DISASTER,
     **{(how_to("roll-back"), block.heading): REDO for block in REDO_BLOCKS},
