@@ -105,7 +105,8 @@ spec:
       objectLock:                 # default: none; lock each object (the bucket has to allow it)
         mode: GOVERNANCE          # required: or COMPLIANCE, which nobody may end
         days: 30                  # required: from the beginning of its upload
-      proxy: http://proxy.example.com:3128  # default: HTTPS_PROXY and NO_PROXY of the run
+      proxy: http://proxy.example.com:3128  # default: HTTPS_PROXY and NO_PROXY of the run.
+                                            # A Job's NetworkPolicy allows only the proxy named here
       maxBytesPerSecond: 52428800 # default: no limit; average speed of an upload
       connectTimeoutSeconds: 5    # default 5: for a connection to the store
       requestTimeoutSeconds: 60   # default 60: for one request, with a part as its body
@@ -205,7 +206,7 @@ spec:
       annotations: {example.com/why: backup}
       serviceAccountName: ""      # default: one is made
       priorityClassName: ""
-      env: [{name: HTTPS_PROXY, value: "http://proxy.example.com:3128"}]
+      env: [{name: TZ, value: UTC}]
       volumes: [{name: backups, persistentVolumeClaim: {claimName: backups}}]  # as provider file needs one
       volumeMounts: [{name: backups, mountPath: /backups}]
 ---

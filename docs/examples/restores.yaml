@@ -47,7 +47,7 @@ spec:
     annotations: {example.com/why: restore}
     serviceAccountName: ""        # default: <cluster>-restore-serviceaccount, which is made
     priorityClassName: ""
-    env: [{name: HTTPS_PROXY, value: "http://proxy.example.com:3128"}]
+    env: [{name: TZ, value: UTC}]
     volumes: [{name: backups, persistentVolumeClaim: {claimName: backups}}]
     volumeMounts: [{name: backups, mountPath: /backups}]
 ---

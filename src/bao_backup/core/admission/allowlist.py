@@ -47,6 +47,8 @@ _NUMERIC_LABEL_PATTERN = re.compile(r"0x[0-9a-f]*|[0-9]+")
 _DOTTED_QUAD_PATTERN = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}")
 #: Labels in the DNS names of Services and Pods, whatever the cluster's domain.
 _CLUSTER_DNS_LABELS = {"svc", "pod"}
+_SERVICE_LABEL = r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?"
+_SHORT_SERVICE_PATTERN = re.compile(rf"{_SERVICE_LABEL}(?:\.{_SERVICE_LABEL})?")
 _GCP_METADATA_HOST = "metadata.google.internal"
 #: Metadata services that are not link-local: Amazon's, Azure's, Alibaba's.
 _METADATA_ADDRESSES = {"fd00:ec2::254", "fd00:ec2::23", "168.63.129.16", "100.100.100.200"}
@@ -162,6 +164,13 @@ def allows_server(url: str, allowlist: Allowlist, namespace: str) -> bool:
         if index > 0 and label in _CLUSTER_DNS_LABELS:
             return labels[index - 1] == namespace
     return True
+
+
+def is_short_service_name(host: str) -> bool:
+    """Return whether a pod first resolves this host as the Service `NAME` or `NAME.NAMESPACE`."""
+    if _is_ip_address(host) or _is_localhost_or_metadata(host):
+        return False
+    return _SHORT_SERVICE_PATTERN.fullmatch(host) is not None
 
 
 def with_plain_http(spec: Any, section: str, hosts: Sequence[str]) -> Any:

@@ -8,11 +8,21 @@ import pytest
 import yaml
 from hypothesis import given
 from msgspec.structs import replace
-from tests.adapters.kubernetes.manifests.expected import FOLDER, OPTIONS, document_of, objects_of, run_of
+from tests.adapters.kubernetes.manifests.expected import (
+    FOLDER,
+    OPTIONS,
+    RESTORES,
+    document_of,
+    objects_of,
+    objects_of_restore,
+    run_of,
+)
 from tests.adapters.kubernetes.manifests.run_documents import run_documents
+from tests.servers.manual.pages import steps_of
 
-from bao_backup.adapters.kubernetes.manifests import Manifest, run_objects
+from bao_backup.adapters.kubernetes.manifests import Manifest, restore_objects, run_objects
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
+from bao_backup.core.documents.restore import parse_restore
 
 METADATA = "169.254.169.254/32:80"
 
@@ -81,6 +91,7 @@ def test_names_can_always_be_asked_for(document: OpenBaoCluster) -> None:
     [
         ({"addresses": ["https://bao.example.com"]}, {"*:443"}),
         ({"addresses": ["https://bao-0:8200", "https://bao-1:8200"]}, {"*:8200"}),
+        ({"addresses": ["https://bao.other:8200"]}, {"*:8200"}),
         ({"addresses": ["https://10.1.0.1:8200"]}, {"10.1.0.1/32:8200"}),
         ({"addresses": ["http://[fd00::1]:8201"], "allowInsecure": True}, {"fd00::1/128:8201"}),
         ({"service": {"name": "bao"}}, {"*:8200"}),
@@ -108,7 +119,18 @@ def test_ways_to_the_servers(connection: dict[str, Any] | None, expected: set[st
         ("https://[fd00::9]", {"fd00::9/128:443"}),
         ("http://minio.storage.svc", {"*:80", "namespace storage:*"}),
         ("https://minio.storage.svc.cluster.local:443", {"*:443", "namespace storage:*"}),
-        ("https://minio.storage:443", {"*:443"}),
+        ("https://minio.storage:443", {"*:443", "namespace storage:*"}),
+        ("https://MinIO.Storage", {"*:443", "namespace storage:*"}),
+        ("http://minio", {"*:80", "namespace vault:*"}),
+        ("https://example.com", {"*:443", "namespace com:*"}),
+        ("https://example.com.", {"*:443"}),
+        ("http://minio.", {"*:80"}),
+        ("http://localhost:9000", {"*:9000"}),
+        ("http://minio.localhost", {"*:80"}),
+        ("http://10.9", {"*:80"}),
+        # The API server would refuse a policy with these namespaces.
+        ("http://nas._lan", {"*:80"}),
+        (f"http://nas.{'a' * 64}", {"*:80"}),
     ],
 )
 def test_ways_to_the_store(endpoint: str, expected: set[str]) -> None:
@@ -150,7 +172,7 @@ def test_ways_to_the_store(endpoint: str, expected: set[str]) -> None:
 )
 def test_ways_to_the_clouds_identity(target: dict[str, Any], expected: set[str]) -> None:
     """Without keys in a Secret, the token service and the metadata service are allowed, too."""
-    store = {"credentialsSecretRef": None, "endpoint": "https://store:1"}
+    store = {"credentialsSecretRef": None, "endpoint": "https://s3.example.com:1"}
     assert ways_out(changed("managed", target=store | target)) == expected | {"*:8200", "*:1"}
 
 
@@ -160,8 +182,42 @@ def test_ways_to_the_clouds_identity(target: dict[str, Any], expected: set[str])
 )
 def test_a_way_to_the_proxy(proxy: str, expected: set[str]) -> None:
     """The proxy is allowed in addition to the store, which NO_PROXY may contain."""
-    target = {"endpoint": "https://store:9000", "proxy": proxy}
+    target = {"endpoint": "https://s3.example.com:9000", "proxy": proxy}
     assert ways_out(changed("managed", target=target)) == expected | {"*:8200", "*:9000"}
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"endpoint": "https://store.tenant"},
+        {"endpoint": "https://store.tenant", "provider": "gcs"},
+        {"endpoint": "https://store.tenant", "provider": "azure", "azure": {"storageAccount": "a"}},
+        {"roleArn": "arn:aws:iam::1:role/a", "s3": {"stsEndpoint": "https://sts.tenant"}},
+        {"proxy": "http://proxy.tenant"},
+    ],
+)
+def test_short_service_names_of_copies_and_restores(fields: dict[str, Any]) -> None:
+    """They open the Service's namespace, and no other."""
+    target = {"bucket": "other", "credentialsSecretRef": {"name": "keys"}} | fields
+    cluster, restore = yaml.safe_load_all((RESTORES / "other.documents.yaml").read_text())
+    restore["spec"]["source"]["target"] = target
+    documents = parse_restore(restore, strict=True), parse_cluster(cluster, strict=True)
+    of_restore = restore_objects(*documents, "restore-1", OPTIONS).network_policy["spec"]
+    cluster["spec"]["backup"]["copy"] = {"schedule": "@daily", "target": target}
+    for policy in (of_restore, policy_of(parse_cluster(cluster, strict=True))):
+        assert [_to(to) for rule in policy["egress"] for to in rule.get("to", ())] == ["namespace tenant"]
+
+
+def test_the_references_second_policy_selects_the_runs_of_one_cluster() -> None:
+    """Backups and restores alike. It has the label by which the page deletes the runs' policies."""
+    steps = steps_of("docs/reference/kubernetes-reference.md")
+    (text,) = (step.text for step in steps if "kind: NetworkPolicy" in step.text)
+    policy = yaml.safe_load(text.replace(": openbao ", ": prod "))
+    selector = policy["spec"]["podSelector"]["matchLabels"]
+    assert selector["openbao.org/cluster"] == "prod"
+    for objects in (objects_of("managed"), objects_of_restore("own")):
+        assert selector.items() <= objects.job["spec"]["template"]["metadata"]["labels"].items()
+        assert policy["metadata"]["labels"].items() <= objects.network_policy["metadata"]["labels"].items()
 
 
 def test_a_folder_needs_no_way_out() -> None:

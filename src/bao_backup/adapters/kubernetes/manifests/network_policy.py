@@ -14,6 +14,7 @@ from bao_backup.adapters.kubernetes.api import objects
 from bao_backup.adapters.kubernetes.api.job_options import JobOptions
 from bao_backup.adapters.kubernetes.manifests.metadata import Manifest, build_metadata, common_labels
 from bao_backup.adapters.kubernetes.manifests.work import JobWork
+from bao_backup.core.admission.allowlist import is_short_service_name
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.documents.target import Target
 from bao_backup.core.resolve.run import OPENBAO_PORT
@@ -27,11 +28,12 @@ _DEFAULT_PORTS = {"http": 80, "https": HTTPS_PORT}
 def build_network_policy(work: JobWork, options: JobOptions) -> Manifest:
     """Build the NetworkPolicy. `network.egressRules` adds rules if the installer allows them."""
     targets = [mounted.target for mounted in work.targets] + list(work.other_targets)
+    job_namespace = work.cluster.metadata.namespace
     rules = [_dns_rule(options), *_server_rules(work.bao)]
     for target in targets:
-        rules += _store_rules(target)
+        rules += _store_rules(target, job_namespace)
     for target in targets:
-        rules += _store_identity_rules(target)
+        rules += _store_identity_rules(target, job_namespace)
     rules += _login_identity_rules(work.bao)
     if options.allowlist.egress_rules:
         rules += work.cluster.spec.network.egress_rules
@@ -69,15 +71,17 @@ def _server_rules(bao: ServerAccess) -> list[Manifest]:
     return rules
 
 
-def _store_rules(target: Target) -> list[Manifest]:
+def _store_rules(target: Target, job_namespace: str) -> list[Manifest]:
     if not target.provider.facts.remote:
         return []
     # NO_PROXY may contain the store: allow the proxy and the direct connection.
-    proxy_rules = _url_rules(target.proxy) if target.proxy else []
-    return proxy_rules + (_url_rules(target.endpoint) if target.endpoint else [_tcp_rule("", HTTPS_PORT)])
+    proxy_rules = _url_rules(target.proxy, job_namespace) if target.proxy else []
+    if not target.endpoint:
+        return [*proxy_rules, _tcp_rule("", HTTPS_PORT)]
+    return proxy_rules + _url_rules(target.endpoint, job_namespace)
 
 
-def _store_identity_rules(target: Target) -> list[Manifest]:
+def _store_identity_rules(target: Target, job_namespace: str) -> list[Manifest]:
     """Return the egress rules that a run needs to obtain temporary credentials for the target.
 
     They allow the cloud's token service and, unless the target names a role, its metadata service. A local
@@ -91,7 +95,7 @@ def _store_identity_rules(target: Target) -> list[Manifest]:
     if not target.provider.facts.remote or uses_static_keys:
         return []
     sts_endpoint = target.s3.sts_endpoint if target.s3 else ""
-    token_rules = _url_rules(sts_endpoint) if sts_endpoint else [_tcp_rule("", HTTPS_PORT)]
+    token_rules = _url_rules(sts_endpoint, job_namespace) if sts_endpoint else [_tcp_rule("", HTTPS_PORT)]
     if target.role_arn:
         return token_rules
     return token_rules + [_tcp_rule(host, port) for host, port in target.provider.facts.metadata_services]
@@ -104,12 +108,12 @@ def _login_identity_rules(bao: ServerAccess) -> list[Manifest]:
     return [_tcp_rule("", HTTPS_PORT), *(_tcp_rule(host, port) for host, port in services)] if clouds else []
 
 
-def _url_rules(url: str) -> list[Manifest]:
+def _url_rules(url: str, job_namespace: str) -> list[Manifest]:
     parts = urlsplit(url)
     host = parts.hostname or ""
     rules = [_tcp_rule(host, parts.port or _DEFAULT_PORTS[parts.scheme])]
     # The pods behind a Service may listen on a different port, and there is no default to assume.
-    if namespace := _service_namespace(host):
+    if namespace := _store_namespace(host, job_namespace):
         selector = {"matchLabels": {"kubernetes.io/metadata.name": namespace}}
         rules.append({"to": [{"namespaceSelector": selector}]})
     return rules
@@ -123,6 +127,16 @@ def _tcp_rule(host: str, port: int) -> Manifest:
     except ValueError:
         return rule
     return {"to": [{"ipBlock": {"cidr": f"{address}/{address.max_prefixlen}"}}], **rule}
+
+
+def _store_namespace(host: str, job_namespace: str) -> str:
+    """Return the namespace of the Service that a store's host may name; empty if it cannot name one.
+
+    "example.com" looks like "minio.tenant". Its rule selects nothing unless a namespace "com" exists.
+    """
+    if is_short_service_name(host):
+        return host.partition(".")[2] or job_namespace
+    return _service_namespace(host)
 
 
 def _service_namespace(host: str) -> str:
