@@ -48,7 +48,7 @@ SECRET = "hvs.CAESIJlWh3xq8Zk1vN0pQ7rT5uY2aB4cD6eF"
         ("restore 5c7a", "restore --key 5c7a"),
         ("restore 2026-11-22T02", "restore --key 2026-11-22T02"),
         (f"restore default/prod/{NAME}.age", f"restore --key default/prod/{NAME}.age"),
-        (f"restore {__file__}", f"restore --from {__file__}"),
+        (f"restore {shlex.quote(__file__)}", f"restore --from {shlex.quote(__file__)}"),
     ],
 )
 def test_an_alias_becomes_the_programs_own_spelling(typed, meant):

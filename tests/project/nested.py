@@ -1,5 +1,6 @@
-"""Runs pytest with the project's plugins on test files that a test has written."""
+"""Runs pytest with the project's plugins, or make with its Makefile, on files that a test has written."""
 
+import os
 import subprocess
 import sys
 
@@ -15,3 +16,11 @@ def run_pytest(folder, files, *options, variables=None):
     command += [*options, *(folder / name for name in files)]
     shell = environment.for_another_run() | (variables or {})
     return subprocess.run(command, cwd=ROOT, env=shell, capture_output=True, text=True, check=False)
+
+
+def run_make(folder, recipes, *arguments, variables=None):
+    """Run make in the folder, with these recipes in place of the project's."""
+    (folder / "Makefile").write_text(f"{(ROOT / 'Makefile').read_text()}\n{recipes}\n")
+    command = ["make", "INSTALLED=", f"PYTHON={sys.executable}", *arguments]
+    shell = os.environ | (variables or {})
+    return subprocess.run(command, cwd=folder, env=shell, capture_output=True, text=True, check=False)

@@ -2,14 +2,11 @@
 
 import re
 import shutil
-import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
 import pytest
-from tests.project.nested import run_pytest
-from tests.project.tree import ROOT
+from tests.project.nested import run_make, run_pytest
 
 PARTS = ("test", "test-node", "test-operator", "test-servers", "test-fast", "test-install", "lint")
 PASSING = "def test_passes(tmp_path): (tmp_path / 'of-a-passed-file').touch()"
@@ -79,9 +76,7 @@ def test_every_part_runs_and_the_failed_ones_are_named(tmp_path, failing):
     """The project's Makefile, with other recipes for the parts."""
     recipes = [f"{part}:\n\t@echo ran {part}; exit {int(part in failing)}" for part in PARTS]
     recipes += ["servers packages:\n\t@true"]
-    (tmp_path / "Makefile").write_text("\n".join([f"include {ROOT / 'Makefile'}", *recipes, ""]))
-    command = ["make", "test-all", "INSTALLED=", f"PYTHON={sys.executable}"]
-    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    done = run_make(tmp_path, "\n".join(recipes), "test-all")
     lines = done.stdout.splitlines()
     assert sorted(lines[: len(PARTS)]) == sorted(f"ran {part}" for part in PARTS), done.stderr
     assert lines[len(PARTS) :] == ([f"Failed parts: {' '.join(failing)}"] if failing else [])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from contextlib import redirect_stdout
 from io import StringIO
 
@@ -63,7 +64,7 @@ def test_there_and_back(site, tmp_path) -> None:
                 "{openbao}": f"{{{own}}}",
                 "openbao/openbao": f"{own}/openbao",
                 "check --kubernetes": f"check --kubernetes --cluster {own}/openbao",
-                "deploy/chart": str(ROOT / "deploy/chart"),
+                "deploy/chart": shlex.quote(str(ROOT / "deploy/chart")),
             }.items():
                 text = text.replace(there, here)
             done = terminal.paste(text, seconds=600)

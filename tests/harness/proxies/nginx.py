@@ -39,7 +39,7 @@ class Nginx(Running):
         binary, issued = build.binary("nginx"), authority.issue("nginx")
         servers = " ".join(f"server {url.removeprefix('https://')};" for url in nodes)
         lines = [
-            f"load_module {binary.parents[1] / 'lib/nginx/modules/ngx_stream_module.so'};",
+            f'load_module "{binary.parents[1]}/lib/nginx/modules/ngx_stream_module.so";',
             # Without `user`, root would need a group "nobody".
             f"user {pwd.getpwuid(os.getuid()).pw_name} {grp.getgrgid(os.getgid()).gr_name};",
             f"daemon off; master_process off; pid {folder / 'pid'}; events {{}}",

@@ -79,9 +79,9 @@ def test_a_shell(lived_in, production, tmp_path):
         person.expect("mine")
         person.type(CTRL_C)
         person.expect(PROMPT)
-        assert run("$B kv get -field=password kv/app/db | cat; echo") == ["of version 2"]
+        assert run('"$B" kv get -field=password kv/app/db | cat; echo') == ["of version 2"]
         assert (
-            run("$B login -method=userpass username=ada password='a password' >&2 2>&-; echo $?")[-1] == "0"
+            run('"$B" login -method=userpass username=ada password="a password" >&2 2>&-; echo $?')[-1] == "0"
         )
         assert run("env | grep -c -e =mine -e _ADDR=http") == ["0"]
         person.type("exit 3\n")

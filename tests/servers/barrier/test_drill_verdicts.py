@@ -69,7 +69,9 @@ def test_a_lived_in_cluster_passes(
     launchers.mkdir()
     (launchers / "bao").write_text('#!/bin/sh\nexec "$WHERE_BAO_IS" "$@"\n')
     child = f"subprocess.call([{str(program(VAULT).binary)!r}, *sys.argv[1:]])"
-    (launchers / "vault").write_text(f"#!{sys.executable}\nimport subprocess, sys\nsys.exit({child})\n")
+    python = tmp_path / "python"  # a shebang cannot quote a path that has a space
+    python.symlink_to(sys.executable)
+    (launchers / "vault").write_text(f"#!{python}\nimport subprocess, sys\nsys.exit({child})\n")
     for launcher in launchers.iterdir():
         launcher.chmod(0o755)
     monkeypatch.setenv("PATH", f"{launchers}:{os.environ['PATH']}")

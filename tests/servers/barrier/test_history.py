@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import shutil
 import sys
 from collections.abc import Callable, Iterator
@@ -234,7 +235,8 @@ def test_people_are_asked_once(past: Past, tmp_path: Path) -> None:
     typed = zip(
         ("Unseal key 1 of 2", "Unseal key 2 of 2"), (past.folder / "new").read_text().split(), strict=True
     )
-    command = f"{sys.executable} -m bao_backup secrets history kv/other --target file://{past.folder}/target"
+    python = shlex.quote(sys.executable)
+    command = f"{python} -m bao_backup secrets history kv/other --target file://{past.folder}/target"
     variables = {"PATH": os.environ["PATH"], "HOME": str(tmp_path), "TERM": "dumb"}
     with Terminal(tmp_path / "work", variables) as terminal:
         done = terminal.paste(f"{command} --unseal-keys -", list(typed))

@@ -93,13 +93,13 @@ def edit_document(reader, text, _shown):
 
 def run_python(reader, text, shown):
     """Save a program, and run it."""
-    return reader.run(f"{sys.executable} {reader.site.write('example.py', text)}", shown)
+    return reader.run(f"{shlex.quote(sys.executable)} {reader.site.write('example.py', text)}", shown)
 
 
 def run_cron_jobs(reader, text, shown):
     """Run a page's crontab, as if the programs were in /usr/local/bin, and the system trusted the store."""
     site = reader.site
-    text = text.replace("/usr/local/bin", f"{site.home}/bin:{Path(sys.executable).parent}")
+    text = text.replace("/usr/local/bin", shlex.quote(f"{site.home}/bin:{Path(sys.executable).parent}"))
     return run_crontab(reader, f"SSL_CERT_FILE={site.minio.ca_file}\n{text}", shown)
 
 
