@@ -10,7 +10,7 @@
 # make watch   run the fast tests of each file that changes, until Ctrl-C
 # make bench   benchmarks beside their peers, with ratios
 # make fuzz    a longer fuzz run of the archive reader
-# make manifests  write the generated files of deploy/ and docs/reference/ anew
+# make manifests  write the generated files of deploy/ and docs/reference/ anew; HELM=helm uses your own Helm
 # make dist    build the wheel and the source distribution into dist/
 # make sbom    list the libraries of the image as CycloneDX, into dist/
 # make image   build the image with podman; IMAGE names it, PLATFORMS and LOCK=executor.lock choose another one
@@ -66,9 +66,10 @@ OF_REPEATS := "repeats, which \"make test-all\" runs."
 
 # Every part runs, whichever fails. Each one that passes leaves a file, and the last line names the others.
 test-all test-ci: FIRST := test
-test-ci: NO_REPEATS = --no-repeats=$$PASSED/repeats
+test-all test-ci: export TESTS_DEMAND_MINIO := 1
+test-ci: NO_REPEATS = --no-repeats='$$PASSED/repeats'
 test-all test-ci test-rest: packages $(INSTALLED)
-	@export PASSED=$$(mktemp -d); \
+	@export PASSED="$$(mktemp -d)"; \
 	$(SIDE_BY_SIDE) --keep-going PART="--part=rest $(NO_REPEATS)" $(addprefix passed-,$(FIRST) $(REST)); \
 	test ! -e "$$PASSED/repeats" || awk '{ n += $$1 } END { print "Left out", n, $(OF_REPEATS) }' "$$PASSED/repeats"; \
 	failed=$$(for part in $(FIRST) $(REST); do test -e "$$PASSED/$$part" || printf ' %s' $$part; done); \
@@ -83,13 +84,13 @@ passed-%: %
 UNMEASURED := tests/deploy/test_newest_python.py tests/executor/test_imports.py
 coverage: packages servers
 	rm -rf build/coverage && mkdir -p -m 777 build/coverage
-	-COVERAGE_PROJECT=$(CURDIR) COVERAGE_PROCESS_START=$(CURDIR)/pyproject.toml \
+	-COVERAGE_PROJECT="$(CURDIR)" COVERAGE_PROCESS_START="$(CURDIR)/pyproject.toml" \
 	  $(MAKE) test-all REST="$(filter-out lint test-node,$(REST))" \
 	  OPTIONS="--label-coverage --timeout=3000 $(addprefix --ignore ,$(UNMEASURED))"
 	$(BIN)/python -m tools.kept_coverage
 
 packages:
-	@$(PYTHON) -m tests.harness.debian
+	@"$(PYTHON)" -m tests.harness.debian
 
 test-fast: $(INSTALLED)
 	$(PYTEST) --files without-servers --ignore tests/cluster -n 2 --dist worksteal
@@ -145,7 +146,7 @@ format: $(INSTALLED)
 
 manifests: $(INSTALLED)
 	$(BIN)/bao-backup crds --output-folder deploy/crds
-	$(BIN)/python -m tools.manifests
+	$(BIN)/python -m tools.manifests $(if $(HELM),--helm "$(HELM)")
 	$(BIN)/python -m tools.pages.chart
 	$(BIN)/python -m tools.pages.commands
 	$(BIN)/python -m tools.pages.compatibility
@@ -177,11 +178,10 @@ dist: $(INSTALLED)
 	PROJECT_URL="$(SOURCE)" $(BIN)/python -m hatchling build -d dist
 
 # Chart.yaml has no address, because each copy of the project has its own.
-HELM ?= helm
 chart:
 	@rm -rf build/chart && mkdir -p build && cp -R deploy/chart build/chart
 	@$(if $(SOURCE),printf 'home: "%s"\nsources: ["%s"]\n' "$(SOURCE)" "$(SOURCE)" >> build/chart/Chart.yaml)
-	$(HELM) package build/chart --destination dist
+	"$(or $(HELM),helm)" package build/chart --destination dist
 
 sbom: $(VENV)/release/.installed
 	@mkdir -p dist
@@ -192,7 +192,7 @@ sign: $(VENV)/release/.installed
 	$(VENV)/release/bin/sigstore sign dist/*
 
 $(VENV)/release/.installed: requirements/release.lock $(INSTALLED)
-	@$(PYTHON) -m venv $(VENV)/release
+	@"$(PYTHON)" -m venv $(VENV)/release
 	@$(VENV)/release/bin/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/release.lock
 	@touch $@
 
@@ -216,10 +216,10 @@ lock: $(INSTALLED)
 	$(BIN)/python -m tests.harness.conda
 
 $(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml
-	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
+	@"$(PYTHON)" -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 	  || { echo "bao-backup needs Python 3.11 or later; name one: make PYTHON=python3.12 $(MAKECMDGOALS)" >&2; exit 1; }
 	@echo "installing into $(VENV) (once)"
-	@$(PYTHON) -m venv $(VENV)
+	@"$(PYTHON)" -m venv $(VENV)
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/installer.lock
 	@$(BIN)/python -m tools.installer requirements/dev.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .

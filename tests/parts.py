@@ -1,7 +1,7 @@
 """Splits the tests in two: `--part quick` is what `make test` runs, and `--part rest` is all the others.
 
-Only marks and `slow_tests.txt` decide, so a commit runs the same tests on every machine. `--files` splits the
-rest again, before anything is imported.
+Only marks and `slow_tests.txt` decide, so a commit runs the same tests on every machine that can get MinIO.
+`--files` splits the rest again, before anything is imported.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ _MINIO_FIXTURES = frozenset(("minio", "minio_tls", "minio_roles"))
 #: Their tests get the mark `servers` from shared parameters, which a file's own text does not show.
 _CONTRACTS = Path(__file__).with_name("contracts")
 _left_out = pytest.StashKey[int]()
+_why_no_minio = pytest.StashKey[str]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -31,11 +32,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """In CI, a platform without MinIO is an error: nobody reads the last line of a green run."""
+    """Find out whether the quick part has to run without MinIO, and whether it may."""
     if config.option.part == "quick":
         os.environ[quick.VARIABLE] = "1"
-        if os.environ.get("CI") and not build.MINIO.is_locked_here():
-            raise pytest.UsageError("no MinIO is locked for this platform: see requirements/minio.lock")
+        if reason := build.why_no_minio():
+            if quick.demands_minio():
+                raise pytest.UsageError(f"{reason}, but this run needs it: see requirements/minio.lock")
+            config.stash[_why_no_minio] = reason
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -52,7 +55,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """Deselect the other part, and count what only `make test-all` would run."""
     if config.option.part is None:
         return
-    slow, has_minio = durations.slow_functions(), build.MINIO.is_locked_here()
+    slow = durations.slow_functions()
+    has_minio = build.MINIO.is_locked_here() and _why_no_minio not in config.stash
     parts: dict[bool, list[pytest.Item]] = {True: [], False: []}
     for item in items:
         parts[_is_quick(item, slow, has_minio=has_minio)].append(item)
@@ -96,6 +100,6 @@ def pytest_unconfigure(config: pytest.Config) -> None:
             print(config.stash[_left_out], file=counts)
         return
     line = f'Left out {config.stash[_left_out]:,} tests, which "make test-all" runs.'
-    if not build.MINIO.is_locked_here():
-        line += " No MinIO is locked for this platform, so the tests on MinIO are among them."
+    if _why_no_minio in config.stash:
+        line += f" {config.stash[_why_no_minio]}, so the tests on MinIO are among them."
     config.get_terminal_writer().line(line)

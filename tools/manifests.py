@@ -1,12 +1,14 @@
 """Writes the generated files below `deploy`, except the CRDs: the chart's copies, and plain manifests.
 
-    python -m tools.manifests      (make manifests)
+    python -m tools.manifests [--helm PROGRAM]      (make manifests)
 
 The CRDs in `deploy/crds` come first. Helm renders the plain manifests from the chart.
 """
 
 from __future__ import annotations
 
+import argparse
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +27,7 @@ _HEAD = """\
 # Made by `make manifests` from deploy/chart: change nothing here.
 #
 # The manager, for {what}. It needs the CRDs: those in deploy/crds,
-# or the existing OpenBao operator's where they are installed already. Put your image in its place, and
+# or the OpenBao operator's where they are installed already. Put your image in its place, and
 # apply it:
 #
 #     sed {replacements} \\
@@ -47,12 +49,12 @@ def chart_crds() -> dict[Path, str]:
     return copies
 
 
-def plain_manifests() -> dict[Path, str]:
-    """The plain manifests, by their files."""
+def plain_manifests(helm: Path | None = None) -> dict[Path, str]:
+    """The plain manifests, by their files. The pinned Helm renders them, unless `helm` names another."""
     values: dict[str, Any] = IMAGE | {"crds": {"install": False}}
-    everywhere = render_text(values | {"allNamespaces": True}, namespace=OWN_NAMESPACE)
+    everywhere = render_text(values | {"allNamespaces": True}, namespace=OWN_NAMESPACE, helm=helm)
     # The user who applies it may have no right on objects of the whole cluster.
-    one = render_text(values | {"admission": {"enabled": False}}, namespace=SAMPLE_NAMESPACE)
+    one = render_text(values | {"admission": {"enabled": False}}, namespace=SAMPLE_NAMESPACE, helm=helm)
     return {
         MANIFESTS / "all-namespaces.yaml": _HEAD.format(
             what="all namespaces", replacements=_IMAGE, name="all-namespaces.yaml"
@@ -105,14 +107,22 @@ def present() -> set[Path]:
     return {*CHART_CRDS.glob("*.yaml"), *MANIFESTS.glob("*.yaml")}
 
 
+def _program(name: str) -> Path:
+    found = shutil.which(name)
+    if found is None:
+        raise argparse.ArgumentTypeError(f"no such program: {name}")
+    return Path(found).absolute()
+
+
 def main() -> None:
-    """Write the files that differ, and remove those that are no longer generated."""
-    # The copies are part of the chart, which the manifests are made of.
-    for files in (chart_crds(), plain_manifests()):
-        for path, text in files.items():
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text, encoding="utf-8")
-    for path in present() - generated().keys():
+    """Write the files, and remove those that are no longer generated."""
+    parser = argparse.ArgumentParser(prog="python -m tools.manifests")
+    parser.add_argument("--helm", type=_program, help="your own Helm, in place of the pinned one")
+    files = chart_crds() | plain_manifests(parser.parse_args().helm)
+    for path, text in files.items():
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text, encoding="utf-8")
+    for path in present() - files.keys():
         path.unlink()
 
 

@@ -1,7 +1,7 @@
 # Made by `make manifests` from deploy/chart: change nothing here.
 #
 # The manager, for one namespace, in which it lives, too. It needs the CRDs: those in deploy/crds,
-# or the existing OpenBao operator's where they are installed already. Put your image in its place, and
+# or the OpenBao operator's where they are installed already. Put your image in its place, and
 # apply it:
 #
 #     sed -e 's#registry.example/bao-backup:[^ ]*#YOUR_IMAGE#' -e 's#my-namespace#YOUR_NAMESPACE#' \

@@ -41,9 +41,12 @@ def call_helm(
         )
 
 
-def render_text(values: Values, *, release: str = "bao-backup", namespace: str = "bao-backup") -> str:
+def render_text(
+    values: Values, *, release: str = "bao-backup", namespace: str = "bao-backup", helm: Path | None = None
+) -> str:
     """The output of `helm template`; raises HarnessError with Helm's error if it refuses."""
-    done = call_helm("template", release, CHART, "--namespace", namespace, "--values", "-", values=values)
+    arguments = ("template", release, CHART, "--namespace", namespace, "--values", "-")
+    done = call_helm(*arguments, values=values, binary=helm)
     if done.returncode != 0:
         raise HarnessError(f"helm template: {done.stderr.strip()}")
     return done.stdout

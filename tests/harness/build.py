@@ -26,7 +26,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeAlias
 
-from tests.harness import quick, toolchain
+from tests.harness import conda, quick, toolchain
 from tests.harness.conda import CondaPrograms, NewestPython
 from tests.harness.errors import HarnessError
 from tests.harness.npm import PACKAGES, Package, put_in_place
@@ -35,6 +35,8 @@ from tests.harness.wheels import REQUIREMENTS, PythonProgram, Wheel, Wheels, ope
 
 MODULES = Path(__file__).resolve().parent / "modules"
 STAMPS = ".stamps-v2"
+#: A file in the cache, by which `--quick` tells pytest that it could not reach conda-forge.
+UNREACHABLE = ".conda-unreachable"
 PROGRESS_EVERY = 15.0
 #: What a build adds to Go's caches.
 FREE = 3 << 30
@@ -133,6 +135,32 @@ def ready(target: AnyTarget) -> Path | None:
     stamp = cache_folder() / STAMPS / target.name
     if binary.exists() and stamp.exists() and stamp.read_text(encoding="utf-8") == target.stamp():
         return binary
+    return None
+
+
+def quick_targets(say: Callable[[str], None]) -> Sequence[AnyTarget]:
+    """What `make test` installs: OpenBao, and MinIO if this machine can get it."""
+    note = cache_folder() / UNREACHABLE
+    if not MINIO.is_locked_here():
+        return (OPENBAO,)
+    if ready(MINIO):
+        return QUICK
+    note.unlink(missing_ok=True)
+    failure = None if quick.demands_minio() else conda.probe(MINIO.lock)
+    if failure is None:
+        return QUICK
+    say(f"{MINIO.name}: left out, because conda-forge could not be reached: {failure}")
+    note.parent.mkdir(parents=True, exist_ok=True)
+    note.touch()
+    return (OPENBAO,)
+
+
+def why_no_minio() -> str | None:
+    """Why `quick_targets` left MinIO out, or None if it did not."""
+    if not MINIO.is_locked_here():
+        return "No MinIO is locked for this platform"
+    if not ready(MINIO) and (cache_folder() / UNREACHABLE).exists():
+        return "MinIO is not cached and conda-forge could not be reached"
     return None
 
 
@@ -260,7 +288,7 @@ def main(arguments: list[str] | None = None) -> int:
     """The command; its exit status is 1 when a build failed."""
     parser = argparse.ArgumentParser(prog="python -m tests.harness.build", description="Build the servers.")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"of {', '.join(TARGETS)} (all)")
-    parser.add_argument("--quick", action="store_true", help="those of `make test` that this platform has")
+    parser.add_argument("--quick", action="store_true", help="those of `make test` that are available")
     options = parser.parse_args(arguments)
     names = options.names
     unknown = [name for name in names if name not in TARGETS]
@@ -268,7 +296,7 @@ def main(arguments: list[str] | None = None) -> int:
         parser.error(f"unknown: {', '.join(unknown)}; there are {', '.join(TARGETS)}")
     wanted = [TARGETS[name] for name in names or TARGETS]
     if options.quick:
-        wanted = QUICK if MINIO.is_locked_here() else (OPENBAO,)
+        wanted = quick_targets(say_at_once)
     try:
         build(wanted, say_at_once)
     except HarnessError as error:

@@ -8,10 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import multiprocessing
+import os
 import shutil
 import sys
 import tempfile
 from collections.abc import Callable
+from concurrent.futures import ProcessPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -22,6 +26,7 @@ from tests.harness.wheels import REQUIREMENTS, ROOT
 from tools import installer
 
 CHANNEL = "conda-forge"
+PROBE_SECONDS = 30
 
 
 class Pin(NamedTuple):
@@ -33,6 +38,10 @@ class Pin(NamedTuple):
     build: str
     file: str
     sha256: str
+
+    def url(self, channel: str) -> str:
+        """Its address below the URL of a channel."""
+        return f"{channel.rstrip('/')}/{self.subdir}/{self.file}"
 
 
 def pins(lock: Path) -> list[Pin]:
@@ -102,6 +111,38 @@ class NewestPython:
         return installer.command(self.lock, fresh, folder / self.programs.name / "bin/python3"), ROOT
 
 
+class _StopAtOnce:
+    """A writer that ends a download as soon as it begins."""
+
+    def write(self, _chunk: bytes) -> None:
+        raise EOFError
+
+
+def probe(lock: Path) -> str | None:
+    """Why the channel cannot be reached, or None if it can.
+
+    It begins a download with the installer's library, so both use the same proxy and CAs.
+    """
+    # The library's threads can crash a Python that shuts down soon after a request. A fork skips that step.
+    with ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as child:
+        return child.submit(_begin_download, lock).result()
+
+
+def _begin_download(lock: Path) -> str | None:
+    import rattler.package_streaming  # noqa: PLC0415
+
+    url = pins(lock)[0].url(rattler.Channel(CHANNEL).base_url)
+    client = rattler.Client(timeout=PROBE_SECONDS)
+    try:
+        with suppress(EOFError):
+            asyncio.run(rattler.package_streaming.download_to_writer(client, url, _StopAtOnce()))
+    except RuntimeError as error:
+        # A missing file is the lock's fault, and must fail the installer. The library has no type for it.
+        if "(404 " not in str(error):
+            return str(error)
+    return None
+
+
 def install(lock: Path, fresh: Path, place: Path, source: str = CHANNEL) -> None:
     """Install exactly the packages of `lock`; a file with another digest is refused. No script runs."""
     import rattler  # noqa: PLC0415
@@ -113,8 +154,7 @@ def install(lock: Path, fresh: Path, place: Path, source: str = CHANNEL) -> None
     for each in pins(lock):
         build, digest = rattler.BuildString(each.build), bytes.fromhex(each.sha256)
         package = rattler.PackageRecord(each.name, each.version, build, 0, each.subdir, sha256=digest)
-        url = f"{channel.rstrip('/')}/{each.subdir}/{each.file}"
-        records.append(rattler.RepoDataRecord(package, each.file, url, channel))
+        records.append(rattler.RepoDataRecord(package, each.file, each.url(channel), channel))
     with tempfile.TemporaryDirectory(dir=fresh.parent, prefix=".conda-") as downloads:
         installing = rattler.install(
             records,
@@ -140,6 +180,7 @@ def pin(requirements: Path) -> None:
 if __name__ == "__main__":
     if sys.argv[1:]:
         install(*map(Path, sys.argv[1:]))
+        os._exit(0)  # no shutdown, for the reason in `probe`
     else:
         for file in sorted(REQUIREMENTS.glob("*.in")):
             pin(file)

@@ -11,6 +11,11 @@ from tests.harness.errors import HarnessError
 VARIABLE = "TESTS_QUICK_PART"
 
 
+def demands_minio() -> bool:
+    """Whether a missing MinIO is an error: in a full run, and in CI, where nobody reads the last line."""
+    return bool(os.environ.get("TESTS_DEMAND_MINIO") or os.environ.get("CI"))
+
+
 def refuse(program: str) -> None:
     """Raise HarnessError if the quick part is running."""
     if VARIABLE in os.environ:

@@ -1,12 +1,9 @@
 """The parts of a run have every test once, and only `.ci/run` leaves out the repeats."""
 
 import re
-import subprocess
-import sys
 
 import pytest
-from tests.project.nested import run_pytest
-from tests.project.tree import ROOT
+from tests.project.nested import run_make, run_pytest
 
 FILES = {
     "test_quick.py": "def test_quick(): pass",
@@ -58,7 +55,16 @@ def test_make_adds_up_the_repeats(tmp_path, target, said):
         '#!/bin/sh\nfor word; do case $word in --no-repeats=*) echo 2 >> "${word#*=}";; esac; done\n'
     )
     program.chmod(0o700)
-    (tmp_path / "Makefile").write_text(f"include {ROOT / 'Makefile'}\nservers packages lint test:\n\t@true\n")
-    command = ["make", "--silent", target, "INSTALLED=", f"BIN={tmp_path}", f"PYTHON={sys.executable}"]
-    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    spaced = tmp_path / "temporary files"
+    spaced.mkdir()
+    recipes = "servers packages lint test:\n\t@true"
+    done = run_make(tmp_path, recipes, "--silent", target, "BIN=.", variables={"TMPDIR": str(spaced)})
     assert (done.returncode, done.stdout) == (0, said), done.stderr
+
+
+@pytest.mark.parametrize(("target", "demanded"), [("test", ""), ("test-all", "1"), ("test-ci", "1")])
+def test_only_the_full_runs_demand_minio(tmp_path, target, demanded):
+    """Their quick part learns it from a variable."""
+    recipes = "packages:\n\t@true\ntest:\n\t@echo $$TESTS_DEMAND_MINIO"
+    done = run_make(tmp_path, recipes, target, "REST=", variables={"TESTS_DEMAND_MINIO": ""})
+    assert (done.returncode, done.stdout.strip()) == (0, demanded), done.stderr
