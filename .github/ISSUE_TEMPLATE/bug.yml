@@ -46,5 +46,5 @@ body:
     id: runs
     attributes:
       label: How it runs
-      options: [single commands, bao-backup serve, bao-backup operator on Kubernetes, "Jobs of the existing operator"]
+      options: [single commands, bao-backup serve, bao-backup operator on Kubernetes, "Jobs of the OpenBao operator"]
     validations: {required: true}

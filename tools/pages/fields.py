@@ -40,7 +40,7 @@ if its parent is set.
 | Secret | `{name: NAME}` |
 | choice | as listed, in lower or upper case, or capitalised: `s3`, `S3` |
 
-The existing OpenBao operator knows no days, units or other cases. With its CRD, write `720h`, bytes and `s3`.
+The OpenBao operator knows no days, units or other cases. With its CRD, write `720h`, bytes and `s3`.
 
 A file may hold what `kubectl get` prints, also a `List`. Unknown fields in `spec.backup` and
 `spec.connection` are errors. Elsewhere they may be another operator's, so only a near miss (`spec.pause`)

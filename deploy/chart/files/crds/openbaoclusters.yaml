@@ -2995,39 +2995,51 @@ spec:
                     type: string
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: When the last successful backup finished.
                   lastAttemptTime:
                     type: string
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: When the last attempt started, whatever its outcome.
                   lastAttemptScheduledTime:
                     type: string
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: The last scheduled time that was attempted or missed. It is not due again.
                   lastBackupSize:
                     type: integer
                     format: int64
+                    description: The size of the last successful backup, in bytes.
                   lastBackupDuration:
                     type: string
+                    description: How long the last successful backup took, e.g. "1m12s".
                   lastBackupName:
                     type: string
+                    description: The object key of the last successful backup.
                   nextScheduledBackup:
                     type: string
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: When the next backup is due. Absent while the schedule is inactive.
                   consecutiveFailures:
                     type: integer
                     format: int64
+                    description: Backups that failed or were missed since the last success, not counting retries.
                   successfulBackups:
                     type: integer
                     format: int64
+                    description: How many backups have succeeded, including those since deleted.
                   lastFailureReason:
                     type: string
+                    description: The reason of the last failure, e.g. StorageDenied. It remains after a success.
                   lastFailureMessage:
                     type: string
+                    description: The error message of the last failure.
                   lastFailureTime:
                     type: string
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: When a backup last failed or was recorded as missed.
                   lastSuccessfulBackup:
                     description: The last stored backup, from the result of its run.
                     type: object
@@ -3078,8 +3090,10 @@ spec:
                         format: int64
                   lastHandledManualTrigger:
                     type: string
+                    description: The value of the last accepted request for a manual backup.
                   acceptedTrigger:
                     type: string
+                    description: Accepted requests for a manual backup that are not cleared yet, one per line.
                   attempt:
                     description: 'The run for a slot: the current one, one that waits for a retry, or the last one.'
                     type: object
@@ -3135,7 +3149,7 @@ spec:
                       settled:
                         type: boolean
                   deferred:
-                    description: 'The run for a slot: the current one, one that waits for a retry, or the last one.'
+                    description: A failed attempt whose retry waits for the current manual backup to finish.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     properties:
@@ -3253,8 +3267,7 @@ spec:
                       target:
                         type: string
                   scrub:
-                    description: The status of one kind of scheduled work, in the form of the existing operator's
-                      `restoreTest`.
+                    description: The scheduled verification of stored backups.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     properties:
@@ -3318,8 +3331,7 @@ spec:
                             format: date-time
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                   restoreTest:
-                    description: The status of one kind of scheduled work, in the form of the existing operator's
-                      `restoreTest`.
+                    description: The scheduled restore drills.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     properties:
@@ -3383,8 +3395,7 @@ spec:
                             format: date-time
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                   prune:
-                    description: The status of one kind of scheduled work, in the form of the existing operator's
-                      `restoreTest`.
+                    description: The separate runs that apply retention.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     properties:
@@ -3448,8 +3459,7 @@ spec:
                             format: date-time
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                   copy:
-                    description: The status of one kind of scheduled work, in the form of the existing operator's
-                      `restoreTest`.
+                    description: The runs of `spec.backup.copy`.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     properties:
@@ -3522,7 +3532,7 @@ spec:
                         name:
                           type: string
                         copy:
-                          description: The status of one kind of scheduled work, in the form of the existing operator's
+                          description: The status of one kind of scheduled work, in the form of the OpenBao operator's
                             `restoreTest`.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
@@ -3587,7 +3597,7 @@ spec:
                                   format: date-time
                                   pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                         scrub:
-                          description: The status of one kind of scheduled work, in the form of the existing operator's
+                          description: The status of one kind of scheduled work, in the form of the OpenBao operator's
                             `restoreTest`.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
@@ -3652,7 +3662,7 @@ spec:
                                   format: date-time
                                   pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                         prune:
-                          description: The status of one kind of scheduled work, in the form of the existing operator's
+                          description: The status of one kind of scheduled work, in the form of the OpenBao operator's
                             `restoreTest`.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
@@ -3716,8 +3726,9 @@ spec:
                                   type: string
                                   format: date-time
                                   pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: The copies, scrubs and prunes of each secondary target.
                   lastPrimaryBackup:
-                    description: The last stored backup, from the result of its run.
+                    description: The last backup in the primary target, while newer ones are in a fallback target.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     properties:
@@ -3754,15 +3765,19 @@ spec:
                     type: string
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: When a stored backup was last verified in full.
                   lastDrillTime:
                     type: string
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: When a restore drill last passed.
                   lastBackupLocation:
                     type: string
+                    description: The store that received the last backup to the primary target.
                   storedBackups:
                     type: integer
                     format: int64
+                    description: How many backups of this cluster the primary target held at its last backup.
                   holdings:
                     type: array
                     items:
@@ -3782,10 +3797,12 @@ spec:
                           type: string
                           format: date-time
                           pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: The targets that are known to hold backups, for detecting their loss.
                   firstSeen:
                     type: string
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                    description: When a manager first saw `spec.backup`. Deadlines for a first success start here.
                   expiries:
                     type: array
                     items:
@@ -3821,10 +3838,13 @@ spec:
                           type: boolean
                         replaced:
                           type: boolean
+                    description: When the credentials that successful runs used expire.
                   history:
                     type: string
+                    description: 'The outcomes of recent backups, oldest first: UNIX_TIME:STATE:COUNT:BYTES:MILLIS.'
                   lastRecoveryDuration:
                     type: string
+                    description: The recovery time of the last drill that passed, e.g. "15.2s".
                   runWarnings:
                     type: array
                     items:
@@ -3842,6 +3862,7 @@ spec:
                           type: array
                           items:
                             type: string
+                    description: The warnings of the last run of each kind.
                   conditions:
                     type: array
                     items:
@@ -3874,9 +3895,11 @@ spec:
                     x-kubernetes-list-type: map
                     x-kubernetes-list-map-keys:
                     - type
+                    description: The conditions of the cluster's backups, such as BackupReady.
                   observedGeneration:
                     type: integer
                     format: int64
+                    description: The `metadata.generation` that the manager last processed.
               conditions:
                 type: array
                 items:
@@ -3909,3 +3932,4 @@ spec:
                 x-kubernetes-list-type: map
                 x-kubernetes-list-map-keys:
                 - type
+                description: The conditions of the cluster's backups, such as BackupReady.

@@ -66,7 +66,7 @@ class Metadata(DocumentPart, frozen=True, kw_only=True):
 
 
 class Oidc(DocumentPart, frozen=True, kw_only=True):
-    """`spec.selfInit.oidc`: whether the existing operator has set up JWT logins."""
+    """`spec.selfInit.oidc`: whether the OpenBao operator has set up JWT logins."""
 
     enabled: Annotated[
         bool, Meta(description="Log in with the OpenBao operator's JWT roles, unless another login is set.")

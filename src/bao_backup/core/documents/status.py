@@ -1,11 +1,13 @@
 """`status.backup` and `status.operationLock`: the manager's saved state, which users also read.
 
-Field names are the existing operator's where it has them; ours are optional additions.
+Field names are the OpenBao operator's where it has them; ours are optional additions.
 """
 
 from __future__ import annotations
 
-from msgspec import field
+from typing import Annotated
+
+from msgspec import Meta, field
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
@@ -184,7 +186,7 @@ class FinishedMaintenance(Value, frozen=True, kw_only=True):
 
 
 class MaintenanceStatus(Value, frozen=True, kw_only=True):
-    """The status of one kind of scheduled work, in the form of the existing operator's `restoreTest`."""
+    """The status of one kind of scheduled work, in the form of the OpenBao operator's `restoreTest`."""
 
     active: ActiveMaintenance | None = None
     last: FinishedMaintenance | None = None
@@ -219,58 +221,113 @@ class RunWarnings(Value, frozen=True, kw_only=True):
 class BackupStatus(Value, frozen=True, kw_only=True):
     """`status.backup`. Times, sizes and names come from results, never from the time of observation."""
 
-    last_backup_time: Moment | None = None
-    last_attempt_time: Moment | None = None
-    #: The last slot that was attempted or missed. It is not due again.
-    last_attempt_scheduled_time: Moment | None = None
-    last_backup_size: int = 0
-    last_backup_duration: str = ""
-    last_backup_name: str = ""
-    next_scheduled_backup: Moment | None = None
-    consecutive_failures: int = 0
-    successful_backups: int = 0
-    last_failure_reason: str = ""
-    last_failure_message: str = ""
-    last_failure_time: Moment | None = None
+    last_backup_time: Annotated[
+        Moment | None, Meta(description="When the last successful backup finished.")
+    ] = None
+    last_attempt_time: Annotated[
+        Moment | None, Meta(description="When the last attempt started, whatever its outcome.")
+    ] = None
+    last_attempt_scheduled_time: Annotated[
+        Moment | None,
+        Meta(description="The last scheduled time that was attempted or missed. It is not due again."),
+    ] = None
+    last_backup_size: Annotated[
+        int, Meta(description="The size of the last successful backup, in bytes.")
+    ] = 0
+    last_backup_duration: Annotated[
+        str, Meta(description='How long the last successful backup took, e.g. "1m12s".')
+    ] = ""
+    last_backup_name: Annotated[str, Meta(description="The object key of the last successful backup.")] = ""
+    next_scheduled_backup: Annotated[
+        Moment | None, Meta(description="When the next backup is due. Absent while the schedule is inactive.")
+    ] = None
+    consecutive_failures: Annotated[
+        int,
+        Meta(description="Backups that failed or were missed since the last success, not counting retries."),
+    ] = 0
+    successful_backups: Annotated[
+        int, Meta(description="How many backups have succeeded, including those since deleted.")
+    ] = 0
+    last_failure_reason: Annotated[
+        str,
+        Meta(description="The reason of the last failure, e.g. StorageDenied. It remains after a success."),
+    ] = ""
+    last_failure_message: Annotated[str, Meta(description="The error message of the last failure.")] = ""
+    last_failure_time: Annotated[
+        Moment | None, Meta(description="When a backup last failed or was recorded as missed.")
+    ] = None
     last_successful_backup: SuccessfulBackup | None = None
     latest_snapshot: LatestSnapshot | None = None
-    #: The value of the last accepted request for a manual run.
-    last_handled_manual_trigger: str = ""
-    #: An accepted request whose annotation (or database entry) is still there.
-    accepted_trigger: str = ""
+    last_handled_manual_trigger: Annotated[
+        str, Meta(description="The value of the last accepted request for a manual backup.")
+    ] = ""
+    accepted_trigger: Annotated[
+        str, Meta(description="Accepted requests for a manual backup that are not cleared yet, one per line.")
+    ] = ""
     attempt: Attempt | None = None
-    #: The failed attempt of a slot, whose retry waits for the current manual run to finish.
-    deferred: Attempt | None = None
+    deferred: Annotated[
+        Attempt | None,
+        Meta(description="A failed attempt whose retry waits for the current manual backup to finish."),
+    ] = None
     waiting: WaitingSlot | None = None
     schedule: ObservedSchedule | None = None
     repeated_slots: RepeatedSlots | None = None
     check: CheckAttempt | None = None
-    scrub: MaintenanceStatus | None = None
-    restore_test: MaintenanceStatus | None = None
-    prune: MaintenanceStatus | None = None
-    copy: MaintenanceStatus | None = None
-    secondary_targets: tuple[TargetStatus, ...] = ()
-    #: The last backup in the primary target, while newer ones are in a fallback target.
-    last_primary_backup: SuccessfulBackup | None = None
-    #: When a stored backup was last verified in full, and when a drill last passed.
-    last_verified_time: Moment | None = None
-    last_drill_time: Moment | None = None
-    #: The store of the last backup, and how many backups the cluster's folder had then.
-    last_backup_location: str = ""
-    stored_backups: int = 0
-    #: The targets that are known to hold backups.
-    holdings: tuple[KnownHoldings, ...] = ()
-    #: When a manager first saw `spec.backup`. Deadlines of work that never succeeded count from here.
-    first_seen: Moment | None = None
-    #: The expiry of each credential that the last successful run used.
-    expiries: tuple[Expiry, ...] = ()
-    #: How the last slots ended, in the form of `core.documents.slot_history`.
-    history: str = ""
-    #: The recovery time of the last drill that passed, e.g. "15.2s".
-    last_recovery_duration: str = ""
-    run_warnings: tuple[RunWarnings, ...] = ()
-    conditions: tuple[Condition, ...] = ()
-    observed_generation: int = 0
+    scrub: Annotated[
+        MaintenanceStatus | None, Meta(description="The scheduled verification of stored backups.")
+    ] = None
+    restore_test: Annotated[MaintenanceStatus | None, Meta(description="The scheduled restore drills.")] = (
+        None
+    )
+    prune: Annotated[
+        MaintenanceStatus | None, Meta(description="The separate runs that apply retention.")
+    ] = None
+    copy: Annotated[MaintenanceStatus | None, Meta(description="The runs of `spec.backup.copy`.")] = None
+    secondary_targets: Annotated[
+        tuple[TargetStatus, ...], Meta(description="The copies, scrubs and prunes of each secondary target.")
+    ] = ()
+    last_primary_backup: Annotated[
+        SuccessfulBackup | None,
+        Meta(description="The last backup in the primary target, while newer ones are in a fallback target."),
+    ] = None
+    last_verified_time: Annotated[
+        Moment | None, Meta(description="When a stored backup was last verified in full.")
+    ] = None
+    last_drill_time: Annotated[Moment | None, Meta(description="When a restore drill last passed.")] = None
+    last_backup_location: Annotated[
+        str, Meta(description="The store that received the last backup to the primary target.")
+    ] = ""
+    stored_backups: Annotated[
+        int, Meta(description="How many backups of this cluster the primary target held at its last backup.")
+    ] = 0
+    holdings: Annotated[
+        tuple[KnownHoldings, ...],
+        Meta(description="The targets that are known to hold backups, for detecting their loss."),
+    ] = ()
+    first_seen: Annotated[
+        Moment | None,
+        Meta(description="When a manager first saw `spec.backup`. Deadlines for a first success start here."),
+    ] = None
+    expiries: Annotated[
+        tuple[Expiry, ...], Meta(description="When the credentials that successful runs used expire.")
+    ] = ()
+    history: Annotated[
+        str,
+        Meta(description="The outcomes of recent backups, oldest first: UNIX_TIME:STATE:COUNT:BYTES:MILLIS."),
+    ] = ""
+    last_recovery_duration: Annotated[
+        str, Meta(description='The recovery time of the last drill that passed, e.g. "15.2s".')
+    ] = ""
+    run_warnings: Annotated[
+        tuple[RunWarnings, ...], Meta(description="The warnings of the last run of each kind.")
+    ] = ()
+    conditions: Annotated[
+        tuple[Condition, ...],
+        Meta(description="The conditions of the cluster's backups, such as BackupReady."),
+    ] = ()
+    observed_generation: Annotated[
+        int, Meta(description="The `metadata.generation` that the manager last processed.")
+    ] = 0
 
     @property
     def last_own_backup_time(self) -> Moment | None:

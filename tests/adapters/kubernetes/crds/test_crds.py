@@ -332,6 +332,12 @@ def test_every_field_of_a_document_is_explained() -> None:
     assert silent == []
 
 
+def test_every_field_of_the_backup_status_is_explained() -> None:
+    """For `kubectl explain openbaocluster.status.backup`."""
+    fields = CLUSTER["status.backup"]["properties"]
+    assert [name for name, part in fields.items() if not part.get("description")] == []
+
+
 @pytest.mark.parametrize("make", [cluster_crd, restore_crd])
 def test_no_bound_is_beyond_what_the_api_server_reads(make: Callable[[], Any]) -> None:
     """It reads bounds as floating-point numbers, and refuses each document with such a field."""
