@@ -8,18 +8,22 @@ import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import click
 import pytest
 import yaml
 from pyrage import x25519
+from tests.adapters.kubernetes.manifests.expected import run_of
 from tests.cli.world import plain_environment
 from tests.harness import forks
 from tests.harness.page import Terminal, blocks_of
 from tests.project.tree import ROOT, pages
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
+from bao_backup.adapters.kubernetes.api.job_options import JobOptions
+from bao_backup.adapters.kubernetes.manifests import run_objects
 from bao_backup.cli.aliases import expand_aliases
 from bao_backup.cli.program import COMMANDS, program
 from bao_backup.core.documents.cluster import parse_cluster
@@ -131,6 +135,23 @@ def test_the_first_commands_of_the_readme(tmp_path: Path) -> None:
             restored = terminal.paste(restore.text, [("to continue", "default/openbao")])
     assert (pasted.failed, restored.failed) == ("", ""), pasted.printed + restored.printed
     assert f"1 backup in file://{tmp_path}/backups/default/openbao" in pasted.printed
+
+
+def test_the_document_of_the_readme() -> None:
+    """Its Job has the names and the identity that the README describes, under the default allowlist."""
+    (content,) = (content for page, content in shown_documents() if page == README)
+    content["metadata"]["uid"] = "from-the-api-server"
+    document = parse_cluster(content, strict=True)
+    run = run_of(document)
+    job = run_objects(document, run, JobOptions(image="bao-backup")).job
+    (container,) = job["spec"]["template"]["spec"]["containers"]
+    variables = {each["name"]: each.get("value") for each in container["env"]}
+    assert document.schedule.next_after(run.slot) == run.slot + timedelta(days=1)
+    assert job["metadata"]["name"] == "backup-prod-20261122-020000"
+    assert re.fullmatch(r"backups/openbao/prod/2026-11-22T02-00-00Z-\w{8}\.snap", run.key)
+    assert variables["AWS_ROLE_ARN"] == content["spec"]["backup"]["target"]["roleArn"]
+    assert variables["AWS_WEB_IDENTITY_TOKEN_FILE"]
+    assert document.spec.backup.policy.max_count == 5
 
 
 @pytest.mark.parametrize(("page", "document"), list(shown_documents()), ids=name_of)
