@@ -102,7 +102,8 @@ def terminal(site: RestoreWorld) -> Iterator[Terminal]:
 @pytest.mark.parametrize("answer", ["default/prod", "yes"])
 def test_the_clusters_name_is_a_yes(site: RestoreWorld, terminal: Terminal, answer: str) -> None:
     """The cluster's name and "yes" are accepted. Nothing is changed before."""
-    terminal.until(QUESTION)
+    terminal.until(f"{QUESTION}.*:")
+    assert answer in terminal.shown[terminal.shown.index(QUESTION) :], "the prompt names the answer"
     assert f"backup         file://{site.world.target}/{site.key}" in terminal.shown
     assert (site.data, site.safety_keys()) == ({"x": NEW, "y": NEW}, [])
     terminal.type(answer + "\n")
