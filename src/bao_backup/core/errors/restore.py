@@ -108,11 +108,11 @@ class RestoreSealedError(RestoreError):
 
     reason = "RestoreSealed"
     # A server uses the old share count until it restarts
-    # (docs/decisions/0011-how-a-restore-ends.md).
+    # (docs/decisions/0035-restore-into-new-servers.md).
     default_hint = (
         "restart every server, and unseal it with the unseal keys from the time of the backup (if the backup "
-        "has another seal, configure that first); do not restore again; if bao status still shows the"
-        " previous shares and threshold, the server did not apply the snapshot: its log says why"
+        "has another seal, configure that first); do not restore again; if only the keys from before the"
+        " restore unseal the restarted server, it did not apply the snapshot: its log says why"
     )
 
     def __init__(
