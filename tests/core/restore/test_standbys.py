@@ -109,8 +109,17 @@ def test_the_leader_restarts_last(more, between):
     assert (first[:2], others, last[:2]) == ("b:", between, "a:")
     assert "leave the leader" not in order
     assert last.splitlines()[1::2] == ["    systemctl restart vault", f"    vault status -address={A}"]
-    assert restart_headline(stale).startswith("restart every node")
+    assert "then restart every node" in restart_headline(stale)
     assert "policies" not in restart_headline(stale) + restart_warning(stale)
+
+
+@pytest.mark.parametrize(
+    ("voters", "votes", "pauses"), [(2, True, True), (2, False, False), (3, True, False), (None, True, False)]
+)
+def test_only_a_restart_of_one_of_two_voters_pauses_the_cluster(voters, votes, pauses):
+    """The voters that need no restart count, too."""
+    order, _ = restart_steps(StaleStandbys(nodes=(Standby(name="b", voter=votes),), voters=voters))
+    assert ("two voters" in order) is pauses
 
 
 def test_a_member_that_the_leader_does_not_hear_from_comes_first():

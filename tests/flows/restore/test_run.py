@@ -377,7 +377,8 @@ def test_after_another_clusters_backup_the_leader_restarts_too(known: bool) -> N
         proposal = flow.prepare()
         if known:
             done = flow.execute(proposal)
-            assert done.next_steps[0].startswith("restart every node")
+            assert done.next_steps[0].startswith("wait until every node")
+            assert "then restart every node" in done.next_steps[0]
             assert "systemctl restart" in done.next_steps[-3]
             assert "systemctl" not in build_restore_result(done).message
         else:

@@ -24,6 +24,7 @@ from tests.harness.process import wait_until
 from tests.servers.places import BucketPlace
 from tests.servers.program import Site
 from tests.servers.restore.disaster_pages import (
+    AUDIT_SEARCH,
     BLOCKS,
     FILL_IN,
     FOR_MACHINES,
@@ -305,7 +306,7 @@ def roll_back(person: Person) -> None:
     person.paste(ROLL_BACK_CHOOSE, IDENTITY=identity, **values)
     person.paste(ROLL_BACK, 1, [(TOKEN_ASKED, person.old.token)])
     printed = person.paste(ROLL_BACK, 2, [CONFIRMATION])
-    assert ("\nnext: restart the standbys " in printed) == cluster.program.is_openbao, printed
+    assert (", then restart the standbys " in printed) == cluster.program.is_openbao, printed
     assert cluster.ask("GET", KNOWN)["data"] == OLD
 
 
@@ -332,7 +333,9 @@ def test_no_block_is_left_out() -> None:
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
     pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 2}
     pasted |= {"A lost host": 1}  # by `servers/manual`
-    pasted |= Counter(block.heading for block in REDO_BLOCKS)  # by `test_redo_page`
+    pasted |= Counter(block.heading for block in REDO_BLOCKS) + Counter(
+        {AUDIT_SEARCH: 2}
+    )  # by `test_redo_page`
     assert Counter(block.heading for block in BLOCKS if block.heading != SURVIVOR) == pasted
 
 

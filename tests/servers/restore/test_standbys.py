@@ -93,9 +93,12 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
     if openbao:
         assert "need a restart, and must then be unsealed with the current unseal keys" in asked
         first = printed.splitlines()[0]
-        assert first.startswith("next: restart the standbys")
+        assert re.match("next: wait until every node .* then restart the standbys", first)
         assert [node for node in cluster.nodes if f"{node.name} ({node.url})" in first] == standbys
         assert [answers_of(node, cluster, app) for node in standbys] == [(200, 404)] * 2
+        wait_until("all nodes to vote", cluster.voters, equals=3, seconds=60, every=0.2)
+        one_stale = run(console, f"{former} --to {cluster.leader().url} --to {standbys[0].url}")
+        assert (one_stale.count("systemctl restart"), "two voters" in one_stale) == (1, False), one_stale
         find_each_difference(cluster, console, former)
         console.follow(printed)
         found = run(console, re.search(r"^To check .*?, run: (.*)$", printed, re.MULTILINE)[1])
@@ -230,7 +233,7 @@ def test_only_a_follower_that_lacks_the_backup_is_named(cluster, console, tmp_pa
     with clients(cluster, [""]):
         run(console, f"mkdir {tmp_path}/backups && bao-backup backup {target}")
         printed = run(console, restore)
-        assert not re.search("behind|caught up|not checked", printed), printed
+        assert not re.search("behind|not checked", printed), printed
 
         cluster.write_secret("followed", {"p": "bad"})
         with without_room_for_snapshots(stuck):

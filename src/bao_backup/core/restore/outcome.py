@@ -55,7 +55,6 @@ def steps_after_restore(
     other_seal: bool = False,
     stale: StaleStandbys | None = None,
     old_tls_key: bool = False,
-    catch_up_first: bool = False,
 ) -> tuple[str, ...]:
     """Return the manual steps that remain once the server has the backup's data, most urgent first.
 
@@ -66,13 +65,12 @@ def steps_after_restore(
         other_seal: the servers have another kind of seal than the backup.
         stale: the nodes that need a restart.
         old_tls_key: the leader may have kept its former Raft TLS key.
-        catch_up_first: a standby may lack the backup, so the restarts must wait for it.
     """
     sealed = [node.address for node in sample.nodes if node.state is NodeState.SEALED]
     keys = "the unseal keys from the time of the backup"
     steps: list[str] = []
     if stale:
-        steps.append(restart_headline(stale, catch_up_first=catch_up_first))
+        steps.append(restart_headline(stale))
     if other_seal:
         steps.append(f"on each server, {CONFIGURE_SEAL_HINT}")
     if stale:

@@ -31,14 +31,18 @@ _OLD_TLS_KEY = (
     "when a backup from other servers is restored, the running nodes may keep their former Raft TLS key,"
     " which cuts them off from every node that starts later"
 )
+_ALL_CAUGHT_UP = "every node is unsealed and has caught up with the leader"
+#: Precedes every rolling restart. A node may be down or behind unnoticed, and stopping another one could then
+#: cost the quorum.
+WAIT_FOR_NODES_PREFIX = f"wait until {_ALL_CAUGHT_UP}, then "
 #: Hints for when the number of nodes is unknown.
 RESTART_ANY_STANDBYS_HINT = (
-    "if this is OpenBao 2.5 or later and has standbys, "
-    f"restart them afterwards: until then they {_USE_STALE_DATA}"
+    "if this is OpenBao 2.5 or later and has standbys, restart them afterwards:"
+    f" {WAIT_FOR_NODES_PREFIX}restart one at a time; until their restart they {_USE_STALE_DATA}"
 )
 RESTART_ALL_NODES_HINT = (
-    "if the cluster has several nodes, restart every node afterwards, one at a time and the leader last:"
-    f" {_OLD_TLS_KEY}"
+    f"if the cluster has several nodes, afterwards {WAIT_FOR_NODES_PREFIX}restart every node, one at a time"
+    f" and the leader last: {_OLD_TLS_KEY}"
 )
 #: The hint for a single-node cluster.
 RESTART_BEFORE_JOIN_HINT = f"restart the server once before another node joins it: {_OLD_TLS_KEY}"
@@ -79,16 +83,9 @@ def steps_for_lagging_nodes(lagging: Iterable[Standby], stale: StaleStandbys) ->
     return (*warnings, "when every node has caught up, run this check again", one_line(last_resort))
 
 
-def restart_headline(stale: StaleStandbys, *, catch_up_first: bool = False) -> str:
-    """Summarise, after the restore, which nodes to restart and why.
-
-    Set `catch_up_first` if a node may lack the backup: restarting another one could then cost the quorum.
-    """
-    restart = (
-        "wait until every node is unsealed and has caught up with the leader, then restart"
-        if catch_up_first
-        else "restart"
-    )
+def restart_headline(stale: StaleStandbys) -> str:
+    """Summarise, after the restore, which nodes to restart, when and why."""
+    restart = f"{WAIT_FOR_NODES_PREFIX}restart"
     if stale.leader:
         nodes = _describe_restart_order(stale, stale.leader)
         return f"{restart} {nodes}: the data is restored, but {_full_restart_reason(stale)}"
@@ -102,7 +99,10 @@ def restart_warning(stale: StaleStandbys) -> str:
     unseal = f"must then be unsealed with {stale.unseal_with}" if stale.unseal_with else "unseal themselves"
     if stale.leader:
         nodes = _describe_restart_order(stale, stale.leader)
-        return f"afterwards restart {nodes}; they {unseal}; {_full_restart_reason(stale)}"
+        return (
+            f"afterwards restart {nodes}, but only once {_ALL_CAUGHT_UP}; they {unseal};"
+            f" {_full_restart_reason(stale)}"
+        )
     return (
         f"afterwards the standbys {stale.names} need a restart, and {unseal}; "
         f"until then they {_USE_STALE_DATA}"
@@ -133,7 +133,7 @@ def restart_steps(stale: StaleStandbys) -> tuple[str, ...]:
         )
     if stale.unseal_with:
         introduction += f"; unseal each with {stale.unseal_with}"
-    if sum(node.voter for node in stale.nodes) == 1 and stale.more == 0:
+    if stale.voters == 2 and any(node.voter for node in stale.nodes):
         introduction += "; a cluster of only two voters pauses meanwhile"
     if stale.tls.ca_file:
         variable = f"{cli_name(stale.product).upper()}_CACERT"
@@ -146,10 +146,9 @@ def restart_steps(stale: StaleStandbys) -> tuple[str, ...]:
     return (introduction, *steps)
 
 
-def format_restart_instructions(stale: StaleStandbys, *, catch_up_first: bool = False) -> str:
+def format_restart_instructions(stale: StaleStandbys) -> str:
     """Join the headline and all restart steps into one multi-line message, for a status condition."""
-    headline = restart_headline(stale, catch_up_first=catch_up_first)
-    return "\n".join((one_line(headline), *restart_steps(stale)))
+    return "\n".join((one_line(restart_headline(stale)), *restart_steps(stale)))
 
 
 def _restart_step(node: Standby, stale: StaleStandbys) -> str:

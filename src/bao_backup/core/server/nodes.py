@@ -137,6 +137,8 @@ class StaleStandbys(Value, frozen=True, kw_only=True, omit_defaults=False):
     product: str = ""
     #: The TLS settings for the printed commands.
     tls: ClientTls = ClientTls()
+    #: How many members of the whole cluster vote, including the leader. None if the members are unknown.
+    voters: int | None = None
 
     @property
     def names(self) -> str:

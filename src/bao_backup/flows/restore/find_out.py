@@ -239,9 +239,9 @@ def _find_nodes_to_restart(
     if not stale:
         return None
     behind = lagging_nodes(nodes)
+    membership = read_membership(bao, leader, context.cancellation)
     leader_node = None
     if behind or (changes := get_changes()) is None or changes.identity_changed:
-        membership = read_membership(bao, leader, context.cancellation)
         standbys, leader_node = find_standbys_and_leader(bao, leader, bao.nodes(), membership)
         stale = lagging_first(standbys, behind)
     return StaleStandbys(
@@ -251,6 +251,7 @@ def _find_nodes_to_restart(
         leader=leader_node,
         product=leader.product,
         tls=tls_for_commands(settings),
+        voters=membership.voters,
     )
 
 

@@ -242,6 +242,7 @@ class RestoreFlow:
             leader=leader_node,
             product=proposal.leader.product,
             tls=tls_for_commands(self._settings),
+            voters=membership.voters,
         )
 
     # --- the second step ----------------------------------------------------------------------
@@ -302,12 +303,11 @@ class RestoreFlow:
         """Revoke the login token, and build the result of a successful restore."""
         leader = outcome.sample.leader or outcome.sample.forwarding_standby
         assert leader is not None  # noqa: S101 - the cluster has settled
-        unavailable = unavailable_node_warnings(outcome.sample.nodes)
-        self._warn(unavailable)
+        self._warn(unavailable_node_warnings(outcome.sample.nodes))
         self.release()
         contents = proposal.contents
         seal = seal_after_restore(proposal)
-        lagging, all_checked = self._check_replication(leader, outcome.sample.nodes)
+        lagging = self._check_replication(leader, outcome.sample.nodes)
         self._warn(lagging_warning(node, proposal.leader.product) for node in lagging)
         stale = self._find_nodes_to_restart(proposal, leader, outcome.sample.nodes, lagging)
         next_steps = steps_after_restore(
@@ -317,7 +317,6 @@ class RestoreFlow:
             other_seal=seal.type != proposal.seal.type,
             stale=stale,
             old_tls_key=proposal.of_other_nodes and seal.automatic,
-            catch_up_first=bool(lagging or unavailable) or not all_checked,
         )
         if not self._settings.restore:  # a manager writes the reminder into the status itself
             next_steps += (revocations_reminder(self.safety_key),)
@@ -339,23 +338,21 @@ class RestoreFlow:
             warnings=self.warnings,
         )
 
-    def _check_replication(self, leader: Leader, nodes: Sequence[Node]) -> tuple[list[Standby], bool]:
-        """Return the standbys that are behind the leader, and whether every standby could be asked.
+    def _check_replication(self, leader: Leader, nodes: Sequence[Node]) -> list[Standby]:
+        """Return the standbys that are behind the leader.
 
         The restore has succeeded, so an error or an interruption only adds a warning about that one node.
         """
         lagging: list[Standby] = []
-        all_checked = True
         for node in nodes:
             try:
                 checks = find_lagging_standbys(self._server.bao, leader, [node], self._context.cancellation)
             except BaoBackupError as error:
                 name = describe_address(node.address, node.ip)
                 self._warn((f"{NOT_CHECKED_PREFIX}whether {name} has the backup: {error.summary}",))
-                all_checked = False
             else:
                 lagging += lagging_nodes(checks)
-        return lagging, all_checked
+        return lagging
 
     def _warn(self, warnings: Iterable[str]) -> None:
         self._warnings = (*self._warnings, *warnings)

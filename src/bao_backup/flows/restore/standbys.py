@@ -49,6 +49,11 @@ class Membership(NamedTuple):
     #: Raft address -> API address.
     advertised: Mapping[str, str]
 
+    @property
+    def voters(self) -> int | None:
+        """The number of voting members, or None if the members are unknown."""
+        return sum(member.suffrage == "Voter" for member in self.members) or None
+
 
 def read_membership(bao: Bao, leader: Leader, cancellation: Cancellation) -> Membership:
     """Fetch the Raft members and their API addresses from the leader. Raises LeaderLostError."""

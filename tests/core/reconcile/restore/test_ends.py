@@ -428,7 +428,7 @@ def test_stale_standbys_are_told_once(count: int) -> None:
     world.end(stale_standbys=decode_result(sent).stale_standbys)
     _, warning = decide_restore(world.seen(), world.time).events
     assert (warning.reason, warning.warning) == ("StaleStandbys", True)
-    assert warning.message.startswith("restart the standbys prod-0")
+    assert "then restart the standbys prod-0" in warning.message
     assert len(warning.message) <= 1024
     assert warning.message.endswith("RestartRequired of the OpenBaoRestore has the commands")
     world.look()

@@ -24,7 +24,12 @@ from bao_backup.cli.selection.timeouts import retry_policy_from_wait
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.standby_check import Freshness, lagging_nodes
-from bao_backup.core.restore.standbys import restart_headline, restart_steps, steps_for_lagging_nodes
+from bao_backup.core.restore.standbys import (
+    WAIT_FOR_NODES_PREFIX,
+    restart_headline,
+    restart_steps,
+    steps_for_lagging_nodes,
+)
 from bao_backup.executor.restore import RestorePorts, open_restore_stores
 from bao_backup.executor.targets.restore_source import locate_restore
 from bao_backup.flows.restore.find_out import find_out as compare
@@ -98,19 +103,18 @@ def find_out(
     lines += (check.describe() for check in result.nodes)
     lines = list(map(one_line, lines))
     stale = result.stale_standbys
-    any_unchecked = any(check.state is Freshness.NOT_CHECKED for check in result.nodes)
     if stale and (lagging := lagging_nodes(result.nodes)):
         lines += (f"next: {step}" for step in steps_for_lagging_nodes(lagging, stale))
     elif stale:
-        headline = one_line(restart_headline(stale, catch_up_first=any_unchecked))
+        headline = one_line(restart_headline(stale))
         lines += (f"next: {step}" for step in (headline, *restart_steps(stale)))
     if stale and stale.leader:
         lines.append("next: you may skip a fresh node that you restarted after the restore")
-    elif any_unchecked:
+    elif any(check.state is Freshness.NOT_CHECKED for check in result.nodes):
         lines.append(
-            "next: restart each standby that was not checked, unless you already did after the restore, but"
-            " only once all nodes have the leader's Raft index; after restoring another cluster's backup,"
-            " restart every node, the leader last"
+            f"next: {WAIT_FOR_NODES_PREFIX}restart each standby that was not checked, one at a time, unless"
+            " you already did after the restore; after restoring another cluster's backup, restart every"
+            " node, the leader last"
         )
     write_out("\n".join(lines))
 

@@ -95,8 +95,7 @@ def status_after_run(observed: ObservedRestore, run: Run, now: datetime) -> tupl
             type=RESTART_REQUIRED,
             status="True",
             reason=STALE_STANDBYS,
-            # Only a warning tells of a node that is behind, and waiting is right after any other, too.
-            message=format_restart_instructions(stale, catch_up_first=bool(result.warnings)),
+            message=format_restart_instructions(stale),
             last_transition_time=result.finished,
             observed_generation=observed.generation,
         )
