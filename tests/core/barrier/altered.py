@@ -42,10 +42,10 @@ def flipped(value: bytes) -> bytes:
     return value[:-1] + bytes([value[-1] ^ 1])
 
 
-def altered(changes: Changes, key: bytes = KEY, key_id: str = "") -> bytes:
-    """The archive with these changes. `key` seals its checksums."""
+def altered(changes: Changes, key: bytes = KEY, key_id: str = "", **options) -> bytes:
+    """The archive with these changes. `key` seals its checksums, and `options` are for `build_archive`."""
     records = sorted((path, value) for path, value in {**RECORDS, **changes}.items() if value is not None)
-    return b"".join(build_archive(records, sealed=lambda sums: seal_blob(sums, key, key_id)))
+    return b"".join(build_archive(records, sealed=lambda sums: seal_blob(sums, key, key_id), **options))
 
 
 def write_keys(file: Path, *keys: bytes | str) -> str:

@@ -41,7 +41,7 @@ COMMON_OPTIONS = {
     "restore": "--config --cluster --target --before --dry-run --to --token-file --init --yes",
     "secrets list": "--config --cluster --unseal-keys --namespace --raw --output",
     "secrets get": "--config --cluster --unseal-keys --namespace --version --field --output",
-    "secrets diff": "--config --cluster --unseal-keys --values --output",
+    "secrets diff": "--config --cluster --unseal-keys --values --revoked --output",
     "secrets history": "--config --cluster --unseal-keys --since --values --output",
     "secrets restore": "--config --unseal-keys --to --recursive --into --dry-run --yes",
     "browse": "--config --cluster --target --unseal-keys --server-binary",

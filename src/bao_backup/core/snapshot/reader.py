@@ -98,6 +98,11 @@ class ArchiveReader:
         return self._members.meta
 
     @property
+    def mtime(self) -> int | None:
+        """When the server wrote the archive, in seconds since 1970. None for a resealed copy."""
+        return self._tar.mtime
+
+    @property
     def key_generation(self) -> str:
         """The SHA-256 of the seal blob, which identifies the unseal keys. Empty until the blob is read."""
         return self._members.inventory.key_generation

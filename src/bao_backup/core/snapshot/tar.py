@@ -50,11 +50,13 @@ class TarReader:
     Attributes:
         location: the position in the archive, for messages: "inside state.bin".
         ended: whether the two end blocks have been read.
+        mtime: the time of the last member read, in seconds since 1970. None if it has none.
     """
 
     def __init__(self, members: MemberHandler) -> None:
         self.location = "before the first member"
         self.ended = False
+        self.mtime: int | None = None
         self._members = members
         self._state: Callable[[bytes, int], int] = self._read_header
         self._buffer = bytearray()
@@ -116,6 +118,7 @@ class TarReader:
         self._pax_size = None
         self._after_pax = False
         self._name = name
+        self.mtime = read_octal(block[136:148]) or None
         self._members.begin(name, size)
         self.location = f"inside {name}"
         self._remaining = size

@@ -57,6 +57,11 @@ class RecordStream:
         return self._archive.finish()
 
     @property
+    def mtime(self) -> int | None:
+        """When the server wrote the archive, in seconds since 1970. None for a resealed copy."""
+        return self._archive.mtime
+
+    @property
     def sealed_sums(self) -> bytes:
         """`SHA256SUMS.sealed`, which the seal's key decrypts. Only available after the last batch."""
         return self._archive.sealed_sums

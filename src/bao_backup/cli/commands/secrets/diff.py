@@ -11,10 +11,12 @@ import click
 
 from bao_backup.cli.commands.secrets.formatting import format_value
 from bao_backup.cli.selection.secrets import report_gaps
-from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
+from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, opening_options
 from bao_backup.core.errors.keys import SecretNotInBackupError
+from bao_backup.core.secrets.revoked import find_revoked, incomplete_list_error
 from bao_backup.flows.secrets.diff import ComparedBackup, Difference, SecretSummary, compare_secrets
 from bao_backup.flows.secrets.diff_structure import StructuralChange, Subject, compare_structure, has_path
+from bao_backup.flows.secrets.logins import read_logins
 from bao_backup.flows.secrets.spill import Repeatable
 from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
 from bao_backup.terminal.output import output_option
@@ -24,8 +26,10 @@ Examples:
   bao-backup secrets diff ./monday.snap ./tuesday.snap --unseal-keys -
   bao-backup secrets diff --config clusters.yaml 5c7ad90e latest secret/app \\
     --unseal-keys keys.txt --values
+  bao-backup secrets diff restored.snap safety.snap --revoked --unseal-keys -
 """
 COLUMNS = ("CHANGE", "PATH", "VERSION", "STATE", "NOTE")
+REVOKED_COLUMNS = ("ACTION", "PATH", "ACCESSOR", "OWNER", "CAUSE")
 
 
 @click.command("diff", epilog=EPILOG)
@@ -35,8 +39,11 @@ COLUMNS = ("CHANGE", "PATH", "VERSION", "STATE", "NOTE")
 @click.argument("new", metavar="NEW")
 @click.argument("path", default="")
 @click.option("--values", is_flag=True, help="Also print the secret values of changed fields.")
+@click.option(
+    "--revoked", is_flag=True, help="Instead, list the tokens and secret IDs that OLD has and NEW lacks."
+)
 def diff_command(
-    *, opening: SnapshotOpener, output: str, old: str, new: str, path: str, values: bool
+    *, opening: SnapshotOpener, output: str, old: str, new: str, path: str, values: bool, revoked: bool
 ) -> None:
     """Show which secrets were added, removed, changed or moved between two backups.
 
@@ -46,9 +53,19 @@ def diff_command(
     Namespaces, engines, auth methods and audit devices of every type are compared too. For everything else,
     such as users, groups, MFA rules and quotas, the command names the area that changed. It ignores data that
     changes in normal use, such as tokens, leases, secret IDs and issued certificates.
+
+    --revoked lists the accessors of the tokens and AppRole secret IDs that a restore of OLD makes valid
+    again. It revokes nothing. NEW must be from before that restore, normally its safety backup: a later
+    backup shows none of the undone revocations. No other restore may lie between OLD and NEW. A row says
+    "review" where revoking could do harm.
     """
     path = path.lstrip("/")
+    if revoked and (path or values):
+        raise click.UsageError("--revoked cannot be combined with PATH or --values")
     with opening.open_all(old, new, listing=True) as opened:
+        if revoked:
+            _print_revoked(opened[0], opened[1], output)
+            return
         sides = [ComparedBackup(snapshot.source, snapshot.unsealed.keyrings) for snapshot in opened]
         differences, compared = compare_secrets(sides[0], sides[1], path, values=values)
         structure = [
@@ -77,6 +94,28 @@ def diff_command(
         report_gaps([(snapshot, side.gaps) for snapshot, side in zip(opened, sides, strict=True)])
         if not path_exists:
             raise SecretNotInBackupError(f"compare {path}", "neither backup has a secret at this path")
+
+
+def _print_revoked(old: OpenSnapshot, new: OpenSnapshot, output: str) -> None:
+    """Print the logins that `old` has and `new` lacks. Fail afterwards if the list may be incomplete."""
+    before = read_logins(old.source, old.unsealed.keyrings)
+    after = read_logins(new.source, new.unsealed.keyrings)
+    rows = find_revoked(before, after)
+    complete = before.is_complete and after.is_complete
+    with old.reporter.hide_progress():
+        if output == "json":
+            print_json_list(rows)
+        elif rows or complete:
+            print_long_table(
+                REVOKED_COLUMNS,
+                rows,
+                lambda row: (row.action, row.path, row.accessor, row.owner, row.cause or ""),
+                text="CAUSE",
+                empty="no token or secret ID of OLD was revoked in NEW",
+            )
+    report_gaps([(old, before.gaps), (new, after.gaps)])
+    if not complete:
+        raise incomplete_list_error()
 
 
 def _structure_row(change: StructuralChange, *, values: bool) -> dict[str, Any]:
