@@ -123,6 +123,7 @@ def test_a_copy_of_the_safe_is_locked_out(site, shell):
     lock_out = lock_out.replace("/etc/bao-backup", str(site.folder))
     for role in ("bao-backup", "bao-restore"):
         site.cluster.ask("PUT", f"auth/approle/role/{role}", {"token_policies": role})
+    paste(shell, revoke, failed="1:false")
     paste(shell, lock_out)
     assert site.cluster.ask("GET", "auth/approle/role/bao-restore"), "a neighbour's role stays"
     paste(shell, with_values(lock_out, {"PREFIX": site.prefix}))

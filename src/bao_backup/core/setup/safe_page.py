@@ -118,11 +118,10 @@ an administrator's token.
 bao-backup restore "$BACKUP" "${SERVERS[@@]}" --identity "$IDENTITY"
 ```
 
-Follow the steps that the command prints. **If it warns that a node is behind the leader, do not restart any
-node until the lagging node has caught up.** If that node does not catch up, check its log and its free disk
-space. If a node is down, first start it, unseal it and let it catch up. Then restart every listed node,
-including that node. Log in as an administrator before you run the printed `restore --find-out` command, or it
-cannot detect a stale standby.
+Follow the steps that the command prints. **Restart no node until every node is up, unsealed and caught up
+with the leader**: compare the Raft Applied Index in each node's status. If a node does not catch up, check
+its log and its free disk space. Then restart every listed node, including any that was down. Log in as an
+administrator before you run the printed `restore --find-out` command, or it cannot detect a stale standby.
 
 A roll-back erases the backup host's login if that login was created after the backup. To test the login, run
 this on the backup host:
@@ -187,7 +186,11 @@ Continue with "Redo revocations and rotations".
 
 A roll-back or the restore of a lost cluster undoes all revocations and rotations since the backup. Revoked
 tokens, secret IDs and certificates are valid again. Rotated transit keys and database passwords have their
-old values.
+old values. People who were locked out can get in again: old passwords work, deleted users and removed group
+members are back, and disabled entities are enabled.
+
+Newer tokens, secret IDs, leases and renewals are gone, so their applications need new credentials. The
+database users of the lost leases remain: drop them in the database.
 
 This section is a summary. For the full commands, see the section of the same name in "Roll a cluster back" in
 the manual. Run them with this safe's `identity.txt`, because the host's private key cannot decrypt a safety
@@ -196,9 +199,10 @@ backup that was taken with this safe.
 **Keep the safety backup until you have finished: it may hold the only copy of the newer keys and passwords.**
 Set `SAFETY` to its ID, which is in the undo command that the roll-back printed.
 
-If you restored a lost cluster, there is no safety backup. Set `SAFETY` to the ID of a backup that is newer
-than the restored backup. If you have no newer backup, the newer transit key versions are lost, and you must
-reset the passwords in the database.
+If you restored a lost cluster, there is no safety backup. Set `SAFETY` to the ID of the last backup from
+before the restore, if that is newer than the restored backup. A backup from after the restore shows none of
+the undone changes. If you have no newer backup, the newer transit key versions are lost, and you must reset
+the passwords in the database.
 
 **The safety backup also holds the bad change.** Restore individual items by name, never a whole engine, and
 run each restore with `--dry-run` first. After an intrusion, review each revocation before you repeat it, set
@@ -207,16 +211,19 @@ new database passwords, and use recovered keys only to decrypt.
 Log in as an administrator. Add `--identity "$IDENTITY" @open_keys` to each `bao-backup` command in these
 steps. Also add `"${SERVERS[@@]}"` to each `secrets restore` command.
 
-1. Repeat each revocation of a token or secret ID that the audit log shows. If you revoked a lost host's
-   secret ID after the backup, revoke it again, too.
-   - The log contains only hashes. To get an accessor's hash, run
-     `@client write sys/audit-hash/DEVICE input=ACCESSOR`.
-   - If you have no audit log, run `bao-backup browse "$SAFETY"`. In the shell that it opens, run
-     `@client list auth/token/accessors`. If a token was created before the restore, and its accessor is
-     missing from that list, the token had been revoked.
+1. List the revoked tokens and secret IDs: `bao-backup secrets diff ID "$SAFETY" --revoked`, with the ID of
+   the restored backup. Review every row, because the bad change may have revoked healthy logins.
+   - Use a new token from `@client token create -orphan -ttl=4h`, because the list may include your own.
+   - For each `revoke` row, run `@client write PATH accessor=ACCESSOR`. For a secret ID, write
+     `secret_id_accessor` instead of `accessor`.
+   - The login of a `review` row still works, but revoking it could do harm. Read the row's cause first.
+   - If you have no newer backup, search the audit log: see "Revoked logins without a newer backup" in the
+     manual.
+   - If you revoked a lost host's secret ID after the backup, revoke it again, too.
    - If you revoked the login of a copy of this safe after the backup, that login works again. Repeat the
      steps of "A copy of the safe in other hands" in the manual.
-2. See what else was undone: `bao-backup secrets diff ID "$SAFETY"`, with the ID of the restored backup.
+2. See what else was undone: `bao-backup secrets diff ID "$SAFETY"`. If users, entities or groups have
+   changed, lock the same people out again.
 3. Revoke the certificates again: `bao-backup secrets restore "$SAFETY" pki/cert/ --recursive`.
 4. Restore each rotated transit key under another name:
    `bao-backup secrets restore "$SAFETY" transit/keys/NAME --into transit/keys/NAME-recovered`.
