@@ -482,3 +482,12 @@ def test_the_environments_endpoint(server: Answering, monkeypatch: pytest.Monkey
     with suppress(StorageError):
         store.sweep(FOLDER)
     assert [asked.partition(" ")[0] for asked in server.asked] == ["HEAD", "GET"]
+
+
+def test_an_unreachable_endpoint_is_probed_for_one_region(server, monkeypatch):
+    """Each probe waits through all its retries, and the second would go to the same host."""
+    monkeypatch.setenv("AWS_REGION", "eu-west-1")
+    server.reply = HttpResponse(502)
+    with pytest.raises(StorageError):
+        open_vendor("s3", "https://store.invalid", proxy=server.url).head(KEY)
+    assert len(server.asked) == 2  # the probe, and the request itself

@@ -59,7 +59,12 @@ from bao_backup.core.bounds import bounded_time
 from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageRegionError
+from bao_backup.core.errors.storage import (
+    StorageDeniedError,
+    StorageError,
+    StorageRegionError,
+    StorageUnreachableError,
+)
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
@@ -124,7 +129,7 @@ def open_s3(
         if candidate not in {"", fallback_region, DEFAULT_REGION}:
             with suppress(ConfigurationError):  # a variable meant for another program may be no valid region
                 preferred = _open_in_region(candidate, target, credentials, reload, environment)
-                store = cast("Store", RegionProbingStore(preferred, store))
+                store = cast("Store", RegionProbingStore(preferred, store, same_host=bool(target.endpoint)))
     return store
 
 
@@ -316,7 +321,8 @@ def _build_config(target: Target, region: str, url: str, *, virtual_hosted: bool
         config["checksum_algorithm"] = options.checksum or "SHA256"
     if target.kms_key:
         config["sse_kms_key_id"] = target.kms_key
-    return config
+    # obstore prefers AWS_ENDPOINT_URL_S3 to "endpoint". Its types lack the key that overrides the variable.
+    return cast("S3Config", {**config, "aws_endpoint_url_s3": url})
 
 
 def _verify_encryption(requests: S3Requests, target: Target, expected: str, stored: Stored) -> None:
@@ -362,8 +368,9 @@ class RegionProbingStore:
     that `_choose_region` selects.
     """
 
-    def __init__(self, preferred: Store, default: Store) -> None:
+    def __init__(self, preferred: Store, default: Store, *, same_host: bool) -> None:
         self.location = preferred.location
+        self._same_host = same_host
         self._stores = (preferred, default)
         self._chosen: Store | None = None
         self._lock = threading.Lock()
@@ -371,11 +378,11 @@ class RegionProbingStore:
     def __getattr__(self, name: str) -> Any:
         with self._lock:
             if self._chosen is None:
-                self._chosen = _choose_region(*self._stores)
+                self._chosen = _choose_region(*self._stores, same_host=self._same_host)
         return getattr(self._chosen, name)
 
 
-def _choose_region(preferred: Store, default: Store) -> Store:
+def _choose_region(preferred: Store, default: Store, *, same_host: bool) -> Store:
     """Of two stores for the same bucket in different regions, return the one with the right region.
 
     `preferred` is probed first. If that fails, `default` is returned if the error reports a wrong region, or
@@ -384,6 +391,8 @@ def _choose_region(preferred: Store, default: Store) -> Store:
     error = _probe_region(preferred)
     if error is None:
         return preferred
+    if same_host and isinstance(error, StorageUnreachableError):
+        return preferred  # a second probe would only double the wait
     return default if isinstance(error, StorageRegionError) or _probe_region(default) is None else preferred
 
 
