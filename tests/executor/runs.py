@@ -74,6 +74,7 @@ class Run:
         return result
 
     def _open(self, settings: RunSettings, environment: Mapping[str, str]) -> Store:
-        assert replace(settings, key=self.settings.key) == self.settings
+        target = self.settings.target.with_patient_retries()
+        assert settings == replace(self.settings, key=settings.key, target=target)
         assert environment["AWS_SECRET_ACCESS_KEY"] == SECRET
         return self.store

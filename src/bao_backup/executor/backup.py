@@ -76,7 +76,8 @@ def execute_backup(
     def take() -> tuple[CompletedBackup, Callable[[], Result]]:
         """Take the backup. Return it, and a function that applies retention and builds the result."""
         nonlocal flow
-        store = ports.store(settings, environment)
+        # Only a backup waits out a restart of the store: under cron, nothing else would repeat it.
+        store = ports.store(replace(settings, target=settings.target.with_patient_retries()), environment)
         bao = ports.bao(settings)
         signing_key, trusted = load_run_keys(settings, started)
         watch = InventoryWatch(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -18,7 +19,7 @@ from tests.servers.program import Site
 pytestmark = pytest.mark.servers
 
 #: The default retries take longer.
-IMPATIENT = {"max_retries": 2}
+IMPATIENT = {"max_retries": 1, "retry_timeout_seconds": 2}
 #: What a run does to put a backup into a bucket; without these MinIO refuses it.
 TO_PUT = ("s3:PutObject", "s3:GetObject", "s3:ListBucket", "s3:AbortMultipartUpload")
 
@@ -143,6 +144,18 @@ def test_store_is_back_before_patience_ends(
         site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
         assert_recovers(site, in_bucket)
         assert proxy.reached.is_set()
+
+
+@pytest.mark.parametrize("call", [Call.GET, Call.PART])
+def test_a_backup_outlasts_a_restart_of_the_store(full_openbao, proxy, site, in_bucket, call):
+    """With the default retries, the store may be away for four seconds, at the start or in mid-upload."""
+    proxy.set(CallFault(CallFaultKind.DROP, call, times=None))
+    site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
+    run = site.begin_job(site.job("stored"))
+    assert proxy.reached.wait(120)
+    time.sleep(4)
+    proxy.set()
+    assert_backup(in_bucket, run.wait())
 
 
 def test_store_is_not_there(full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace) -> None:

@@ -14,7 +14,7 @@ from zlib import crc32
 
 import msgspec
 from msgspec import Meta
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from bao_backup.core.catalog.names import validate_path_prefix
 from bao_backup.core.documents.encryption import EncryptionSpec, public_keys
@@ -247,6 +247,15 @@ class Target(DocumentPart, frozen=True, kw_only=True):
             yield "endpoint", f"expected the service URL without the bucket name at the end (/{last_segment})"
 
     @property
+    def min_retry_pause(self) -> float:
+        """The shortest pause before any retry, in seconds."""
+        return 0.0
+
+    def with_patient_retries(self) -> Target:
+        """Return the target with retries that outlast a restart of its store."""
+        return _PatientTarget(**asdict(self))
+
+    @property
     def credentials_secret(self) -> str:
         """The name of the Secret with the storage credentials. Empty if there is none."""
         return self.credentials_secret_ref.name if self.credentials_secret_ref else ""
@@ -329,3 +338,12 @@ class Target(DocumentPart, frozen=True, kw_only=True):
             s3=s3_without_aliases if s3 else None,
             azure=replace(azure, container="") if azure else None,
         )
+
+
+class _PatientTarget(Target, frozen=True, kw_only=True):
+    """A target with longer pauses between retries. A field would become part of the document's schema."""
+
+    @property
+    def min_retry_pause(self) -> float:
+        """One second, or less for a short retry timeout: five retries take about ten such pauses."""
+        return min(1.0, self.retry_timeout_seconds / 10)

@@ -40,3 +40,20 @@ def test_the_time_of_the_library(timeout, window, seconds):
     """It outlasts a timeout, but not a signature, unless the target itself asks for that."""
     target = Target(request_timeout_seconds=timeout, retry_timeout_seconds=window)
     assert retry_options(target)["retry_timeout"].total_seconds() == seconds
+
+
+@pytest.mark.parametrize(("window", "pause"), [(3600, 1.0), (60, 1.0), (10, 1.0), (3, 0.3), (1, 0.1)])
+def test_patient_retries(window, pause):
+    """The library's retries and ours both pause longer, but only for a target that asks for it."""
+    plain = Target(retry_timeout_seconds=window)
+    patient = plain.with_patient_retries()
+    assert retry_options(plain)["backoff"]["init_backoff"].total_seconds() == 0.1
+    assert retry_options(patient)["backoff"]["init_backoff"].total_seconds() == pause
+
+    def fail():
+        raise StorageUnavailableError("ask", "503")
+
+    pauses = []
+    with pytest.raises(StorageUnavailableError):
+        call_with_retries(fail, patient, pauses.append, lambda: 0)
+    assert (len(pauses), pauses[0], min(pauses)) == (5, pause, pause)

@@ -80,8 +80,8 @@ def client_options(target: Target, endpoint: str, ca_certificates: str) -> Clien
     if is_remote_plain_http(endpoint) and not target.allow_insecure:
         why = "plain HTTP lets anyone on the network path read the credentials and modify the backups"
         hint = (
-            "use https, or accept the risk by setting allowInsecure in spec.backup.target or in the target "
-            "URL"
+            "use https, or accept the risk by setting allowInsecure in spec.backup.target "
+            "(allowInsecure=true in a target URL)"
         )
         raise ConfigurationError(f"use the store at {endpoint}", why, hint=hint)
     options: ClientConfig = {
@@ -136,7 +136,7 @@ def retry_options(target: Target) -> RetryConfig:
         "max_retries": target.max_retries,
         "retry_timeout": timedelta(seconds=seconds),
         "backoff": {
-            "init_backoff": timedelta(seconds=target.first_retry_pause),
+            "init_backoff": timedelta(seconds=max(target.first_retry_pause, target.min_retry_pause)),
             "max_backoff": timedelta(seconds=MAX_RETRY_DELAY),
             "base": 2,
         },
@@ -184,5 +184,5 @@ def call_with_retries(
                 error.retries = retries
                 raise
         backoff = min(MAX_RETRY_DELAY, target.first_retry_pause * 2**retries)
-        wait(backoff * random.uniform(0.5, 1.0))  # noqa: S311
+        wait(max(target.min_retry_pause, backoff * random.uniform(0.5, 1.0)))  # noqa: S311
         retries += 1
