@@ -232,6 +232,7 @@ def test_google() -> None:
         assert len(server.asked) == 1
     assert facts == StoreFacts(
         versioning=True,
+        soft_deletes_by_default=True,
         lock=True,
         lock_default="for 2 days, by the bucket's retention policy",
         lifecycle=(

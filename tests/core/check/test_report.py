@@ -194,6 +194,12 @@ def test_versioning(versioning: bool, retention: RetentionPolicy | None, words: 
     assert words in line.words
 
 
+def test_no_versioning_with_soft_delete():
+    """Deleted objects may be recoverable, so the line does not deny it."""
+    line = line_of("versioning", StoreFacts(versioning=False, soft_deletes_by_default=True))
+    assert (line.state, line.words) == (P, "off")
+
+
 @pytest.mark.parametrize(
     ("lock", "days", "state", "words"),
     [

@@ -97,7 +97,8 @@ def _evaluate_versioning(facts: StoreFacts, expected: StoreExpectations) -> Chec
     if isinstance(facts.versioning, UnknownFact):
         return _unknown_fact_line(name, "the versioning status", facts.versioning)
     if not facts.versioning:
-        return passed_line(name, "off: deleted objects cannot be recovered")
+        words = "off" if facts.soft_deletes_by_default else "off: deleted objects cannot be recovered"
+        return passed_line(name, words)
     if not deletes_backups(expected.retention):
         return passed_line(name, "on")
     if f"{expected.prefix}/{CENTURY_PREFIX}".startswith(facts.version_expiry_prefixes):

@@ -69,6 +69,8 @@ class StoreFacts(Value, frozen=True, kw_only=True):
 
     #: Whether deleted and replaced objects stay as old versions.
     versioning: bool | UnknownFact = UnknownFact.NOT_OFFERED
+    #: Whether the provider keeps deleted objects for a while by default, even without versioning.
+    soft_deletes_by_default: bool = False
     #: Whether objects can be locked.
     lock: bool | UnknownFact = UnknownFact.NOT_OFFERED
     #: The default lock of new objects, as text. Empty: none.

@@ -87,6 +87,7 @@ def _to_store_facts(bucket: _Bucket) -> StoreFacts:
     has_object_retention = bucket.object_retention is not None and bucket.object_retention.mode == "Enabled"
     return StoreFacts(
         versioning=bucket.versioning.enabled,
+        soft_deletes_by_default=True,
         lock=bool(days) or has_object_retention,
         lock_default=f"for {days:g} days, by the bucket's retention policy" if days else "",
         lifecycle=tuple(expiry for rule in bucket.lifecycle.rule for expiry in _to_expiry_rules(rule)),
