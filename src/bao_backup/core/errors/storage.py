@@ -77,8 +77,8 @@ class BucketNotFoundError(StorageError):
 
     reason = "BucketNotFound"
     default_hint = (
-        "if the target already had backups, first check its name and that its disk is mounted, because a "
-        "new one would be empty; otherwise create it: bao-backup never does"
+        "check the name of the bucket or folder, and its endpoint or mount; for a new target, create it "
+        "first, because bao-backup does not"
     )
 
 
@@ -131,7 +131,7 @@ class StorageUnreachableError(StorageError):
     """No connection to the store: DNS, a route or the port failed."""
 
     reason = "StorageUnreachable"
-    default_hint = "check the target's endpoint, DNS and network policies"
+    default_hint = "check the target's endpoint, DNS, firewalls and network policies"
     transient = True
 
 
@@ -149,7 +149,10 @@ class StorageUnavailableError(StorageError):
     """The store is temporarily unavailable: 5xx, a timeout, or too many requests."""
 
     reason = "StorageUnavailable"
-    default_hint = "try again later; if the error persists, contact the store's administrator"
+    default_hint = (
+        "try again later; if requests keep timing out, check firewalls and network policies; if other errors "
+        "persist, contact the store's administrator"
+    )
     transient = True
 
 

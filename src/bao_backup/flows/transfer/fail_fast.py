@@ -118,6 +118,5 @@ class _FailFastStore:
         if self._failed_seconds + stalled_seconds >= self._timeout:
             self._failed_seconds = self._timeout
             why = f"no successful response for {self._timeout:g} s"
-            raise StorageUnreachableError(
-                self._doing, why, hint="check that the store or its disk is responding"
-            )
+            hint = "check that the store or its disk is responding, and check firewalls and network policies"
+            raise StorageUnreachableError(self._doing, why, hint=hint)

@@ -124,12 +124,14 @@ S3 = (
         *("s3", "StorageKeyUnusable", "check the key's state and permissions"),
         *("400 KMS.DisabledException", "400 KMS.NotFoundException", "400 KMS.KMSInvalidStateException"),
         *("400 KMS.InvalidKeyUsageException", "400 KMS.KeyUnavailableException", "400 kms:KeyNotFound"),
-        *("403 KMSAccessDenied", "403 KMS.AccessDeniedException", "403 kms:NotAuthorized"),
+        "403 kms:NotAuthorized",
     ),
     *_all(
         "s3",
         "StorageKeyUnusable",
-        "grant kms:GenerateDataKey on the key",
+        "grant kms:GenerateDataKey and kms:Decrypt on the key, also to the prune user",
+        *("403 KMSAccessDenied", "403 KMS.AccessDeniedException"),
+        "403 AccessDenied: not authorized to perform: kms:Decrypt on resource: y",
         f"403 AccessDenied: {_REFUSED_KMS}",
     ),
     *_all(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import socket
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -551,7 +552,7 @@ TOLD = [
         "s3",
         s3(403, "AccessDenied", "User: x is not authorized to perform: kms:GenerateDataKey on resource: y"),
         "StorageKeyUnusable",
-        ("grant kms:GenerateDataKey on the key",),
+        ("grant kms:GenerateDataKey and kms:Decrypt on the key",),
     ),
     Told(
         "gs",
@@ -748,3 +749,35 @@ def test_untrusted(authority: Authority, vendor: str, act: str) -> None:
         assert server.seen == []
     check_form(raised.value, vendor, act)
     assert "caCert" in raised.value.hint
+
+
+@pytest.mark.parametrize(
+    ("vendor", "status", "code", "name", "reason"),
+    [
+        ("gs", 403, "AccessDenied", "acme-holdings", "StorageDenied"),
+        ("gs", 403, "AccessDenied", "hold", "StorageDenied"),
+        ("s3", 400, "AuthorizationHeaderMalformed", "multi-region", "StorageLoginFailed"),
+        ("azure", 401, "InvalidAuthenticationInfo", "never-expired", "StorageLoginFailed"),
+    ],
+)
+def test_a_name_does_not_decide_the_reason(server, vendor, status, code, name, reason):
+    """The library's error quotes the URL, and the store's message may name the account."""
+    server.reply = reply_of(Documented(vendor, status, code, f"{name}@example.com is refused.", reason, ""))
+    with pytest.raises(StorageError) as raised:
+        next(open_vendor(vendor, server.url).get(f"{name}/{KEY}"))
+    assert raised.value.reason == reason
+
+
+@pytest.mark.parametrize("vendor", VENDORS)
+@pytest.mark.parametrize("act", ["get", "put"])
+@pytest.mark.parametrize("is_proxy", [False, True])
+def test_a_timeout_names_the_network(vendor, act, is_proxy):
+    """Dropped packets look like a store, or a proxy, that never responds."""
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+        endpoint, proxy = ("https://store.invalid", url) if is_proxy else (url, "")
+        timeouts = {"connect_timeout_seconds": 0.05, "request_timeout_seconds": 0.05}
+        with pytest.raises(StorageError) as raised:
+            ACTS[act][1](open_vendor(vendor, endpoint, proxy=proxy, **timeouts))
+    assert raised.value.reason == "StorageUnavailable"
+    assert "firewalls and network policies" in raised.value.hint

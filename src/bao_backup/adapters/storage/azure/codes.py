@@ -43,7 +43,7 @@ _CODES: tuple[CodeRow, ...] = (
     *rows(403, _CREDENTIALS_REJECTED, "AuthenticationFailed"),
     # Azurite's code for wrong keys and expired signatures.
     CodeRow(403, "AuthorizationFailure", _CREDENTIALS_REJECTED, "failed to authenticate"),
-    CodeRow(401, "InvalidAuthenticationInfo", m.EXPIRED, "expired"),
+    CodeRow(401, "InvalidAuthenticationInfo", m.EXPIRED, " expired"),
     CodeRow(401, "InvalidAuthenticationInfo", m.EXPIRED, "Lifetime validation failed"),
     CodeRow(
         401,
@@ -151,7 +151,9 @@ _UNKNOWN_APPLICATION = ErrorMeaning(
     StorageLoginError, "the application was not found in the tenant", _IDS_HINT
 )
 _NO_FEDERATED_CREDENTIAL = ErrorMeaning(
-    StorageLoginError, "no federated credential of the application matches this token", _FEDERATION_HINT
+    StorageLoginError,
+    "no federated credential of the application matches this token",
+    f"{_FEDERATION_HINT}; {identity.RESTORE_ACCOUNT_HINT}",
 )
 
 ENTRA_CODES: tuple[CodeRow, ...] = (

@@ -18,6 +18,7 @@ class CodeRow(NamedTuple):
     code: str
     meaning: ErrorMeaning
     #: Text in the response that distinguishes it from others with the same code. Such rows come first.
+    #: A store's errors also quote the bucket and the key, so a bare word could match a name.
     phrase: str = ""
 
 

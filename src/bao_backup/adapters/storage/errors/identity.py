@@ -20,6 +20,10 @@ from bao_backup.core.errors.storage import (
     StorageUnavailableError,
 )
 
+#: For a denied ServiceAccount. Backups can work for months before the first restore is denied.
+RESTORE_ACCOUNT_HINT = (
+    "a restore Job has its own ServiceAccount, which only the script of policy store --for restore admits"
+)
 UNAVAILABLE = ErrorMeaning(StorageUnavailableError, "the token service is unavailable")
 THROTTLED = ErrorMeaning(StorageThrottledError, "the token service is throttling requests")
 EXPIRED = ErrorMeaning(

@@ -271,7 +271,7 @@ class ErrorTranslator:
         elif error_type is DENIED.type and hint is None:
             hint = self._permission_hint(response.text, response.verb)
         elif error_type is StorageKeyError and (permission := parse_missing_permission(response.text)):
-            hint = f"grant {permission} on the key, and check the key's state"
+            hint = hint or f"grant {permission} on the key, and check the key's state"
         elif self.proxy and not response.status and issubclass(error_type, _CONNECTION_ERRORS):
             why = f"{why}, through the proxy {self.proxy}"
             hint = add_proxy_hint(hint)

@@ -32,11 +32,11 @@ _SCOPE_TOO_NARROW = ErrorMeaning(
 )
 
 _CODES: tuple[CodeRow, ...] = (
-    CodeRow(401, "authError", m.EXPIRED, "expired"),
+    CodeRow(401, "authError", m.EXPIRED, " expired"),
     CodeRow(400, "required", _REQUESTER_PAYS, "requester pays"),
     *rows(401, m.LOGIN_REJECTED, "authError", "required", "AuthenticationRequired"),
     CodeRow(403, "AccessDenied", m.LOCKED, "retention policy"),
-    CodeRow(403, "AccessDenied", _HELD, "hold"),
+    CodeRow(403, "AccessDenied", _HELD, "is under active"),
     CodeRow(403, "AccessDenied", m.KEY_DENIED, "Cloud KMS key"),
     CodeRow(403, "forbidden", m.KEY_DENIED, "Cloud KMS key"),
     CodeRow(403, "forbidden", m.ACCOUNT_DISABLED, "billing account"),
@@ -122,7 +122,8 @@ TOKEN_SERVICE_CODES: tuple[CodeRow, ...] = (
         "PERMISSION_DENIED",
         StorageLoginError,
         "this identity is not allowed to impersonate the service account",
-        "grant this identity roles/iam.workloadIdentityUser on the service account",
+        "grant this identity roles/iam.workloadIdentityUser on the service account; "
+        f"{identity.RESTORE_ACCOUNT_HINT}",
     ),
     row(
         404, "NOT_FOUND", StorageLoginError, "the service account does not exist", "correct credentials.json"

@@ -37,7 +37,8 @@ _USER_CREDENTIAL_TYPES = (
 INVALID_FILE_HINT = "use the complete, unmodified JSON file from Google, not just the private key"
 NO_CREDENTIALS_HINT = (
     "add credentials.json to the credentials, "
-    f"set {CREDENTIALS_VARIABLE}, or give the pod a workload identity"
+    f"set {CREDENTIALS_VARIABLE}, or give the pod a workload identity (for a restore Job, with policy store "
+    "--for restore)"
 )
 _URL_FIELDS = ("token_url", "service_account_impersonation_url")
 #: The fields of an external account that are passed to google-auth. No field among them can name a program,

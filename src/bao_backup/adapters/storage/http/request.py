@@ -20,7 +20,9 @@ from bao_backup.net.client import Client, HttpResponse, NoResponseError
 __all__ = ["HttpResponse", "add_proxy_hint", "create_http_client", "send_request"]
 
 #: The hint for a request that got no response through a proxy.
-PROXY_HINT = "check the proxy, or add the store to NO_PROXY to connect directly"
+PROXY_HINT = (
+    "check the proxy, firewalls and network policies, or add the store to NO_PROXY to connect directly"
+)
 
 
 def create_http_client(

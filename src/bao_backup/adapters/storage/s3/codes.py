@@ -40,12 +40,17 @@ _WRONG_SECRET_KEY = ErrorMeaning(
     StorageLoginError, "the secret key does not match the access key", "correct the secret key"
 )
 _INVALID_BUCKET_NAME = ErrorMeaning(storage_errors.BucketNotFoundError, "the bucket name is invalid")
+# AWS names only the first missing permission. Runs and prunes both read and write, so each needs both.
+_KMS_DENIED = m.KEY_DENIED._replace(
+    hint="grant kms:GenerateDataKey and kms:Decrypt on the key, also to the prune user if there is one, and "
+    "check the key's state"
+)
 
 _CODES: tuple[CodeRow, ...] = (
     CodeRow(403, "AccessDenied", m.LOCKED, "object lock"),
     CodeRow(400, "InvalidRequest", m.LOCKED, "WORM protected"),
     CodeRow(400, "InvalidRequest", _CHECKSUM_REQUIRED, "x-amz-checksum"),
-    CodeRow(403, "AccessDenied", m.KEY_DENIED, "perform: kms:"),
+    CodeRow(403, "AccessDenied", _KMS_DENIED, "perform: kms:"),
     CodeRow(403, "AccessDenied", m.EXPIRED, "Request has expired"),
     # Garage has no special codes for wrong keys.
     CodeRow(403, "AccessDenied", _UNKNOWN_ACCESS_KEY, "No such key"),
@@ -69,7 +74,7 @@ _CODES: tuple[CodeRow, ...] = (
     *rows(403, m.LOGIN_REJECTED, "InvalidClientTokenId", "InvalidSecurity"),
     *rows(400, m.EXPIRED, "ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired"),
     *rows(403, m.CLOCK_SKEW, "RequestTimeTooSkewed"),
-    CodeRow(400, "AuthorizationHeaderMalformed", m.WRONG_REGION, "region"),
+    CodeRow(400, "AuthorizationHeaderMalformed", m.WRONG_REGION, " region"),
     CodeRow(400, "AuthorizationHeaderMalformed", m.WRONG_REGION, "unexpected scope"),
     *rows(400, m.LOGIN_REJECTED, "AuthorizationHeaderMalformed"),
     *rows(400, m.WRONG_REGION, "IllegalLocationConstraintException", "InvalidRegion"),
@@ -111,7 +116,8 @@ _CODES: tuple[CodeRow, ...] = (
         "KMS.KeyUnavailableException",
         "kms:KeyNotFound",
     ),
-    *rows(403, m.KEY_DENIED, "KMSAccessDenied", "KMS.AccessDeniedException", "kms:NotAuthorized"),
+    *rows(403, _KMS_DENIED, "KMSAccessDenied", "KMS.AccessDeniedException"),
+    *rows(403, m.KEY_DENIED, "kms:NotAuthorized"),
     row(400, "InvalidTag", StorageError, "the store rejected the tags", _OPTIONS_HINT),
     row(
         400,
@@ -154,7 +160,11 @@ STORE_ERRORS = StoreErrors(
 )
 
 _TRUST_POLICY_HINT = "the role's trust policy must allow this token's issuer, audience and subject"
-ROLE_DENIED = ErrorMeaning(StorageLoginError, "permission to assume the role was denied", _TRUST_POLICY_HINT)
+ROLE_DENIED = ErrorMeaning(
+    StorageLoginError,
+    "permission to assume the role was denied",
+    f"{_TRUST_POLICY_HINT}; {identity.RESTORE_ACCOUNT_HINT}",
+)
 INVALID_PARAMETER = ErrorMeaning(
     StorageLoginError, "the role or the token was rejected", f"correct roleArn; {_TRUST_POLICY_HINT}"
 )
@@ -187,7 +197,10 @@ TOKEN_SERVICE_CODES: tuple[CodeRow, ...] = (
     *rows(400, identity.THROTTLED, "Throttling", "ThrottlingException"),
 )
 
-_ASSOCIATION_HINT = "check the pod identity association of this ServiceAccount, and its role's trust policy"
+_ASSOCIATION_HINT = (
+    "check the pod identity association of this ServiceAccount, and its role's trust policy; "
+    f"{identity.RESTORE_ACCOUNT_HINT}"
+)
 POD_ROLE_DENIED = ErrorMeaning(
     StorageLoginError, "the container has no role, or its token was rejected", _ASSOCIATION_HINT
 )

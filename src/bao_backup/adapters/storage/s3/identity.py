@@ -30,7 +30,8 @@ from bao_backup.core.storage.settings import find_credentials
 
 NO_CREDENTIALS_HINT = (
     "set accessKeyId and secretAccessKey (or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), set roleArn "
-    "with a token file, or give the pod or machine an IAM role"
+    "with a token file, or give the pod or machine an IAM role (for a restore Job, with policy store "
+    "--for restore)"
 )
 CREDENTIAL_VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
 #: Prefixes of common profile settings that are unrelated to logging in.
