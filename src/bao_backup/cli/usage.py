@@ -43,7 +43,10 @@ COMMAND_HINTS = {
     ("validate", "test"): "bao-backup check tests a configuration, and bao-backup verify a backup",
 }
 
-_MANAGER_COMMAND_HINT = "this command asks the running manager, and needs no configuration: omit the option"
+_MANAGER_COMMAND_HINT = (
+    "this command asks the running manager, and needs no configuration: omit the option; without a manager, "
+    "check the backups with bao-backup health --config FILE"
+)
 #: Options of other tools -> a parameter of ours, and the hint. The first one that the command has applies.
 OPTION_HINTS = {
     ("-r", "--repo", "--repository", "--bucket"): {"--target": "use --target with a folder or a URL"},

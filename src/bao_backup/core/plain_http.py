@@ -14,7 +14,10 @@ EXPECTED_HTTPS = (
     "to accept that risk, set allowInsecure: true next to it"
 )
 #: The message for a target's URL. The OpenBao operator's CRD drops the field `allowInsecure`.
-EXPECTED_HTTPS_TARGET = f"{EXPECTED_HTTPS}, or on Kubernetes list the host in the chart's allowed.plainHttp"
+EXPECTED_HTTPS_TARGET = (
+    f"{EXPECTED_HTTPS} (&allowInsecure=true in a target URL), or on Kubernetes list the host in the chart's "
+    "allowed.plainHttp"
+)
 
 
 def is_remote_plain_http(url: str) -> bool:

@@ -42,7 +42,10 @@ class LeaderError(BaoBackupError):
 
     exit_code = 3
     reason = "NoLeader"
-    default_hint = "check that the cluster is running and unsealed, and that the addresses are correct"
+    default_hint = (
+        "check that the cluster is running and unsealed, that the addresses are correct, and that no "
+        "firewall or network policy blocks them"
+    )
     transient = True
     #: Whether every address refused the connection: no server runs there yet, or the port is wrong.
     refused = False
@@ -122,7 +125,8 @@ class NoSnapshotsError(SnapshotError):
 
     reason = "StorageNotRaft"
     default_hint = (
-        "back up that storage with its own tools (PostgreSQL: pg_dump), or move the server to Raft storage"
+        "back up that storage with its own tools (PostgreSQL: pg_dump), or move the server to Raft storage; "
+        "a server started with -dev has no Raft storage, so try bao-backup dev-server instead"
     )
     transient = False
 

@@ -196,7 +196,10 @@ def check_no_tls_mismatch(nodes: Sequence[NodeStatus]) -> None:
 def no_server_error(nodes: Sequence[NodeStatus]) -> LeaderError:
     """Build the error for when no uninitialised server responds."""
     why = ", ".join(f"{node.name}: {node.description}" for node in nodes)
-    hint = "start the new servers, with empty data folders, and check their addresses"
+    hint = (
+        "start the new servers, with empty data folders, and check their addresses, firewalls and network "
+        "policies"
+    )
     return LeaderError("find a server that is not initialised", why, hint=hint)
 
 

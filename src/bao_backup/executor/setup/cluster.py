@@ -81,7 +81,11 @@ def find_cluster(given: ConnectionSpec, token: str, *, only_nodes: bool = False)
     status = entry.read("sys/seal-status")
     if status.get("storage_type") != "raft":
         why = "the server does not use Raft storage, so it has no snapshots"
-        raise ConfigurationError(SETUP_ACTION, why, hint="back up its storage with that storage's own tools")
+        hint = (
+            "back up its storage with that storage's own tools; if you started the server with -dev, start "
+            'one with a storage "raft" stanza instead'
+        )
+        raise ConfigurationError(SETUP_ACTION, why, hint=hint)
     entry.read("sys/auth")  # refuses any but an administrator's login, before anybody types keys
     left_out = []
     try:

@@ -18,6 +18,9 @@ def open_state(state: Path, access: Access = Access.READ) -> Database:
         hint = "run this command as the manager's user"
         raise ConfigurationError(f"open the manager's state {file}", why, hint=hint) from error
     if not exists:
-        hint = "pass the manager's state directory with --state, or start bao-backup serve to create it"
+        hint = (
+            "pass the manager's state directory with --state, or start bao-backup serve to create it; "
+            "without a manager, check the backups with bao-backup health --config FILE"
+        )
         raise ConfigurationError(f"open the manager's state {file}", "the file does not exist", hint=hint)
     return Database(file, access)
