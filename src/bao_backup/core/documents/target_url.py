@@ -75,6 +75,11 @@ def target_options(target: Target, credentials: str) -> list[str]:
     return ["--target", format_target_url(target), *(("--credentials", credentials) if credentials else ())]
 
 
+def without_role(target: Target) -> Target:
+    """Return the pods' target for a person's command. The role trusts only the pods' ServiceAccounts."""
+    return replace(target, role_arn="")
+
+
 def format_target_url(target: Target) -> str:
     """Return the URL of a target. Options that a URL cannot express are omitted."""
     document = msgspec.to_builtins(target)

@@ -22,6 +22,7 @@ from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.retention.copy_continuity import CopyContinuity
 from bao_backup.flows.retention.release import propagate_acceptances, propagate_releases
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.printed_target import target_for_commands
 from bao_backup.flows.targets.copy import CopyFlow, missing_attestations
 from bao_backup.flows.targets.recipients import recipient_warnings
 from bao_backup.flows.transfer.pipeline import create_throttle
@@ -186,7 +187,8 @@ def _describe_broken_plain_copies(route: Route, copied: Sequence[str]) -> Iterat
     if not route.repairs_primary:  # without options, `discard` means the primary target
         credentials = credentials_for_commands(route.destination.credentials)
         cluster = f"{route.source.namespace}/{route.source.name}"
-        place = [*target_options(route.destination.target, credentials), "--cluster", cluster]
+        target = target_for_commands(route.destination.target)
+        place = [*target_options(target, credentials), "--cluster", cluster]
     for broken in route.copies:
         if broken.key in replaced and is_broken(broken):
             name = broken.key.rpartition("/")[2]

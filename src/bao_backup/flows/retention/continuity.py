@@ -58,6 +58,7 @@ from bao_backup.core.snapshot.key_options import key_options
 from bao_backup.flows.attestations.signatures import read_trusted_receipt
 from bao_backup.flows.attestations.statements import attest, read_attestation
 from bao_backup.flows.retention.holds import read_known_breaks
+from bao_backup.flows.storage.printed_target import target_for_commands
 from bao_backup.ports import Store
 
 #: The maximum number of predecessors to compare with, if their own runs made no comparison.
@@ -293,7 +294,7 @@ class InventoryWatch:
         """Return warnings for the losses in the new backup, with commands to list and accept them."""
         options = [
             "--target",
-            format_target_url(settings.target),
+            format_target_url(target_for_commands(settings.target)),
             "--cluster",
             f"{settings.namespace}/{settings.name}",
             *(["--credentials", credentials] if credentials else []),

@@ -19,6 +19,7 @@ from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.printed_target import target_for_commands
 from bao_backup.flows.storage.read import Readable, read_receipt
 
 
@@ -65,10 +66,10 @@ class SnapshotSource:
         options: tuple[str, ...] = ()
         if target is not None and is_backup_key(self.stored.key):
             *prefix_parts, namespace, cluster, _ = self.stored.key.split("/")
-            url = format_target_url(replace(target, path_prefix="/".join(prefix_parts)))
+            url = format_target_url(replace(target_for_commands(target), path_prefix="/".join(prefix_parts)))
             options = ("--target", url, "--cluster", f"{namespace}/{cluster}")
         elif target is not None:
-            options = ("--target", format_target_url(target))
+            options = ("--target", format_target_url(target_for_commands(target)))
         if self.recorder and self.recorder.credentials:
             options += ("--credentials", self.recorder.credentials)
         return shell.join(("bao-backup", name, *options, *arguments))

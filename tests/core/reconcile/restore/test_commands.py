@@ -57,6 +57,19 @@ def test_a_run_that_reported_nothing(key):
     assert (options["key"], options["before"], options["latest"]) == (key, before, False)
 
 
+@pytest.mark.parametrize("field", ["roleArn", "s3.roleArn"])
+def test_no_command_has_the_role_of_the_pods(field):
+    """Neither the one that finds out, nor the one that lists safety backups."""
+    world = RestoreWorld()
+    world.configure({f"spec.backup.target.{field}": "arn:aws:iam::111122223333:role/pods"})
+    world.ask()
+    world.settle()
+    world.restores.lose_run(BACK)
+    world.settle()
+    assert world.status().message.count("--target ") == 2
+    assert "roleArn" not in world.status().message
+
+
 def test_a_known_outcome_has_no_such_command():
     """There is nothing to find out."""
     world = RestoreWorld()

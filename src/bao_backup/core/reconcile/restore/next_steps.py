@@ -16,7 +16,7 @@ from bao_backup.core.documents.restore import RestoreStatus, safety_target, sour
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import Condition
 from bao_backup.core.documents.target import Target
-from bao_backup.core.documents.target_url import format_target_url
+from bao_backup.core.documents.target_url import format_target_url, without_role
 from bao_backup.core.errors.restore import AlreadyInitializedError, InitIncompleteError
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.reconcile.backup.observed import RecordEvent
@@ -211,7 +211,8 @@ def list_safety_backups_command(observed: ObservedRestore) -> str:
 
 def _target_options(observed: ObservedRestore, target: Target) -> list[str]:
     cluster = observed.document.spec.cluster if observed.document else ""
-    return ["--target", format_target_url(target), "--cluster", f"{observed.namespace}/{cluster}"]
+    url = format_target_url(without_role(target))
+    return ["--target", url, "--cluster", f"{observed.namespace}/{cluster}"]
 
 
 def safety_target_name(observed: ObservedRestore, reported: str = "") -> str:

@@ -1,0 +1,10 @@
+"""Detects whether the process runs in a Kubernetes pod."""
+
+from __future__ import annotations
+
+import os
+
+
+def is_in_pod() -> bool:
+    """Return whether the variable is set that the kubelet gives to every container."""
+    return "KUBERNETES_SERVICE_HOST" in os.environ
