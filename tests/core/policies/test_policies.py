@@ -665,3 +665,11 @@ def test_the_parts_of_a_cluster_are_asked_for() -> None:
     """A cluster without a role, keys or a login still gets an answer."""
     bare: PolicyRequest = replace(CASES["aws-pod-identity"], auth=None)
     assert "no role is printed" in to_script((openbao.server_bundle(bare),))
+
+
+def test_scripts_that_admit_the_backups_service_account_name_the_one_for_restores() -> None:
+    """Keys serve both, so their scripts do not."""
+    naming = {name for name, case in CASES.items() if "--for restore" in str(SUBJECTS["store"](case).notes)}
+    assert naming == {"aws-role", "aws-irsa", "aws-pod-identity", "minio-role", "gcs", "azure"}
+    secondary = replace(CASES["gcs-copy"], target_name="far")
+    assert "--for restore --target-name far" in str(SUBJECTS["store"](secondary).notes)

@@ -28,11 +28,13 @@ from bao_backup.core.policies.request import (
 )
 from bao_backup.core.policies.stores import (
     LIFECYCLE_JSON_FILE,
+    PROPAGATION_NOTE,
     LifecycleExpiry,
     StorePolicies,
     below_pattern,
     own_rule_names,
     replace_own_rules,
+    restore_account_notes,
 )
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
 
@@ -176,7 +178,7 @@ def _assignment_step(request: PolicyRequest) -> PolicyStep:
     )
     why = (
         "Assign the role to the runs' identity, scoped to this container. Then remove its assignment from "
-        "bao-backup 0.5 and earlier. If Azure does not know the new role yet, wait and run this again."
+        "bao-backup 0.5 and earlier."
     )
     return PolicyStep(why=why, files=files, commands=(subshell(*commands),))
 
@@ -228,6 +230,8 @@ def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     """Return the explanatory notes that are printed with the Azure access policy."""
     notes = [
+        *restore_account_notes(request),
+        PROPAGATION_NOTE,
         (
             "A container is the smallest scope for a role. If clusters must not see one another's "
             "backups, give each its own container."

@@ -24,10 +24,12 @@ from bao_backup.core.policies.request import (
 )
 from bao_backup.core.policies.stores import (
     LIFECYCLE_JSON_FILE,
+    PROPAGATION_NOTE,
     LifecycleExpiry,
     StorePolicies,
     below_pattern,
     replace_own_rules,
+    restore_account_notes,
 )
 
 #: The annotation that links a Kubernetes ServiceAccount to a Google service account.
@@ -206,6 +208,8 @@ def _workload_identity_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     """Return the explanatory notes that are printed with the GCS access policy."""
     notes = [
+        *restore_account_notes(request),
+        PROPAGATION_NOTE,
         (
             "Conditions require uniform bucket-level access. The list permission exposes all object "
             "names in the bucket, because Google checks it at the bucket level. To prevent that, give "

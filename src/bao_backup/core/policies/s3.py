@@ -46,6 +46,7 @@ from bao_backup.core.policies.stores import (
     below_pattern,
     own_rule_names,
     replace_own_rules,
+    restore_account_notes,
     rule_name,
 )
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES
@@ -303,7 +304,9 @@ def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
     """Return the explanatory notes that are printed with the S3 access policy."""
-    notes = []
+    notes: list[str] = []
+    if is_amazon(request) or request.target.role_arn:
+        notes += restore_account_notes(request)
     if request.purpose is Purpose.BACKUP and not request.deletes_backups:
         why = (
             "The prune Secret applies the retention"
@@ -339,9 +342,9 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         notes.append("The KMS key policy must allow access through IAM policies, or name the role.")
     elif is_amazon(request) and not (request.target.s3 and request.target.s3.sse is Encryption.AES256):
         notes.append(
-            "If the bucket's default encryption uses a customer managed KMS key, you also need "
-            "kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them "
-            "in this policy."
+            "If the bucket's default encryption uses a customer managed KMS key, every user or role needs "
+            "both kms:GenerateDataKey and kms:Decrypt on that key, including the prune user. Set s3.sse and "
+            "s3.kmsKeyId to include them in this policy."
         )
     if not is_amazon(request):
         notes.append(

@@ -11,15 +11,21 @@ from collections.abc import Callable, Sequence
 from importlib import import_module
 from typing import NamedTuple
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
 from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep, shell_command
 from bao_backup.core.policies.repeatable import if_else, subshell, warn
-from bao_backup.core.policies.request import PolicyRequest
+from bao_backup.core.policies.request import PolicyRequest, Purpose
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.values import Value
 
 #: The file that the lifecycle rules are written to.
 LIFECYCLE_JSON_FILE = "lifecycle.json"
+#: For Google Cloud and Azure.
+PROPAGATION_NOTE = (
+    "New roles and grants can take several minutes to apply. If this script does not find a new role, or the "
+    "first run is denied, wait and repeat it."
+)
 #: What follows the cluster's name in the names of its lifecycle rules.
 RULE_SUFFIXES = ("", f"-{PRE_UPGRADE_KIND}", "-abandoned")
 
@@ -37,6 +43,20 @@ def load_policies(provider: Provider) -> StorePolicies:
     """Import the provider's module in this package, and return its `POLICIES`."""
     policies: StorePolicies = import_module(f"{__package__}.{provider}").POLICIES
     return policies
+
+
+def restore_account_notes(request: PolicyRequest) -> tuple[str, ...]:
+    """Return a note that restores need their own script, if this one admits the backups' ServiceAccount."""
+    admits_account = bool(request.account) and not request.has_static_keys
+    is_secondary_target = request.purpose is Purpose.COPY and bool(request.target_name)
+    if not admits_account or not (request.purpose is Purpose.BACKUP or is_secondary_target):
+        return ()
+    target = f" --target-name {shell.quote(request.target_name)}" if is_secondary_target else ""
+    note = (
+        f"Also run the script of policy store --for restore{target}. On Kubernetes, restore Jobs have their "
+        "own ServiceAccount, which this script does not admit."
+    )
+    return (note,)
 
 
 class LifecycleExpiry(Value, frozen=True, kw_only=True):

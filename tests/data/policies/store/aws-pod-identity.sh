@@ -1,10 +1,12 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for backup
+# - Also run the script of policy store --for restore. On Kubernetes, restore Jobs have their own
+#   ServiceAccount, which this script does not admit.
 # - There is no retention policy, so runs get no delete permission. If an uploaded backup turns out
 #   to be damaged, it is reported and left without a receipt.
 # - An instance role or ECS task role needs the same policy, but a different trust policy.
-# - If the bucket's default encryption uses a customer managed KMS key, you also need
-#   kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them in
-#   this policy.
+# - If the bucket's default encryption uses a customer managed KMS key, every user or role needs
+#   both kms:GenerateDataKey and kms:Decrypt on that key, including the prune user. Set s3.sse and
+#   s3.kmsKeyId to include them in this policy.
 # fill in <ACCOUNT>: the AWS account ID
 # fill in <ROLE>: the IAM role of the runs
 # fill in <EKS-CLUSTER>: the name of the EKS cluster

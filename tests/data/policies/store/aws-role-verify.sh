@@ -2,9 +2,9 @@
 # - The Receipts statement allows writing missing receipts and check results. The Holds statement
 #   allows deleting a damage record that a check has disproved. Remove both statements if you only
 #   need list, show and download.
-# - If the bucket's default encryption uses a customer managed KMS key, you also need
-#   kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them in
-#   this policy.
+# - If the bucket's default encryption uses a customer managed KMS key, every user or role needs
+#   both kms:GenerateDataKey and kms:Decrypt on that key, including the prune user. Set s3.sse and
+#   s3.kmsKeyId to include them in this policy.
 # fill in <USER>: the user whose access keys the runs use
 
 # 1. Attach the policy to the user who owns the access keys. Then take away the policy of bao-backup

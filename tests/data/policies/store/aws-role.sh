@@ -1,7 +1,9 @@
 # store: s3://backups/openbao/prod/ of openbao/prod, for backup
-# - If the bucket's default encryption uses a customer managed KMS key, you also need
-#   kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them in
-#   this policy.
+# - Also run the script of policy store --for restore. On Kubernetes, restore Jobs have their own
+#   ServiceAccount, which this script does not admit.
+# - If the bucket's default encryption uses a customer managed KMS key, every user or role needs
+#   both kms:GenerateDataKey and kms:Decrypt on that key, including the prune user. Set s3.sse and
+#   s3.kmsKeyId to include them in this policy.
 
 # 1. Allow this ServiceAccount to assume the role, using the AWS token of its pods.
 cat > store-trust.json <<'END'

@@ -1,4 +1,6 @@
 # store: the container backups of openbao/prod, for prune
+# - New roles and grants can take several minutes to apply. If this script does not find a new role,
+#   or the first run is denied, wait and repeat it.
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
@@ -43,8 +45,7 @@ END
 )
 
 # 2. Assign the role to the runs' identity, scoped to this container. Then remove its assignment
-#    from bao-backup 0.5 and earlier. If Azure does not know the new role yet, wait and run this
-#    again.
+#    from bao-backup 0.5 and earlier.
 cat > store-condition.txt <<'END'
 ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/.bao-backup-check-*'))
 END

@@ -1,4 +1,8 @@
 # store: the container backups of openbao/prod, for backup
+# - Also run the script of policy store --for restore. On Kubernetes, restore Jobs have their own
+#   ServiceAccount, which this script does not admit.
+# - New roles and grants can take several minutes to apply. If this script does not find a new role,
+#   or the first run is denied, wait and repeat it.
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
@@ -42,8 +46,7 @@ END
 )
 
 # 2. Assign the role to the runs' identity, scoped to this container. Then remove its assignment
-#    from bao-backup 0.5 and earlier. If Azure does not know the new role yet, wait and run this
-#    again.
+#    from bao-backup 0.5 and earlier.
 (
   set -e
   found=$(az role assignment create --role bao-backup-prod-acme-3aa03cf776 --scope \

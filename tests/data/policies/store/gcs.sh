@@ -1,4 +1,8 @@
 # store: gs://backups/openbao/prod/ of openbao/prod, for backup
+# - Also run the script of policy store --for restore. On Kubernetes, restore Jobs have their own
+#   ServiceAccount, which this script does not admit.
+# - New roles and grants can take several minutes to apply. If this script does not find a new role,
+#   or the first run is denied, wait and repeat it.
 # - Conditions require uniform bucket-level access. The list permission exposes all object names in
 #   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
 #   own bucket.

@@ -1,4 +1,6 @@
 # store: s3://backups/bao/openbao/prod/ of openbao/prod, for backup
+# - Also run the script of policy store --for restore. On Kubernetes, restore Jobs have their own
+#   ServiceAccount, which this script does not admit.
 # - The commands work only on MinIO. Other stores need this policy applied by hand, or have no
 #   policies, and may let the backups' keys delete: see "Access on each store" in the manual.
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
