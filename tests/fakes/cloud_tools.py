@@ -79,6 +79,11 @@ class Cloud:
                 print(reply, file=shell.stdin, flush=True)
             return shell.wait(), shell.stderr.read()
 
+    def call(self, folder, words):
+        """Run one command in a folder. Returns its output, or raises RefusedError."""
+        self._current_folder = folder
+        return self._call(words)
+
     def grants(self):
         """Each account, permission, bucket and condition that the bindings amount to."""
         return {

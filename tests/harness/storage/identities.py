@@ -47,9 +47,9 @@ Issue = Callable[[], Temporary]
 class Service(HttpServer):
     """Answers by `answer`; `override` answers in its place while it is set."""
 
-    def __init__(self, context: ssl.SSLContext | None = None) -> None:
+    def __init__(self, context: ssl.SSLContext | None = None, host: str = "127.0.0.1") -> None:
         self.override: HttpResponse | None = None
-        super().__init__(lambda request: self.override or self.answer(request), context=context)
+        super().__init__(lambda request: self.override or self.answer(request), context=context, host=host)
         self.asked = self.requests
 
     def answer(self, asked: HttpRequest) -> HttpResponse:
@@ -126,8 +126,14 @@ class PodIdentityAgent(Service):
 class TokenService(Service):
     """Amazon's STS with AssumeRoleWithWebIdentity only; it accepts the tokens that `trusts` accepts."""
 
-    def __init__(self, issue: Issue, trusts: Callable[[str], bool], context: ssl.SSLContext | None) -> None:
-        super().__init__(context)
+    def __init__(
+        self,
+        issue: Issue,
+        trusts: Callable[[str], bool],
+        context: ssl.SSLContext | None,
+        host: str = "127.0.0.1",
+    ) -> None:
+        super().__init__(context, host)
         self._issue = issue
         self._trusts = trusts
 
