@@ -307,6 +307,14 @@ def test_only_pods_reach_the_port_of_probes_and_metrics() -> None:
     assert of_kind(render({"networkPolicy": {"metrics": False}}), "NetworkPolicy") == []
 
 
+@pytest.mark.parametrize(("openshift", "ports"), [(False, [53]), (True, [53, 5353])])
+def test_the_managers_reach_dns(openshift: bool, ports: list[int]) -> None:
+    """OpenShift's DNS pods listen on port 5353."""
+    policy = the_only(render({"openshift": openshift, "networkPolicy": {"manager": True}}), "NetworkPolicy")
+    expected = [{"protocol": protocol, "port": port} for port in ports for protocol in ("UDP", "TCP")]
+    assert policy["spec"]["egress"][0] == {"ports": expected}
+
+
 def test_the_conventions_of_other_charts_hold() -> None:
     """`fullnameOverride` names all objects, `commonLabels` are on all, and Prometheus obeys `interval`."""
     objects = render({**INSTALLS["everything"], "crds": {"install": True}})

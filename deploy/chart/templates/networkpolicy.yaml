@@ -23,6 +23,10 @@ spec:
   - ports:
     - {protocol: UDP, port: 53}
     - {protocol: TCP, port: 53}
+    {{- if .Values.openshift }}
+    - {protocol: UDP, port: 5353}
+    - {protocol: TCP, port: 5353}
+    {{- end }}
   # The API server: its address is not known here, and behind its Service it may listen on either.
   - ports:
     - {protocol: TCP, port: 443}
