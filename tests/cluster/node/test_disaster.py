@@ -63,6 +63,7 @@ def test_from_the_set_up_to_a_new_kubernetes(tmp_path, authority, image_archive,
         keep_what_survived(site)
 
         old_keys = site.plane.request("GET", JWKS).json()["keys"]
+        site.paste("kill $! || true; wait; rm forward.log")  # the next login needs the forwarded port
         site.replace_kubernetes()
         assert site.plane.request("GET", JWKS).json()["keys"] != old_keys
         pods = [site.chart.pod(number) for number in range(2)]
@@ -189,7 +190,7 @@ def keep_what_survived(site):
     )
     site.paste(NEWER_THAN_THE_SAFE)
     keys, ca = read("secret", "openbao-backup-s3"), read("secret", "openbao-ca")
-    fill_in, install, *_ = DISASTER
+    fill_in, _, install, *_ = DISASTER
     site.paste(with_values(fill_in.text, {"NEW_CA": "new-ca.crt"}))
     # These commands fail for each survivor.
     site.paste(re.sub(r"(?m)^kubectl create .*", r"\g<0> 2>&1 | grep -c AlreadyExists || true", install.text))
@@ -210,9 +211,10 @@ def recover(site, pods):
     Returns the pod that the restore named.
     """
     # The page says to skip the new issuer for this login. tests/servers/policies pastes that step.
-    fill_in, install, prepare, restore, store_keys, choose_pod, join, unseal, ready, back_up, _ = DISASTER
+    fill_in, volumes, install, prepare, restore, store_keys, *after_restore = DISASTER
+    choose_pod, join, unseal, ready, peers, back_up, _ = after_restore
     site.save_values(VALUES)
-    for block in (fill_in, install, prepare):
+    for block in (fill_in, volumes, install, prepare):
         site.paste(block.text)
     printed = site.paste(restore.text, [confirmation(site)], restore.prints)
     assert not_printed(restore.prints, printed) == [], printed
@@ -238,8 +240,8 @@ def recover(site, pods):
         site.paste(ready.text)
     for pod in pods:
         assert site.pods.until_answers(pod, SECRET, token=site.root_token)["data"] == OLD
-    raft = site.ask("GET", "sys/storage/raft/configuration")["data"]["config"]
-    assert sorted(server["node_id"] for server in raft["servers"]) == pods
+    log_in(site)
+    assert sorted(re.findall(r"(\S+)\.\S+:8201", site.paste(peers.text))) == pods
 
     site.paste(back_up.text)
     key = site.status()["lastBackupName"]

@@ -13,11 +13,15 @@ STEPS, OTHER_CASES, ROLL_BACK_PAGE, SURVIVOR_PAGE = (
 )
 #: The page for Kubernetes is run by `cluster/node/test_disaster`.
 FOR_MACHINES = STEPS + OTHER_CASES
-BLOCKS = [block for page in (FOR_MACHINES, ROLL_BACK_PAGE, SURVIVOR_PAGE) for block in blocks_of(page)]
+#: No test pastes the survivor's commands for pods: see docs/explanation/not-tested.md.
+_SURVIVING_MACHINE = SURVIVOR_PAGE.partition("\n## On Kubernetes\n")[0]
+BLOCKS = [block for page in (FOR_MACHINES, ROLL_BACK_PAGE, _SURVIVING_MACHINE) for block in blocks_of(page)]
 #: `test_redo_page` pastes this section, with all its subsections.
 REDO_BLOCKS = blocks_of(ROLL_BACK_PAGE.split("\n## Redo revocations and rotations\n")[1].split("\n## ")[0])
+#: It also pastes this section of the other cases.
+AUDIT_SEARCH = "Revoked logins without a newer backup"
 FILL_IN = "1. Fill this in"
-SURVIVOR = "Most servers are gone"
+SURVIVOR = "With systemd"
 TOKEN_ASKED = "Token (will be hidden): "
 KEY_ASKED = "Key (will be hidden): "
 
