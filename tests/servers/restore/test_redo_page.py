@@ -9,16 +9,16 @@ from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import with_values
 from tests.harness.postgres import Postgres
-from tests.servers.restore.disaster_pages import REDO_BLOCKS, TOKEN_ASKED, blocks_below
+from tests.servers.restore.disaster_pages import AUDIT_SEARCH, REDO_BLOCKS, TOKEN_ASKED, blocks_below
 from tests.servers.restore.disaster_site import a_second_later
 from tests.servers.restore.services import Console
 
 pytestmark = pytest.mark.servers
 
-TOKENS, NO_LOG = "Revoke tokens and secret IDs again", "Without an audit log"
+TOKENS = "Revoke tokens and secret IDs again"
 CERTIFICATES, TRANSIT = "Revoke certificates again", "Decrypt data of a rotated transit key"
 DATABASE, RESET = "Repair database passwords", "Reset a password in the database"
-APPROLE = "auth/approle/role/web"
+APPROLES = ("auth/approle/role/jobs", "auth/approle/role/web", "auth/ci/role/web")
 PLAINTEXT = "bmV3ZXI="
 #: The static role of each connection. The bad change adds a role to `billing`.
 STATIC_ROLES = {"app": "reports", "billing": "invoices"}
@@ -36,12 +36,17 @@ class Administrator:
     console: Console
     not_pasted: set
 
+    @property
+    def approles(self):
+        """The AppRole roles. OpenBao also has one in a namespace."""
+        return (*APPROLES, "team/auth/approle/role/web") if self.cluster.program.is_openbao else APPROLES
+
     def run(self, text, failed=""):
         """Run commands, answer their questions, and return their output."""
         answers = [
             *[("Unseal key 1", self.cluster.unseal_key)] * 2,
             (TOKEN_ASKED, self.cluster.root_token),
-            ("(anything else cancels):", "default/vault"),
+            ("anything else cancels):", "default/vault"),
             ("(yes/no)", "yes"),
             ("New password: ", "reset"),
         ]
@@ -99,13 +104,17 @@ def test_the_section_redoes_all_but_the_bad_change(admin, postgres, site, in_fol
     """The backups are encrypted, and the audit log has only hashes."""
     enable_engines(admin, postgres)
     tokens = [admin.write("auth/token/create", policies=["default"]) for _ in range(4)]
-    secret_ids = [admin.write(f"{APPROLE}/secret-id") for _ in range(3)]
+    secret_ids = {role: [admin.write(f"{role}/secret-id") for _ in range(3)] for role in admin.approles}
+    own, parent = admin.write("auth/token/create"), admin.write("auth/token/create")
+    admin.cluster.ask("PUT", "auth/token/create", token=parent["client_token"])
     certificate = admin.write("pki/issue/web", common_name="web.example", ttl="1h")
     variables = write_document(site, admin.cluster, in_folder)
     restored = re.search(r"(\w{8})\.snap\.age", site.backup("vault").out)[1]
     before = a_second_later()
 
     revoke_all_but_the_last(admin, tokens, secret_ids)
+    admin.write("auth/token/revoke-accessor", accessor=own["accessor"])
+    admin.write("auth/token/revoke-orphan", token=parent["client_token"])
     admin.write("pki/revoke", serial_number=certificate["serial_number"])
     ciphertext = rotate(admin)
     for path, fields in UNWANTED.items():
@@ -116,23 +125,28 @@ def test_the_section_redoes_all_but_the_bad_change(admin, postgres, site, in_fol
     admin.paste("Restore", 1)
     safety = re.search(r"To undo .* --key (\w+)", admin.paste("Restore", 2))[1]
     revived = accessors(admin) - wanted
-    assert len(revived) == 5
+    assert len(revived) == 5 + 2 * len(admin.approles)
     assert working_static_roles(admin, postgres) == []
     verify(admin, certificate)
 
-    undone = admin.paste("See what else was undone", RESTORED=restored, SAFETY=safety)
+    actions = dict.fromkeys(revived, "revoke") | {parent["accessor"]: "review"}
+    from_log = search_audit_log(admin, tmp_path / "audit.log")
+    admin.paste("Name the two backups", RESTORED=restored, SAFETY=safety)
+    admin.paste(TOKENS)
+    rows = listed(admin)
+    assert {accessor: action for action, _, _, accessor in rows} == actions
+    assert from_log == rows
+    assert parent["accessor"] in run_the_loop(admin, rows, own["client_token"])
+
+    undone = admin.paste("See what else was undone")
     assert all(path in undone for path in ("transit/keys/app", "database/config/app", *UNWANTED))
-    admin.paste(NO_LOG)
-    admin.paste(NO_LOG, LIST=f"{APPROLE}/secret-id", RESULT="revived-secret-ids")
-    assert set(admin.run("cat revived-*; rm revived-*").split()) == revived
-    admin.paste(TOKENS, AUDIT_LOG=str(tmp_path / "audit.log"))
-    for block in ((TOKENS, 2), (TOKENS, 3), (CERTIFICATES, 1), (CERTIFICATES, 2), (TRANSIT, 1), (TRANSIT, 2)):
+    for block in ((CERTIFICATES, 1), (CERTIFICATES, 2), (TRANSIT, 1), (TRANSIT, 2)):
         admin.paste(*block)
     ciphertext = re.search(r"vault:v2:[\w+/=]+", admin.paste(TRANSIT, 3, CIPHERTEXT=ciphertext))[0]
     repair_passwords(admin, postgres)
 
     assert not admin.not_pasted
-    assert accessors(admin) == wanted
+    assert accessors(admin) == wanted | {parent["accessor"]}
     assert admin.write("transit/decrypt/app", ciphertext=ciphertext)["plaintext"] == PLAINTEXT
     assert working_static_roles(admin, postgres) == list(STATIC_ROLES.values())
     assert "certificate revoked" in verify(admin, certificate, failed="2:openssl")
@@ -144,7 +158,12 @@ def enable_engines(admin, postgres):
     for engine in ("transit", "pki", "database"):
         admin.write(f"sys/mounts/{engine}", type=engine)
     admin.write("sys/auth/approle", type="approle")
-    admin.write(APPROLE, token_policies="default")
+    admin.write("sys/auth/ci", type="approle")
+    if admin.cluster.program.is_openbao:
+        admin.write("sys/namespaces/team")
+        admin.write("team/sys/auth/approle", type="approle")
+    for role in admin.approles:
+        admin.write(role, token_policies="default")
     admin.write("transit/keys/app")
     admin.write("pki/root/generate/internal", common_name="root", key_type="ec")
     admin.write("pki/roles/web", allow_any_name=True, key_type="ec")
@@ -169,12 +188,40 @@ def revoke_all_but_the_last(admin, tokens, secret_ids):
     admin.write("auth/token/revoke", token=tokens[0]["client_token"])
     admin.write("auth/token/revoke-accessor", accessor=tokens[1]["accessor"])
     admin.cluster.ask("PUT", "auth/token/revoke-self", token=tokens[2]["client_token"])
-    admin.write(f"{APPROLE}/secret-id/destroy", secret_id=secret_ids[0]["secret_id"])
-    accessor = secret_ids[1]["secret_id_accessor"]
-    admin.write(f"{APPROLE}/secret-id-accessor/destroy", secret_id_accessor=accessor)
+    for role, (first, second, _) in secret_ids.items():
+        admin.write(f"{role}/secret-id/destroy", secret_id=first["secret_id"])
+        admin.write(f"{role}/secret-id-accessor/destroy", secret_id_accessor=second["secret_id_accessor"])
     kept = tokens[-1]["client_token"]
     refused = admin.cluster.leader().request("PUT", "auth/token/revoke", {"token": kept}, token=kept)
     assert refused.status == 403
+
+
+def listed(admin):
+    """The action, path, field and accessor of each line that the loop would read."""
+    return sorted(line.split("\t")[:4] for line in admin.run("cat revoked.tsv").splitlines())
+
+
+def search_audit_log(admin, log):
+    """Return the lines for all namespaces, from a log that begins with a cut line and a server's own."""
+    joined, entries = log.with_name("joined.log"), log.read_text()
+    joined.write_text(f"{entries[:50]}\n[INFO] core: vault is unsealed\n{entries}")
+    admin.paste(AUDIT_SEARCH, AUDIT_LOG=str(joined))
+    rows = []
+    for namespace in {role.partition("auth/")[0] for role in admin.approles}:
+        admin.paste(AUDIT_SEARCH, 2, NS=namespace)
+        rows += listed(admin)
+    return sorted(rows)
+
+
+def run_the_loop(admin, rows, listed_token):
+    """Paste it with a login that it revokes. The first secret ID is already gone, as if it had expired."""
+    _, path, field, accessor = next(row for row in rows if row[2] == "secret_id_accessor")
+    admin.write(path, **{field: accessor})
+    admin.run(f"export BAO_TOKEN={listed_token} VAULT_TOKEN={listed_token}")
+    printed = admin.paste(TOKENS, 2)
+    admin.run("unset BAO_TOKEN VAULT_TOKEN")
+    assert re.findall(r"FAILED: (\S+)", printed) == [accessor]
+    return printed
 
 
 def rotate(admin):
@@ -198,7 +245,7 @@ def repair_passwords(admin, postgres):
 
 def accessors(admin):
     """The accessors of all valid tokens and secret IDs."""
-    lists = ("auth/token/accessors", f"{APPROLE}/secret-id")
+    lists = ("auth/token/accessors", *(f"{role}/secret-id" for role in admin.approles))
     return {accessor for path in lists for accessor in admin.read(path, "LIST")["keys"]}
 
 
