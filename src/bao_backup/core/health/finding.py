@@ -158,7 +158,9 @@ CODES = {
     Code.RESTORE_FAILED: CodeFacts(_EITHER, "read the restore's status before you restore again"),
     Code.RESTORE_UNFINISHED: CodeFacts(_CRITICAL, "follow the next step in the restore's status"),
     Code.STALE_STANDBYS: CodeFacts(
-        _WARNING, "restart the nodes that the restore's status lists, in that order; do not restore again"
+        _WARNING,
+        "wait until every node is unsealed and has caught up with the leader, then restart the nodes that the"
+        " restore's status lists, in that order; do not restore again",
     ),
     Code.RUN_WARNING: CodeFacts(_WARNING, "follow the advice in the warning; the run's log has the details"),
 }
