@@ -19,6 +19,7 @@ from bench.replay.memory import identities, memory
 from bench.replay.start import start
 from bench.report import Section
 from bench.restoring import restore
+from bench.revoked import revoked
 from bench.stage import Stage
 from bench.targets import targets
 from bench.verifying import verify
@@ -43,4 +44,5 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "fleet": fleet,
     "recover": lambda stage, plan: recovering(stage.folder, plan, stage.say),
     "pki": lambda stage, plan: lost_ca(stage.folder, plan, stage.say),
+    "revoked": lambda stage, plan: revoked(stage.folder, plan, stage.say),
 }

@@ -80,6 +80,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     clusters: int
     #: The secrets that are restored.
     recovered: int
+    #: The tokens in the backups that are compared.
+    tokens: int
     #: Whether a failing store and Raft get short timeouts in place of their default ones.
     hasty: bool = False
 
@@ -108,6 +110,7 @@ FULL = Plan(
     operator=Scale(clusters=10_000, due=1_000, rest=30, run=30, restarts=3),
     clusters=10_000,
     recovered=10_000,
+    tokens=20_000,
 )
 #: For the test that the program runs: seconds, and figures that say little.
 QUICK = Plan(
@@ -125,4 +128,5 @@ QUICK = Plan(
     operator=Scale(clusters=60, due=20, rest=2, run=1),
     clusters=120,
     recovered=100,
+    tokens=100,
 )

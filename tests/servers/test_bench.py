@@ -28,7 +28,7 @@ TREE = Path(__file__).resolve().parents[2]
 GROUPS = {
     "real": ("backup", "encrypted", "servers", "restore"),
     "replayed": ("catalogue", "memory", "identities", "start", "verify"),
-    "files": ("fleet", "recover", "pki"),
+    "files": ("fleet", "recover", "pki", "revoked"),
     "disaster": ("disaster",),
     "operator": ("operator",),
     "targets": ("targets", "copies"),
@@ -104,6 +104,7 @@ def test_a_fleet_and_restored_secrets(tmp_path: Path) -> None:
     assert targets(found["fleet"]) == [5, 25]
     assert targets(found["recover"]) == [0.1, 150]
     assert targets(found["pki"]) == [None, 3, 150]
+    assert targets(found["revoked"]) == [15, None, 100]
     assert 0 < found["recover"]["rows"]["peak memory"]["value"] < 150
 
 
