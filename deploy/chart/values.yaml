@@ -86,7 +86,7 @@ admission:
 # The definitions of OpenBaoCluster and OpenBaoRestore.
 crds:
   # Install them, and leave them there when the chart is uninstalled. Set it to false where those of the
-  # existing OpenBao operator are installed: they are used then. CRDs are for an administrator of the
+  # OpenBao operator are installed: they are used then. CRDs are for an administrator of the
   # cluster to install, also with named namespaces.
   install: true
 

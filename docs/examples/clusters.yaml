@@ -111,7 +111,7 @@ spec:
       connectTimeoutSeconds: 5    # default 5: for a connection to the store
       requestTimeoutSeconds: 60   # default 60: for one request, with a part as its body
       maxRetries: 5               # default 5: how often a request is repeated,
-      retryTimeoutSeconds: 60     # default 60: and how long after its first try
+      retryTimeoutSeconds: 60     # default 60: and how long after its first failure; maxRetries usually ends it first
       s3:
         sse: "aws:kms"            # default: the bucket's own; AES256, aws:kms or aws:kms:dsse
         kmsKeyId: alias/backups   # default: the account's; only with aws:kms or aws:kms:dsse
