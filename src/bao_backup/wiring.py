@@ -26,6 +26,7 @@ from bao_backup.core.schedule.credential_expiry import Credential, Expiry, build
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.host.pod import is_in_pod
 from bao_backup.host.signals import acknowledge_interrupt
 from bao_backup.ports import Bao, Store
 from bao_backup.user_input import read_text
@@ -51,7 +52,7 @@ def credentials_for_commands(files: CredentialFiles) -> str:
 
     In a pod this is "", because the user cannot reach the pod's mounted Secrets.
     """
-    return "" if "KUBERNETES_SERVICE_HOST" in os.environ else files.folder
+    return "" if is_in_pod() else files.folder
 
 
 def describe_store_login(location: BackupLocation, environment: Mapping[str, str] | None = None) -> str:
