@@ -4,7 +4,6 @@ import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.restore.world import KEY, SAFETY, RestoreWorld
 
-from bao_backup.cli.commands.restore.kubernetes_messages import format_next_steps
 from bao_backup.core.health.one_time_findings import restore_findings
 from bao_backup.core.reconcile.restore.warnings import status_warnings
 from bao_backup.core.restore.outcome import revocations_reminder
@@ -48,19 +47,6 @@ def test_the_restarts_wait_for_every_node():
     """Also without a warning: the Job may not have the address of a node that is down."""
     status = ended(stale_standbys=StaleStandbys(nodes=(Standby(name="b"),))).status()
     assert status.condition("RestartRequired").message.startswith("wait until every node")
-
-
-@pytest.mark.parametrize(
-    "start", ["", "wait until every node is unsealed and has caught up with the leader, then "]
-)
-def test_the_command_says_to_wait_whatever_an_older_manager_stored(start):
-    """Earlier releases stored both forms."""
-    status = ended(stale_standbys=StaleStandbys(nodes=(Standby(name="b"),))).status()
-    stored = replace(status.condition("RestartRequired"), message=f"{start}restart the standbys b")
-    first = next(format_next_steps(replace(status, conditions=(stored,))))
-    assert first.startswith("next: wait until every node")
-    assert first.endswith("then restart the standbys b")
-    assert first.count("wait") == 1
 
 
 def test_without_warnings_nothing_is_told():

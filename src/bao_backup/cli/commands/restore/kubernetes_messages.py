@@ -25,7 +25,6 @@ from bao_backup.core.reconcile.restore.next_steps import (
 )
 from bao_backup.core.restore.outcome import LOGINS_GONE_HINT, revocations_reminder
 from bao_backup.core.restore.rewording import fields_to_options
-from bao_backup.core.restore.standbys import WAIT_FOR_NODES_PREFIX
 from bao_backup.flows.catalog.hints import DocumentLookupHints
 
 #: Captures a key or the name of a target, unless it was truncated.
@@ -59,11 +58,9 @@ def format_result(status: RestoreStatus, source: ClusterSelection) -> str:
 
 def format_next_steps(status: RestoreStatus) -> Iterator[str]:
     """Yield a "next:" line for each manual step that remains after a successful restore."""
-    if action := status.condition(ACTION_REQUIRED):
-        yield f"next: {action.message}"
-    if restart := status.condition(RESTART_REQUIRED):
-        # An older manager writes the prefix only after a warning.
-        yield f"next: {WAIT_FOR_NODES_PREFIX}{restart.message.removeprefix(WAIT_FOR_NODES_PREFIX)}"
+    for kind in (ACTION_REQUIRED, RESTART_REQUIRED):
+        if condition := status.condition(kind):
+            yield f"next: {condition.message}"
     if LOGINS_GONE_HINT in status.message:
         yield f"next: {LOGINS_GONE_HINT}"
     yield f"next: {revocations_reminder(status.safety_backup_key)}"
