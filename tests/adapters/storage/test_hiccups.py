@@ -68,6 +68,7 @@ WAYS = {
     "half an answer": ([CallFault(Kind.CLOSE)], ALL, STORES),
     "408, 429, 502, 503, 504": ([answer(status) for status in (408, 429, 502, 503, 504)], ALL, STORES),
     "400 RequestTimeout": ([answer(400, "RequestTimeout")], WITH_BODY, ["s3"]),
+    "499, as MinIO shuts down": ([answer(499, "ClientDisconnected")], ALL, ["s3"]),
     "400 BadDigest": ([answer(400, "BadDigest")], WITH_BODY, ["s3"]),
     # An answer to HEAD has no code, so no SDK retries it.
     "400 Throttling": ([answer(400, "Throttling")], {*ALL} - {Call.HEAD}, ["s3"]),

@@ -55,6 +55,7 @@ def said(text: str) -> BaoBackupError:
         (403, "StorageDenied", "grant these credentials s3:PutObject"),
         (404, "StorageWrongRegion", "no bucket was found at this address"),
         (408, "StorageUnavailable", "try again later"),
+        (499, "StorageUnavailable", "try again later"),
         (409, "StorageFailed", "the state of the bucket or object"),
         (412, "ObjectChanged", "try again"),
         (416, "ObjectChanged", "try again"),

@@ -141,6 +141,7 @@ BY_STATUS: Mapping[int, ErrorMeaning] = {
     416: CHANGED,
     408: UNAVAILABLE,
     429: THROTTLED,
+    499: UNAVAILABLE,  # MinIO cancels the requests in flight when it shuts down
     500: UNAVAILABLE,
     501: ErrorMeaning(
         StorageError,
