@@ -8,6 +8,8 @@ from bao_backup.core.errors.base import BaoBackupError
 ROLLING_RESTART_HINT = "restart and unseal the servers one at a time, the leader last, which moves the lead"
 #: As long as a restore's default deadline.
 READ_TIMEOUT_SETTING = 'http_read_timeout = "4h"'
+#: A first trial often uses such a server, whose storage is in memory.
+DEV_SERVER_HINT = 'if you started the server with -dev, start one with a storage "raft" stanza instead'
 
 
 class LoginError(BaoBackupError):
@@ -126,7 +128,7 @@ class NoSnapshotsError(SnapshotError):
     reason = "StorageNotRaft"
     default_hint = (
         "back up that storage with its own tools (PostgreSQL: pg_dump), or move the server to Raft storage; "
-        "a server started with -dev has no Raft storage, so try bao-backup dev-server instead"
+        f"{DEV_SERVER_HINT}"
     )
     transient = False
 

@@ -18,7 +18,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.server import LoginError
+from bao_backup.core.errors.server import DEV_SERVER_HINT, LoginError
 from bao_backup.core.policies.openbao import SNAPSHOT_PATH
 from bao_backup.core.restore.preconditions import has_capability
 from bao_backup.core.server.auth_methods import AuthMethod
@@ -81,10 +81,7 @@ def find_cluster(given: ConnectionSpec, token: str, *, only_nodes: bool = False)
     status = entry.read("sys/seal-status")
     if status.get("storage_type") != "raft":
         why = "the server does not use Raft storage, so it has no snapshots"
-        hint = (
-            "back up its storage with that storage's own tools; if you started the server with -dev, start "
-            'one with a storage "raft" stanza instead'
-        )
+        hint = f"back up its storage with that storage's own tools; {DEV_SERVER_HINT}"
         raise ConfigurationError(SETUP_ACTION, why, hint=hint)
     entry.read("sys/auth")  # refuses any but an administrator's login, before anybody types keys
     left_out = []

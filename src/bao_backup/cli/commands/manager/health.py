@@ -173,7 +173,7 @@ def health_command(
         manager_findings, clusters, unchecked = call_with_timeout(timeout, query)
     except TimeoutError as error:
         subject = "the manager" if _uses_manager(max_age, source) else "the target"
-        hint = f"check that {subject} is reachable, or raise --timeout"
+        hint = f"check that {subject} is reachable through firewalls and network policies, or raise --timeout"
         raise DeadlineError(f"query {subject}", f"no response within {timeout:g} s", hint=hint) from error
     uses_manager = _uses_manager(max_age, source)
     complete = (
@@ -274,7 +274,7 @@ def _query_serve(state: Path, namespaces: Sequence[str], source: ClusterSelectio
     """Read the health of `serve`. If it is not running, point out that BAO_BACKUP_CONFIG was not used."""
     if source.config is None:
         return read_local_fleet(state, namespaces)
-    hint = f"to check the targets without a manager, pass --config {shell.quote(str(source.config))}"
+    hint = f"BAO_BACKUP_CONFIG is not enough to check the targets: pass --config {shell.quote(str(source.config))}"
     try:
         fleet = read_local_fleet(state, namespaces)
     except ConfigurationError as error:

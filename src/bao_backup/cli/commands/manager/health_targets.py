@@ -200,7 +200,7 @@ def _run_queries(
         else:
             queue.clear()
     why = f"no response within {timeout:g} s"
-    hint = "check the store, or raise --timeout"
+    hint = "check the store, firewalls and network policies, or raise --timeout"
     return {
         key: results.get(key) or StorageUnreachableError(f"list the target {key[1]}", why, hint=hint)
         for key in queries
