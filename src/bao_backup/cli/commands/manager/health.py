@@ -274,7 +274,8 @@ def _query_serve(state: Path, namespaces: Sequence[str], source: ClusterSelectio
     """Read the health of `serve`. If it is not running, point out that BAO_BACKUP_CONFIG was not used."""
     if source.config is None:
         return read_local_fleet(state, namespaces)
-    hint = f"BAO_BACKUP_CONFIG is not enough to check the targets: pass --config {shell.quote(str(source.config))}"
+    config = shell.quote(str(source.config))
+    hint = f"BAO_BACKUP_CONFIG is not enough to check the targets: pass --config {config}"
     try:
         fleet = read_local_fleet(state, namespaces)
     except ConfigurationError as error:
