@@ -197,7 +197,9 @@ the manual. Run them with this safe's `identity.txt`, because the host's private
 backup that was taken with this safe.
 
 **Keep the safety backup until you have finished: it may hold the only copy of the newer keys and passwords.**
-Set `SAFETY` to its ID, which is in the undo command that the roll-back printed.
+Set `SAFETY` to its ID, which is in the undo command that the roll-back printed. **If it took you several
+roll-backs to find the right backup, use the first one's safety backup**, and repeat by hand what you revoked
+between them.
 
 If you restored a lost cluster, there is no safety backup. Set `SAFETY` to the ID of the last backup from
 before the restore, if that is newer than the restored backup. A backup from after the restore shows none of
@@ -213,7 +215,8 @@ steps. Also add `"${SERVERS[@@]}"` to each `secrets restore` command.
 
 1. List the revoked tokens and secret IDs: `bao-backup secrets diff ID "$SAFETY" --revoked`, with the ID of
    the restored backup. Review every row, because the bad change may have revoked healthy logins.
-   - Use a new token from `@client token create -orphan -ttl=4h`, because the list may include your own.
+   - Use a new token from `@client token create -orphan -ttl=4h`, because the list may include your own. If
+     your permissions come from an entity or a group, add `-policy=NAME`.
    - For each `revoke` row, run `@client write PATH accessor=ACCESSOR`. For a secret ID, write
      `secret_id_accessor` instead of `accessor`.
    - The login of a `review` row still works, but revoking it could do harm. Read the row's cause first.

@@ -56,8 +56,8 @@ def diff_command(
 
     --revoked lists the accessors of the tokens and AppRole secret IDs that a restore of OLD makes valid
     again. It revokes nothing. NEW must be from before that restore, normally its safety backup: a later
-    backup shows none of the undone revocations. No other restore may lie between OLD and NEW. A row says
-    "review" where revoking could do harm.
+    backup shows none of the undone revocations. No other restore may lie between OLD and NEW: after several
+    attempts, use the first one's safety backup. A row says "review" where revoking could do harm.
     """
     path = path.lstrip("/")
     if revoked and (path or values):
