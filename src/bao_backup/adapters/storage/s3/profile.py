@@ -71,7 +71,10 @@ def fetch_profile_keys(identity: Profile, doing: str, send: Callable[..., object
         frozen = credentials.get_frozen_credentials() if credentials is not None else None
     except ClientError as error:
         code = str(error.response.get("Error", {}).get("Code", ""))
-        hint = "check that your profile is allowed to assume the role, and that its login is valid"
+        hint = (
+            "if the role trusts only pods, use --target or a copy of the document without roleArn; otherwise "
+            "check that your profile is allowed to assume the role, and that its login is valid"
+        )
         raise StorageLoginError(doing, f"AWS returned {code}", hint=hint) from None
     except MissingDependencyException:
         why = "profiles from aws login require botocore[crt], which is not installed"
