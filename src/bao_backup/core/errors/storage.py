@@ -77,8 +77,8 @@ class BucketNotFoundError(StorageError):
 
     reason = "BucketNotFound"
     default_hint = (
-        "check the name of the bucket or folder, and its endpoint or mount; for a new target, create it "
-        "first, because bao-backup does not"
+        "check the bucket's name and endpoint, or that the folder's disk is mounted; if the target is new, "
+        "create it yourself"
     )
 
 
