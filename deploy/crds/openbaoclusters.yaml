@@ -4021,7 +4021,7 @@ spec:
                       description: 'The outcomes of recent backups, oldest first: UNIX_TIME:STATE:COUNT:BYTES:MILLIS.'
                     lastRecoveryDuration:
                       type: string
-                      description: The recovery time of the last drill that passed, e.g. "15.2s".
+                      description: The recovery time of the last scheduled drill that passed, e.g. "15.2s".
                     runWarnings:
                       type: array
                       items:

@@ -316,7 +316,7 @@ class BackupStatus(Value, frozen=True, kw_only=True):
         Meta(description="The outcomes of recent backups, oldest first: UNIX_TIME:STATE:COUNT:BYTES:MILLIS."),
     ] = ""
     last_recovery_duration: Annotated[
-        str, Meta(description='The recovery time of the last drill that passed, e.g. "15.2s".')
+        str, Meta(description='The recovery time of the last scheduled drill that passed, e.g. "15.2s".')
     ] = ""
     run_warnings: Annotated[
         tuple[RunWarnings, ...], Meta(description="The warnings of the last run of each kind.")
