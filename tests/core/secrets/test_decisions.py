@@ -70,23 +70,29 @@ def test_action_and_writes(case: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("own", "engine", "loss"),
+    ("own", "engine", "losses", "current"),
     [
-        (0, 0, "destroys versions 1 to 3"),
-        (0, 12, "destroys version 1 "),
-        (1, 13, ""),
-        (13, 1, ""),
-        (1, 0, "destroys versions 1 to 12"),
+        (0, 0, ["destroys versions 1 to 3"], "stays"),
+        (0, 12, ["destroys version 1"], "stays"),
+        (13, 1, [], "stays"),
+        (13, 20, [], "stays"),
+        (1, 0, ["destroys versions 1 to 12"], "destroyed"),
+        (1, 1, ["destroys versions 1 to 12"], "destroyed"),
+        (12, 13, ["may destroy version 1"], "stays"),
+        (2, 10, ["destroys versions 1 to 3", "may destroy versions 4 to 11"], "stays"),
+        (1, 13, ["may destroy versions 1 to 12"], "at risk"),
+        (1, 2, ["destroys versions 1 to 11", "may destroy version 12"], "at risk"),
     ],
 )
-def test_what_a_write_destroys(own: int, engine: int, loss: str) -> None:
-    """The higher limit counts."""
+def test_a_plan_is_certain_of_a_lost_version_only_if_all_servers_agree(own, engine, losses, current):
+    """Some servers apply the secret's limit, and others the higher of the secret's and the engine's."""
     answer = {"current_version": 12, "versions": {number: {} for number in range(1, 13)}, "max_versions": own}
     config = EngineConfig(engine)
     found = compare_secret(
         ITEM, msgspec.convert(answer, ServerMetadata), ValueMatch.DIFFERENT, config, overwrite=False
     )
-    assert (loss in found.loss, bool(found.loss)) == (True, bool(loss))
+    assert found.loss == "; ".join(f"the write {loss} (max_versions)" for loss in losses)
+    assert (found.state["stays"], found.state["atRisk"]) == (current == "stays", current == "at risk")
 
 
 @pytest.mark.parametrize(

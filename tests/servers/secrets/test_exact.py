@@ -121,6 +121,19 @@ def test_a_backup_of_an_engine_that_is_being_disabled(accident: Accident) -> Non
     assert 0 < len(accident.ask("LIST", "one/")["data"]["keys"]) < count
 
 
+def test_a_secret_with_a_lower_limit_than_its_engine_gets_no_promise(accident):
+    """Whether the current version survives depends on the server's version."""
+    accident.ask("PUT", "two/config", {"max_versions": 20})
+    accident.put("db", {"v": 1}, {"max_versions": 1})
+    accident.back_up()
+    accident.put("db", {"v": 2})
+    plan = accident.restore("two/db", "--dry-run").err
+    assert "on the server: version 2, which the write may destroy\n" in plan
+    folder = accident.restore("two/", "-r", "--overwrite", "--dry-run", "-o", "json")
+    for text in (plan, folder.notes["two/db"]):
+        assert "may destroy versions 1 to 2 (max_versions)" in text
+
+
 def test_a_lower_limit_of_versions_destroys_none(accident: Accident) -> None:
     """The restore never deletes, not even by way of `max_versions`."""
     accident.put("db", {"v": 0}, {"max_versions": 1})

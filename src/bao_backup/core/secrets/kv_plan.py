@@ -94,6 +94,15 @@ class ValueMatch(Enum):
     DIFFERENT = auto()
 
 
+class _Eviction(NamedTuple):
+    """The recoverable versions that one more write destroys, due to `max_versions`."""
+
+    #: Destroyed by every server.
+    certain: list[int]
+    #: Destroyed only by servers that prefer the secret's limit to a higher one of its engine.
+    possible: list[int]
+
+
 class KvWrite(NamedTuple):
     """One write request to a KV version 2 engine."""
 
@@ -125,6 +134,7 @@ def compare_secret(
     changed = differing_keys(backup_settings, server_settings)
     unfinished = _is_unfinished(item, server, current) and not server_settings.keys() & changed
     writes_metadata = overwrite or unfinished
+    eviction = _predict_eviction(server, engine)
     state = {
         "exists": metadata is not None,
         "version": server.current_version,
@@ -132,7 +142,8 @@ def compare_secret(
         "metadataVersion": server.current_metadata_version,
         "settings": server_settings,
         "value": current is not ValueMatch.SAME,
-        "stays": server.current_version not in evicted_versions(server, engine),
+        "stays": server.current_version not in (*eviction.certain, *eviction.possible),
+        "atRisk": server.current_version in eviction.possible,
         "changes": changed if writes_metadata else [],
     }
     # A deleted value cannot be read, so only its time shows whether it is the backup's.
@@ -146,7 +157,8 @@ def compare_secret(
         notes.append(_describe_version(server, current, lost=lost))
         effective_settings = backup_settings if writes_metadata else server_settings
         warnings.append(describe_lifetime(item, _effective_lifetime(effective_settings, engine)))
-        losses.append(_describe_evicted(server, engine))
+        losses.append(_describe_evicted("destroys", eviction.certain))
+        losses.append(_describe_evicted("may destroy", eviction.possible))
     if changed and unfinished:
         notes.append(f"{'it lacks only' if current is ValueMatch.SAME else 'with'} {', '.join(changed)}")
     elif changed and (writes_metadata or not lost):
@@ -180,10 +192,20 @@ def unstored_metadata(item: Item, planned: Comparison, metadata: ServerMetadata)
     return [name for name in differing_keys(item.settings, metadata.settings) if name in written]
 
 
-def evicted_versions(server: ServerMetadata, engine: EngineConfig) -> list[int]:
-    """Return the recoverable versions that writing one more version would destroy, due to `max_versions`."""
-    # Servers take the higher of the two limits.
-    limit = max(server.max_versions, engine.max_versions) or _DEFAULT_MAX_VERSIONS
+def _predict_eviction(server: ServerMetadata, engine: EngineConfig) -> _Eviction:
+    """Work out which versions one more write destroys.
+
+    From OpenBao 2.7.3 on, the secret's limit overrides the engine's (openbao#3998). Earlier versions and
+    Vault take the higher of the two.
+    """
+    by_higher_limit = _versions_beyond(server, max(server.max_versions, engine.max_versions))
+    by_own_limit = _versions_beyond(server, server.max_versions or engine.max_versions)
+    return _Eviction(certain=by_higher_limit, possible=sorted({*by_own_limit} - {*by_higher_limit}))
+
+
+def _versions_beyond(server: ServerMetadata, max_versions: int) -> list[int]:
+    """Return the recoverable versions that exceed a limit after one more write. 0 means the default."""
+    limit = max_versions or _DEFAULT_MAX_VERSIONS
     return [number for number in server.recoverable_versions if number <= server.current_version + 1 - limit]
 
 
@@ -216,13 +238,12 @@ def _describe_version(server: ServerMetadata, current: ValueMatch, *, lost: bool
     return f"version {number} on the server is {mismatch}{state}{undo}"
 
 
-def _describe_evicted(server: ServerMetadata, engine: EngineConfig) -> str:
-    """Return a warning that names the old versions which one more write would destroy, or ""."""
-    numbers = evicted_versions(server, engine)
+def _describe_evicted(verb: str, numbers: Sequence[int]) -> str:
+    """Return a warning that the write "destroys" or "may destroy" these versions, or "" if there are none."""
     if not numbers:
         return ""
     versions = f"version {numbers[0]}" if len(numbers) == 1 else f"versions {numbers[0]} to {numbers[-1]}"
-    return f"the write destroys {versions} (max_versions)"
+    return f"the write {verb} {versions} (max_versions)"
 
 
 def _effective_lifetime(settings: dict[str, Any], engine: EngineConfig) -> int:

@@ -77,7 +77,7 @@ class BulkRestore:
     Attributes:
         path: the folder's path on the server.
         counts: the number of steps in the plan for each action.
-        destructive: the number of planned writes that destroy data on the server.
+        destructive: the number of planned writes that destroy data on the server, or may do so.
         kept: the number of changed items that are never overwritten.
         incomplete: why items may be missing from the backup. If set, `write` fails after its writes.
         unsafe: the first path that grants, or would grant, more than in the backup, with the reason. If

@@ -22,6 +22,7 @@ class SingleRestore:
         version: the server's current version. 0 in an engine without versions.
         deletion: whether that version is destroyed, or as of when it is deleted. Otherwise empty.
         version_survives: whether the write is certain not to destroy that version.
+        version_at_risk: whether some servers destroy that version, and others keep it.
         warnings: what the write destroys, and which parts of the item are not restored.
         details: those of `warnings` that hold for every such restore, and need no action.
         earlier_warnings: the warnings that were shown while the backup was read.
@@ -51,6 +52,7 @@ class SingleRestore:
         self.existed = bool(self.version) or comparison.presence is not Presence.MISSING
         self.deletion: str = comparison.state.get("deletion", "")
         self.version_survives: bool = comparison.state.get("stays", False)
+        self.version_at_risk: bool = comparison.state.get("atRisk", False)
         # If the server still has the secret, it has its own earlier versions, too.
         versions_note = "" if self.version else item.detail
         notes = (

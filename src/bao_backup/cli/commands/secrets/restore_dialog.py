@@ -150,7 +150,7 @@ def _show_plan(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptio
     counts = ", ".join(f"{action}: {count:,}" for action, count in restore.counts.items() if count)
     print_message(f"plan: {counts}")
     if restore.destructive:
-        print_message(f"writes that destroy data (see their notes): {restore.destructive:,}")
+        print_message(f"writes that destroy data, or may do so (see their notes): {restore.destructive:,}")
     print_warnings(options.held_warnings, verbose=options.verbose)
     for warning in restore.warnings:
         print_message(f"warning: {warning}")
@@ -225,6 +225,8 @@ def _describe_server_secret(restore: SingleRestore) -> str:
     if restore.deletion:
         undo = "" if restore.deletion == "destroyed" else " (kv undelete reverses a deletion)"
         return f"version {restore.version}, which is {restore.deletion}{undo}; a new version will be written"
+    if restore.version_at_risk:
+        return f"version {restore.version}, which the write may destroy"
     if restore.version:
         fate = "will be kept as an older version" if restore.version_survives else "will be overwritten"
         return f"version {restore.version}, which {fate}"
