@@ -1,9 +1,17 @@
 """`secrets diff --revoked` on a real server's snapshot, and a newer one with altered records."""
 
+from datetime import timedelta
+
 import pytest
+from tests.cli.world import DAY, FIRST, receipt_of
 from tests.core.barrier.altered import altered, encrypted, flipped, seal_wrapped, write_keys
 from tests.core.barrier.test_genuine import KEY, RECORDS
 from tests.core.snapshot.archives import GENUINE
+
+from bao_backup.adapters.storage.file.store import FolderStore
+from bao_backup.core.catalog.names import PRE_RESTORE_KIND, backup_key, display_id
+from bao_backup.core.errors.storage import StorageDeniedError
+from bao_backup.core.snapshot.contents import Server
 
 CLUSTER = b"core/cluster/local/info"
 TOKEN = next(path for path in RECORDS if path.startswith(b"sys/token/id/"))
@@ -52,3 +60,75 @@ def test_a_failure_prints_no_all_clear(revoked, changes, arguments, code):
     """Nor does it list another cluster's tokens."""
     answer = revoked(changes, *arguments)
     assert (answer.code, answer.out) == (code, "")
+
+
+def store_backup(world, day, kind="", server="vault-0", *, timed=True):
+    """Store a backup whose snapshot is two seconds later than the time in its key. Return its path."""
+    taken = FIRST + day * DAY
+    mtime = int((taken + timedelta(seconds=2)).timestamp()) if timed else 0
+    body = altered({}, index=100 + day, mtime=mtime, servers=[Server(id=server, address=f"{server}:8201")])
+    key = backup_key("default/prod", taken, f"{day:08}", kind)
+    file = world.target / key
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_bytes(body)
+    file.with_name(f"{file.name}.json").write_bytes(receipt_of(key, body, taken))
+    return file
+
+
+@pytest.fixture
+def compare(command, tmp_path):
+    """Runs the comparison, which must print an empty list and succeed, and returns its warnings."""
+    keys = write_keys(tmp_path / "keys", KEY)
+
+    def run(old, new):
+        answer = command("secrets", "diff", old, new, "--revoked", "--unseal-keys", keys, "--json", "--quiet")
+        assert (answer.code, answer.json) == (0, [])
+        return answer.err
+
+    return run
+
+
+SAFETY = {"kind": PRE_RESTORE_KIND}
+#: OLD is from day 2, and NEW from day 6. The backups by day, and the day of the one that the warning names.
+HISTORIES = {
+    "one restore": ({2: {}, 4: {}, 6: SAFETY}, None),
+    "two restores": ({2: {}, 4: SAFETY, 6: SAFETY}, 4),
+    "three restores": ({2: {}, 3: SAFETY, 4: SAFETY, 6: SAFETY}, 3),
+    "NEW is from after the restore": ({2: {}, 4: SAFETY, 6: {}}, 4),
+    "restores before OLD and after NEW": ({1: SAFETY, 2: {}, 6: SAFETY, 7: SAFETY}, None),
+    "an undo": ({2: SAFETY, 6: SAFETY}, None),
+    "a restore into staging": ({2: {}, 3: SAFETY | {"server": "staging"}, 4: SAFETY, 6: SAFETY}, 4),
+    "replaced servers": ({2: {}, 4: SAFETY, 6: SAFETY | {"server": "vault-3"}}, 4),
+    "OLD has no time": ({2: {"timed": False}, 4: SAFETY, 6: SAFETY}, None),
+    "NEW has no time": ({2: {}, 4: SAFETY, 6: {"timed": False}}, None),
+}
+
+
+@pytest.mark.parametrize(("history", "named_day"), HISTORIES.values(), ids=HISTORIES)
+def test_the_oldest_safety_backup_between_old_and_new_is_named(world, compare, history, named_day):
+    """The restore that followed it undid revocations, which NEW therefore cannot show."""
+    ids = {day: display_id(str(store_backup(world, day, **options))) for day, options in history.items()}
+    warnings = compare(ids[2], ids[6])
+    assert [day for day in ids if ids[day] in warnings] == ([named_day] if named_day else [])
+    assert bool(warnings) == bool(named_day)
+
+
+def test_local_files_are_compared_without_looking_for_restores(world, compare, tmp_path):
+    """The configured store may belong to another cluster."""
+    store_backup(world, 4, **SAFETY)
+    old, new = (store_backup(world, day).rename(tmp_path / f"{day}.snap") for day in (2, 6))
+    assert compare(str(old), str(new)) == ""
+
+
+def test_a_failed_search_for_restores_only_warns(world, compare, monkeypatch):
+    """The store lists the backups once for OLD and once for NEW, and then fails."""
+    old, new = (store_backup(world, day).name for day in (2, 6))
+    listings = [FolderStore.list] * 2
+
+    def list_twice(store, prefix):
+        if not listings:
+            raise StorageDeniedError("list the backups", "the keys were revoked")
+        return listings.pop()(store, prefix)
+
+    monkeypatch.setattr(FolderStore, "list", list_twice)
+    assert "the keys were revoked" in compare(old, new)

@@ -11,6 +11,7 @@ from tests.harness.process import wait_until
 from tests.servers.secrets.accident import Accident, Answer
 
 from bao_backup.cli.main import main
+from bao_backup.core.catalog.names import display_id
 
 pytestmark = pytest.mark.servers
 
@@ -110,6 +111,31 @@ def test_the_rows_revoke_what_a_restore_revived_and_nothing_else(server):
         if row["action"] == "revoke":
             server.ask("PUT", row["path"], {row["field"]: row["accessor"]})
     assert server.accessors() - {expiring} == kept | causes.keys()
+
+
+def test_after_two_restores_the_last_safety_backup_leads_to_the_first(server, tmp_path, capfd):
+    """The first restore has revived the token, so the last safety backup does not show its revocation."""
+    (tmp_path / "store").mkdir()
+    (tmp_path / "root-token").write_text(server.cluster.root_token)
+    target = ("--target", f"file://{tmp_path}/store")
+    login = ("--token-file", str(tmp_path / "root-token"), "--ca-file", str(server.cluster.ca_file))
+    (address,) = server.cluster.addresses
+
+    def run(*arguments):
+        capfd.readouterr()
+        assert main([*arguments, *target, *login, "--json"]) == 0
+        time.sleep(1)  # a snapshot's time has whole seconds
+        return json.loads(capfd.readouterr().out)
+
+    leaked = server.new_token()["accessor"]
+    monday, tuesday = (run("backup", "--address", address)["key"] for _ in range(2))
+    server.ask("PUT", "auth/token/revoke-accessor", {"accessor": leaked})
+    first, last = (run("restore", key, "--to", address, "--yes")["safetyKey"] for key in (tuesday, monday))
+
+    wrong = server.revoked(monday, last, *target)
+    assert (wrong.code, leaked in wrong.out, display_id(first) in wrong.err) == (0, False, True)
+    right = server.revoked(monday, first, *target)
+    assert (right.code, leaked in right.out, "warning:" in right.err) == (0, True, False)
 
 
 def plan_revocations(server, namespace):

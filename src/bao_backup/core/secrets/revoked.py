@@ -5,12 +5,15 @@ A login is a token or an AppRole secret ID. Restoring the older backup makes the
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
 from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.formatting import format_time
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.values import Value
 
@@ -45,7 +48,11 @@ class BackupLogins:
     #: The auth methods by their storage folders, which contain their UUIDs.
     mounts: dict[bytes, Mount]
     gaps: Gaps
+    #: As `list` shows it.
+    backup_id: str | None = None
     is_safety_backup: bool = False
+    #: The Raft addresses of the servers that it was taken from.
+    servers: tuple[str, ...] = ()
     #: None if its record cannot be read.
     cluster_id: str | None = None
     #: When the server took the snapshot, in seconds since 1970. A resealed copy has no time.
@@ -117,6 +124,34 @@ def find_revoked(old: BackupLogins, new: BackupLogins) -> list[RevokedLogin]:
         cause = _review_cause(lineage.values(), old, new, has_survivor=key in with_survivors)
         rows.append(_build_row(old.logins[key], cause))
     return sorted(rows)
+
+
+def backups_between(
+    backups: Sequence[StoredBackup], old: BackupLogins, new: BackupLogins
+) -> list[StoredBackup]:
+    """Return the backups that were taken between `old` and `new`, oldest first.
+
+    `backups` are newest first. The result is empty if the time of `old` or `new` is unknown.
+    """
+    if old.time is None or new.time is None:
+        return []
+    # The time in a key precedes the snapshot's own, so it cannot rule out the two compared backups.
+    compared = {old.backup_id, new.backup_id}
+    return [
+        backup
+        for backup in reversed(backups)
+        if old.time <= backup.taken.timestamp() < new.time and display_id(backup.key) not in compared
+    ]
+
+
+def describe_restore_between(safety_backup: StoredBackup) -> str:
+    """Return the warning about the oldest safety backup between the two compared backups."""
+    name = display_id(safety_backup.key)
+    return (
+        f"the list may be wrong, because a restore lies between OLD and NEW: the oldest safety backup "
+        f"between them is {name}, from {format_time(safety_backup.taken)}; unless that restore failed or was "
+        f"undone, use {name} as NEW, and repeat later revocations by hand"
+    )
 
 
 def incomplete_list_error() -> ConfigurationError:

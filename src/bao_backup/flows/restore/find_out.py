@@ -11,13 +11,11 @@ from functools import cache
 from bao_backup.core import shell
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.listing import build_catalog
-from bao_backup.core.catalog.names import PRE_RESTORE_KIND
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreUnknownError
 from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.restore.compatibility import is_from_other_servers
 from bao_backup.core.restore.data_origin import describe_similarity
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.restore.standby_check import Freshness, NodeCheck, RestoreChanges, lagging_nodes
@@ -34,6 +32,7 @@ from bao_backup.core.values import Value
 from bao_backup.flows.catalog.find import complete_key
 from bao_backup.flows.restore.compare import StoredSnapshot, compare_with_server, diff_stored_snapshots
 from bao_backup.flows.restore.neighbours import BetterMatch, Neighbours
+from bao_backup.flows.restore.past_restores import find_safety_backup
 from bao_backup.flows.restore.printed_tls import tls_for_commands
 from bao_backup.flows.restore.session import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
@@ -46,7 +45,6 @@ from bao_backup.flows.restore.standbys import (
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable
 from bao_backup.flows.storage.real_times import read_backup_time
-from bao_backup.flows.verify.source import find_receipt
 from bao_backup.ports import Bao, Store
 
 _SAFETY_BACKUP_HINT = (
@@ -197,28 +195,13 @@ def _read_restore_changes(
         if before is None and store.location:
             prefix = key.rpartition("/")[0]
             backups = build_catalog(store.list(prefix), prefix)
-            own_safety_backups = (
-                candidate
-                for candidate in backups
-                if candidate.kind == PRE_RESTORE_KIND
-                and not _was_taken_from_other_servers(store, candidate.key, members)
-            )
-            newest = next(own_safety_backups, None)
+            newest = find_safety_backup(store, backups, members)
             if newest is not None and newest.key != key:
                 before = StoredSnapshot(store, store.head(newest.key), context.identities)
         return diff_stored_snapshots(before, backup, context.cancellation) if before else None
     except (StorageError, VerificationError, IdentityError) as error:
         context.reporter.report(f"the safety backup cannot be read: {error.summary}")
         return None
-
-
-def _was_taken_from_other_servers(store: Readable, key: str, members: Sequence[str] | None) -> bool:
-    """Whether the receipt of the backup `key` names only servers outside the Raft `members`.
-
-    A restore with --to leaves the safety backup of those other servers in the cluster's folder.
-    """
-    receipt = find_receipt(store, key)
-    return receipt is not None and is_from_other_servers(receipt.snapshot.servers, members)
 
 
 def _find_nodes_to_restart(

@@ -15,7 +15,7 @@ import msgspec
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.barrier.sealed import namespace_prefix
-from bao_backup.core.catalog.names import PRE_RESTORE_KIND
+from bao_backup.core.catalog.names import PRE_RESTORE_KIND, display_id
 from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.core.secrets.revoked import BackupLogins, Login
 from bao_backup.flows.barrier.entries import RecordStream
@@ -73,6 +73,7 @@ def read_logins(source: SnapshotSource, keyrings: Keyrings) -> BackupLogins:
         namespaces=collector.namespaces,
         mounts={mount.folder: mount for mount in collector.auth_mounts},
         gaps=gaps,
+        backup_id=display_id(source.stored.key),
         # By name, because a downloaded safety backup has no receipt.
         is_safety_backup=PurePath(source.stored.key).name.startswith(PRE_RESTORE_KIND),
     )
@@ -82,6 +83,7 @@ def read_logins(source: SnapshotSource, keyrings: Keyrings) -> BackupLogins:
         reader.add_record(path, value)
     backup.time = stream.mtime
     backup.raft_index = stream.contents.meta.index
+    backup.servers = tuple(server.address for server in stream.contents.meta.servers)
     return backup
 
 

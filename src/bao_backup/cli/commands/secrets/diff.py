@@ -10,10 +10,11 @@ from typing import Any
 import click
 
 from bao_backup.cli.commands.secrets.formatting import format_value
-from bao_backup.cli.selection.secrets import report_gaps
+from bao_backup.cli.selection.secrets import report_gaps, warning_printer
 from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, opening_options
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.secrets.revoked import find_revoked, incomplete_list_error
+from bao_backup.flows.restore.past_restores import check_restores_between
 from bao_backup.flows.secrets.diff import ComparedBackup, Difference, SecretSummary, compare_secrets
 from bao_backup.flows.secrets.diff_structure import StructuralChange, Subject, compare_structure, has_path
 from bao_backup.flows.secrets.logins import read_logins
@@ -113,6 +114,9 @@ def _print_revoked(old: OpenSnapshot, new: OpenSnapshot, output: str) -> None:
                 text="CAUSE",
                 empty="no token or secret ID of OLD was revoked in NEW",
             )
+    selected = new.snapshot.selected
+    if selected and (warning := check_restores_between(selected.store, selected.backups, before, after)):
+        warning_printer(new)(f"warning: {warning}")
     report_gaps([(old, before.gaps), (new, after.gaps)])
     if not complete:
         raise incomplete_list_error()
