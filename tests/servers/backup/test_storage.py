@@ -10,10 +10,11 @@ import pytest
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.proxies.calls import Call, CallFault, CallFaultKind
 from tests.harness.proxies.http_proxy import FaultyProxy
+from tests.harness.proxies.nginx import Nginx
 from tests.harness.proxies.tcp_proxy import ByteFault, ByteFaultKind, TcpProxy, Way
 from tests.harness.storage.minio import Minio
 from tests.harness.storage.s3 import Keys
-from tests.servers.places import BucketPlace, assert_backup, assert_failed, assert_untouched
+from tests.servers.places import PART, BucketPlace, assert_backup, assert_failed, assert_untouched
 from tests.servers.program import Site
 
 pytestmark = pytest.mark.servers
@@ -79,6 +80,27 @@ def test_single_errors_cost_no_backup(
     site.describe("stored", full_openbao, in_bucket.target(site, endpoint=proxy.url))
     assert_recovers(site, in_bucket)
     assert proxy.reached.is_set()
+
+
+def test_a_backup_rejected_by_nginx_succeeds_after_raising_its_body_limit(
+    full_openbao, minio, authority, site, in_bucket, tmp_path
+):
+    """The limit is 1 MiB by default, and no part can be that small."""
+    forward = f"location / {{ proxy_set_header Host $http_host; proxy_pass {minio.url}; }}"
+    limits = {"default": "1m", "raised": PART + 1}
+    sites = {name: f"client_max_body_size {limit}; {forward}" for name, limit in limits.items()}
+    with Nginx(tmp_path / "nginx", authority, full_openbao.addresses, sites) as nginx:
+
+        def back_up_through(name):
+            target = in_bucket.target(site, endpoint=nginx.urls[name])
+            site.secret("store-keys", caCert=authority.ca_file.read_text())
+            site.describe("stored", full_openbao, target)
+            return site.begin_job(site.job("stored")).wait()
+
+        message = assert_failed(back_up_through("default"), 5, "StorageFailed")
+        assert "client_max_body_size" in message
+        assert_untouched(in_bucket)
+        assert_backup(in_bucket, back_up_through("raised"))
 
 
 def test_receipt_cannot_be_written(

@@ -58,6 +58,7 @@ def said(text: str) -> BaoBackupError:
         (499, "StorageUnavailable", "try again later"),
         (409, "StorageFailed", "the state of the bucket or object"),
         (412, "ObjectChanged", "try again"),
+        (413, "StorageFailed", "raise any proxy's body limit"),
         (416, "ObjectChanged", "try again"),
         (429, "StorageThrottled", "is throttling requests"),
         (500, "StorageUnavailable", "try again later"),

@@ -138,6 +138,12 @@ BY_STATUS: Mapping[int, ErrorMeaning] = {
     404: NO_OBJECT,
     409: _CONFLICT,
     412: CHANGED,
+    413: ErrorMeaning(
+        StorageError,
+        "the request is too large for the store, or for a proxy in front of it",
+        "raise any proxy's body limit (client_max_body_size in nginx) above the target's partSize, which is "
+        "10 MiB by default",
+    ),
     416: CHANGED,
     408: UNAVAILABLE,
     429: THROTTLED,
