@@ -158,7 +158,9 @@ def bring_one_secret_back(site):
 def roll_back(site):
     """By a Job, with the role for restores and the cluster's identity."""
     site.ask("PUT", SECRET, NEW)
-    (step,) = (step for step in STEPS if step.matches("Roll the cluster back"))
+    *pin, step = (step for step in STEPS if step.matches("Roll the cluster back"))
+    site.paste("\n".join(command.text for command in pin))
+    assert site.store.root.keys_in(BUCKET, f"{site.status()['lastBackupName']}.pinned-")
     shown = site.for_product(step.prints)
     printed = site.paste(step.text, [confirmation(site)], shown)
     assert not_printed(shown, printed) == [], printed

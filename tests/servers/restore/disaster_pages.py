@@ -14,14 +14,16 @@ STEPS, OTHER_CASES, ROLL_BACK_PAGE, SURVIVOR_PAGE = (
 #: The page for Kubernetes is run by `cluster/node/test_disaster`.
 FOR_MACHINES = STEPS + OTHER_CASES
 #: No test pastes the survivor's commands for pods: see docs/explanation/not-tested.md.
-_SURVIVING_MACHINE = SURVIVOR_PAGE.partition("\n## On Kubernetes\n")[0]
-BLOCKS = [block for page in (FOR_MACHINES, ROLL_BACK_PAGE, _SURVIVING_MACHINE) for block in blocks_of(page)]
+_SURVIVOR_BLOCKS = [block for block in blocks_of(SURVIVOR_PAGE) if block.heading != "On Kubernetes"]
+BLOCKS = [*blocks_of(FOR_MACHINES), *blocks_of(ROLL_BACK_PAGE), *_SURVIVOR_BLOCKS]
 #: `test_redo_page` pastes this section, with all its subsections.
 REDO_BLOCKS = blocks_of(ROLL_BACK_PAGE.split("\n## Redo revocations and rotations\n")[1].split("\n## ")[0])
 #: It also pastes this section of the other cases.
 AUDIT_SEARCH = "Revoked logins without a newer backup"
 FILL_IN = "1. Fill this in"
+PIN_LAST_BACKUP = "Pin the last backup"
 SURVIVOR = "With systemd"
+COMPARE_SURVIVOR = "Compare the survivor with the backup"
 TOKEN_ASKED = "Token (will be hidden): "
 KEY_ASKED = "Key (will be hidden): "
 

@@ -26,9 +26,11 @@ from tests.servers.program import Site
 from tests.servers.restore.disaster_pages import (
     AUDIT_SEARCH,
     BLOCKS,
+    COMPARE_SURVIVOR,
     FILL_IN,
     FOR_MACHINES,
     KEY_ASKED,
+    PIN_LAST_BACKUP,
     REDO_BLOCKS,
     ROLL_BACK_PAGE,
     SURVIVOR,
@@ -305,7 +307,9 @@ def roll_back(person: Person) -> None:
     identity = str(person.old.owner.identity) if person.old.owner else ""
     person.paste(ROLL_BACK_CHOOSE, IDENTITY=identity, **values)
     person.paste(ROLL_BACK, 1, [(TOKEN_ASKED, person.old.token)])
-    printed = person.paste(ROLL_BACK, 2, [CONFIRMATION])
+    pinned = re.search(r"(\S+)\npinned until", person.paste(ROLL_BACK, 2))[1]
+    printed = person.paste(ROLL_BACK, 3, [CONFIRMATION])
+    assert f"{pinned} is restored" in printed, printed
     assert (", then restart the standbys " in printed) == cluster.program.is_openbao, printed
     assert cluster.ask("GET", KNOWN)["data"] == OLD
 
@@ -331,7 +335,8 @@ def change_keys(person: Person, command: str) -> None:
 def test_no_block_is_left_out() -> None:
     """These are the blocks that the tests paste. A new block needs a place in one of them."""
     pasted = {FILL_IN: 1, CHOOSE: 1, RESTORE: 1, LOOK: 2, BACK_UP: 1, AUTOMATIC: 1, NO_CONFIGURATION: 4}
-    pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 2}
+    pasted |= {NO_LOGIN: 3, NO_BUCKET: 2, BY_HAND: 5, UNPROVEN: 1, ROLL_BACK_CHOOSE: 1, ROLL_BACK: 3}
+    pasted |= {PIN_LAST_BACKUP: 1, COMPARE_SURVIVOR: 1}  # by `test_standbys`
     pasted |= {"A lost host": 1}  # by `servers/manual`
     pasted |= Counter(block.heading for block in REDO_BLOCKS) + Counter(
         {AUDIT_SEARCH: 2}

@@ -123,7 +123,10 @@ def test_the_section_redoes_all_but_the_bad_change(admin, postgres, site, in_fol
 
     admin.paste("Choose the backup", BEFORE=before, **variables)
     admin.paste("Restore", 1)
-    safety = re.search(r"To undo .* --key (\w+)", admin.paste("Restore", 2))[1]
+    admin.paste("Restore", 2)
+    safety = re.search(r"To undo .* --key (\w+)", admin.paste("Restore", 3))[1]
+    site.backup("vault")
+    admin.run('bao-backup prune --config "$DOCUMENT" --max-count 1')  # only its pin keeps the restored backup
     revived = accessors(admin) - wanted
     assert len(revived) == 5 + 2 * len(admin.approles)
     assert working_static_roles(admin, postgres) == []
@@ -132,7 +135,7 @@ def test_the_section_redoes_all_but_the_bad_change(admin, postgres, site, in_fol
     actions = dict.fromkeys(revived, "revoke") | {parent["accessor"]: "review"}
     from_log = search_audit_log(admin, tmp_path / "audit.log")
     admin.paste("Name the two backups", RESTORED=restored, SAFETY=safety)
-    admin.paste(TOKENS)
+    assert "warning:" not in admin.paste(TOKENS)
     rows = listed(admin)
     assert {accessor: action for action, _, _, accessor in rows} == actions
     assert from_log == rows

@@ -17,7 +17,14 @@ from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.harness.page import not_printed, with_values
 from tests.harness.process import wait_until
 from tests.servers.restore.clients import clients
-from tests.servers.restore.disaster_pages import KEY_ASKED, SURVIVOR, blocks_below
+from tests.servers.restore.disaster_pages import (
+    COMPARE_SURVIVOR,
+    KEY_ASKED,
+    PIN_LAST_BACKUP,
+    SURVIVOR,
+    SURVIVOR_PAGE,
+    blocks_below,
+)
 from tests.servers.restore.disaster_site import audited
 from tests.servers.restore.full_disk import without_room_for_snapshots
 from tests.servers.restore.services import Console
@@ -26,6 +33,7 @@ from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 
 pytestmark = pytest.mark.servers
 
+BACKUP_ID = re.compile(r"(\w{8})\.snap")
 NARROW = 'path "secret/app" { capabilities = ["read"] }'
 WIDE = 'path "secret/*" { capabilities = ["read"] }'
 
@@ -165,9 +173,7 @@ def find_each_difference(cluster: RaftCluster, console: Console, command: str) -
 def test_an_administrator_rolls_back(cluster: RaftCluster, console: Console, tmp_path) -> None:
     """The backups have the printed login. The restore erases the administrator's, and still compares."""
     method = "approle" if cluster.program.is_openbao else "token"
-    config = write_document(tmp_path, cluster, method)
-    secret = tmp_path / "secrets/login"
-    run(console, f"(mkdir -p {secret} && cd {secret} && bao-backup policy server {config} | sh -e)")
+    config = set_up_backups(tmp_path, cluster, console, method)
     cluster.write_secret("rolled", {"p": "good"})
     run(console, f"bao-backup backup {config}")
     cluster.write_secret("rolled", {"p": "bad"})
@@ -185,6 +191,14 @@ def test_an_administrator_rolls_back(cluster: RaftCluster, console: Console, tmp
         assert "holds the data" in run(
             console, re.search(r"^To check .*?, run: (.*)$", printed, re.MULTILINE)[1]
         )
+
+
+def set_up_backups(folder, cluster, console, method="token"):
+    """Write a document, create the login that `policy server` prints, and return the --config option."""
+    config = write_document(folder, cluster, method)
+    secret = folder / "secrets/login"
+    run(console, f"(mkdir -p {secret} && cd {secret} && bao-backup policy server {config} | sh -e)")
+    return config
 
 
 def write_document(folder: Path, cluster: RaftCluster, method: str) -> str:
@@ -256,37 +270,87 @@ def test_only_a_follower_that_lacks_the_backup_is_named(cluster, console, tmp_pa
 
 def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp_path) -> None:
     """The restore that somebody tries first names the remedy. No write is lost, and the others rejoin."""
-    target = f"--target file://{tmp_path}/backups"
-    run(console, f"mkdir {tmp_path}/backups && bao-backup backup {target}")
+    config = set_up_backups(tmp_path, cluster, console)
+    run(console, f"bao-backup backup {config}")
     cluster.write_secret("since", {"written": "after the backup"})
     cluster.settle()
     survivor = cluster.standbys()[0]
-    gone = [node for node in cluster.nodes if node is not survivor]
-    for node in gone:
-        cluster.kill(node)
-    console.go_to(survivor)
-    everywhere = " ".join(f"--to {each}" for each in cluster.addresses)
-    tried = console.terminal.paste(f"bao-backup restore {target} --latest --yes --wait 2s {everywhere}")
+    lose_all_but(survivor, cluster, console)
+    tried = console.terminal.paste(f"bao-backup restore {config} --latest --yes --wait 2s")
     assert tried.failed == "3:bao-backup"
     assert "lost its quorum" in tried.printed
     assert "raft/peers.json" in tried.printed
 
-    fill_in, *blocks = blocks_below(SURVIVOR)
-    data = survivor.folder / "data"
-    raft = survivor.place.cluster_url.removeprefix("https://")
-    values = {"DATA": str(data), "NODE": survivor.name, "RAFT": raft, "COPY": str(tmp_path / "copy")}
-    run(console, with_values(fill_in.text, values))
-    for block in blocks:
-        key = [(KEY_ASKED, cluster.unseal_key)] if block.text == "bao operator unseal" else []
-        printed = run(console, block.text, *key)
-        assert not_printed(block.prints, printed) == [], printed
+    assert recover_and_compare(survivor, cluster, console, tmp_path) == [("added", "secret/since")]
     assert (tmp_path / "copy/data/vault.db").exists()
     assert not (tmp_path / "copy/data/raft/peers.json").exists()
     assert cluster.read_secret("since") == {"written": "after the backup"}
     assert "file" in run(console, "bao audit list")
 
-    for node in gone:
-        shutil.rmtree(node.folder / "data")
-        (node.folder / "data").mkdir()
+
+@pytest.mark.parametrize(("missed_writes", "forked"), [(1, False), (200, True)])
+def test_the_page_loses_no_write_that_a_stale_survivor_missed(
+    cluster, console, tmp_path, missed_writes, forked
+):
+    """A survivor that is only slightly behind overtakes the backup's Raft index, and gets no mark."""
+    config = set_up_backups(tmp_path, cluster, console)
+    cluster.settle()
+    survivor = cluster.standbys()[0]
+    cluster.seal(survivor)
+    name = f"missed-{missed_writes}"
+    for _ in range(missed_writes):
+        cluster.write_secret(name, {"written": "before the backup"})
+    run(console, f"bao-backup backup {config}")
+    lose_all_but(survivor, cluster, console)
+
+    assert recover_and_compare(survivor, cluster, console, tmp_path) == [("removed", f"secret/{name}")]
+    assert any((tmp_path / "backups").rglob("*.forked-*")) == forked
+    if forked:
+        run(console, f'bao-backup accept {config} "$NEW"')
+    run(console, f"bao-backup prune {config} --max-count 1")
+    (tmp_path / "token").write_text(cluster.root_token)
+    options = f"{config} --token-file {tmp_path}/token --unseal-keys - --yes"
+    run(console, f'bao-backup secrets restore "$PINNED" secret/{name} {options}', unseal_answer(cluster))
+    assert cluster.read_secret(name) == {"written": "before the backup"}
+
+
+def lose_all_but(survivor, cluster, console):
+    """Destroy the other nodes with their data, and move the console to the survivor."""
+    for node in cluster.nodes:
+        if node is not survivor:
+            cluster.kill(node)
+            shutil.rmtree(node.folder / "data")
+            (node.folder / "data").mkdir()
+    console.go_to(survivor)
+
+
+def recover_and_compare(survivor, cluster, console, folder):
+    """Follow the page on a lost quorum, and return the change and the path of each row in its diff."""
+
+    def paste(block, *answers, **values):
+        printed = run(console, with_values(block.text, values), *answers)
+        assert not_printed(block.prints, printed) == [], printed
+        return printed
+
+    (pin,) = blocks_below(PIN_LAST_BACKUP)
+    pinned = BACKUP_ID.search(paste(pin, DOCUMENT=str(folder / "clusters.json"), CLUSTER="default/c"))[1]
+
+    fill_in, *blocks = blocks_below(SURVIVOR)
+    raft = survivor.place.cluster_url.removeprefix("https://")
+    paste(fill_in, DATA=str(survivor.folder / "data"), NODE=survivor.name, RAFT=raft, COPY=f"{folder}/copy")
+    for block in blocks:
+        key = [(KEY_ASKED, cluster.unseal_key)] if block.text == "bao operator unseal" else []
+        paste(block, *key)
+    back_up = re.search(r"`(bao-backup backup .*)`", SURVIVOR_PAGE)[1]
+    new = BACKUP_ID.search(run(console, f"{back_up} 2> /dev/null"))[1]
     cluster.settle()
     wait_until("all nodes to vote", cluster.voters, equals=3, seconds=60, every=0.2)
+
+    (compare,) = blocks_below(COMPARE_SURVIVOR)
+    printed = paste(compare, unseal_answer(cluster), PINNED=pinned, NEW=new, IDENTITY="")
+    return re.findall(r"^(added|removed|changed) +(\S+)", printed, re.MULTILINE)
+
+
+def unseal_answer(cluster):
+    """Return the prompt of `--unseal-keys -`, and its answer."""
+    return "Unseal key 1", cluster.unseal_key

@@ -96,7 +96,8 @@ def test_the_safe_trusts_what_the_host_trusts(site, shell):
     unsigned = site.run("backup", config=without_key).stdout.split()[0]
     assert signed in try_the_safe(site).stdout
 
-    test, roll_back = of_safe(site, "Test the safe"), of_safe(site, "A roll-back")
+    test = of_safe(site, "Test the safe")
+    _pin, roll_back = section(site.safe / "README.md", "A roll-back")
     paste(shell, f"BACKUP={unsigned}\n{test}", failed="6:bao-backup")
     paste(shell, of_safe(site, "A backup is not trusted"))
     printed = paste(shell, roll_back.replace('"$BACKUP"', "--from unsigned.snap"), CONFIRMATION)

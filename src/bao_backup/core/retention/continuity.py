@@ -31,7 +31,10 @@ from bao_backup.core.snapshot.inventory_diff import AreaChange, is_loss
 
 Mark: TypeAlias = ShrunkBackup | ForkedBackup
 
+PIN_BEFORE_FORK = "the backup before the fork may hold newer data, so pin it first"
+#: Callers append the ID of the marked backup.
 FORK_HINT = (
+    f"{PIN_BEFORE_FORK}; "
     "if a restored clone of the cluster writes to this target, give the clone its own target and back up "
     "the original cluster; after that, or if you recovered from a disaster, run bao-backup accept"
 )

@@ -11,8 +11,8 @@ from bao_backup.core.server.client_tls import ClientTls
 from bao_backup.core.values import Value
 
 _RECOVER_QUORUM = (
-    "start and unseal the other nodes; if they are gone for good, recover a surviving node with a"
-    " raft/peers.json file, which needs no restore"
+    "start and unseal the other nodes; if they are gone for good, pin the last backup, and recover a"
+    ' surviving node with a raft/peers.json file (see "Most servers are gone" in the manual)'
 )
 _REACH_LEADER = "add its address if it is missing, and check that server and the network path to it"
 _SEE_LOG = "its log says why, such as a failing audit device or plugin"

@@ -114,6 +114,15 @@ an administrator's token.
   `listener` block.
 - @roll_back_risk
 
+Pin the backup first, and note its ID. You need it afterwards to list the revoked logins, and retention could
+delete it. If the pin fails, restore anyway, and pin the backup by its ID as soon as you can.
+
+```sh
+bao-backup pin "$BACKUP" --until 30d
+```
+
+Restore the backup:
+
 ```sh
 bao-backup restore "$BACKUP" "${SERVERS[@@]}" --identity "$IDENTITY"
 ```
@@ -220,8 +229,10 @@ steps. Also add `"${SERVERS[@@]}"` to each `secrets restore` command.
    - For each `revoke` row, run `@client write PATH accessor=ACCESSOR`. For a secret ID, write
      `secret_id_accessor` instead of `accessor`.
    - The login of a `review` row still works, but revoking it could do harm. Read the row's cause first.
-   - If you have no newer backup, search the audit log: see "Revoked logins without a newer backup" in the
-     manual.
+   - **A token that somebody obtained with a revived secret ID or password since the restore stays valid, and
+     is in no list.** After step 2, search the audit log for such logins, and revoke their tokens.
+   - If you have no newer backup, or the restored backup has been deleted, search the audit log: see
+     "Revoked logins without a newer backup" in the manual.
    - If you revoked a lost host's secret ID after the backup, revoke it again, too.
    - If you revoked the login of a copy of this safe after the backup, that login works again. Repeat the
      steps of "A copy of the safe in other hands" in the manual.

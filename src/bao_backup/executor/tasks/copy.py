@@ -20,6 +20,7 @@ from bao_backup.core.catalog.selection import newest_good
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size
+from bao_backup.core.retention.continuity import PIN_BEFORE_FORK
 from bao_backup.core.retention.plan import count_deferred_deletions, spare_backup
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
@@ -286,9 +287,11 @@ def _describe_destination_holds(
     marked_copy = next(
         (copy for copy in copies if copy.marked and plain_key(copy.key) not in marked_in_sources), None
     )
-    if marked_copy is not None:
-        description = describe_fork(destination.store, [marked_copy]) or describe_loss(
-            destination.store, [marked_copy]
-        )
-        command = f"bao-backup accept {shell.operands(display_id(marked_copy.key))}"
-        yield f"in {destination.location}, {description}; retention there is on hold until you run {command}"
+    if marked_copy is None:
+        return
+    if fork := describe_fork(destination.store, [marked_copy]):
+        description = f"{fork}; {PIN_BEFORE_FORK}"
+    else:
+        description = describe_loss(destination.store, [marked_copy])
+    command = f"bao-backup accept {shell.operands(display_id(marked_copy.key))}"
+    yield f"in {destination.location}, {description}; retention there is on hold until you run {command}"
