@@ -41,7 +41,8 @@ primary target ends it in the others.
 def accept_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
     """Accept that a backup has shrunk or forked, so that retention continues.
 
-    BACKUP is an ID from `list`, a key, or "latest". Review it first with `show` and `diff`.
+    BACKUP is an ID from `list`, a key, or "latest". Review it first with `show` and `diff`. The backup
+    before a fork may hold newer data, so `pin` that one first.
     """
     selected = select_backups(source, key=key, allow_foreign=False, failover=False)
     backup = selected.find(key)

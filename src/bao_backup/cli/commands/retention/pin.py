@@ -25,7 +25,7 @@ from bao_backup.terminal.output import output_option, print_message, print_resul
 PIN_EPILOG = """\b
 Examples:
   bao-backup pin --config clusters.yaml latest --reason "before the migration"
-  bao-backup pin --config clusters.yaml 5c7ad90e --until 2027-03-31
+  bao-backup pin --config clusters.yaml 5c7ad90e --until 90d
 A pin is a small object beside the backup. It also exempts the backup from the
 store's lifecycle rules, or warns that it cannot, if it may read those rules.
 Anyone with delete permission can still delete the backup: only an object lock
