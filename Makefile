@@ -27,7 +27,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
 # The environment's own Python, or else the system's: pyenv builds without optimisation, which costs a quarter.
-USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))
+USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 16))
 PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
   $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
 # macOS has GNU make 3.81, which lacks --output-sync.

@@ -14,28 +14,11 @@ ROOT = Path(__file__).resolve().parents[2]
 FOLDERS = ("adapters/openbao", "adapters/storage/http", "adapters/storage/s3", "adapters/local", "executor")
 
 
-@pytest.mark.servers
-@pytest.mark.repeat
-@pytest.mark.timeout(2700)  # a whole suite in one process, which shares the cores with all other parts
-def test_fast_tests_pass_on_the_newest_python(tmp_path: Path) -> None:
-    """Those of all that speaks to servers, stores and the system."""
-    python = build.binary("python3")
-    packages = build.binary("newest-python")
-    path = os.pathsep.join(map(str, (packages, ROOT / "src", ROOT)))
+def run_pytest(cache: Path, *arguments: str) -> str:
+    """Run pytest on the newest Python, and return its output. It must succeed."""
+    path = os.pathsep.join(map(str, (build.binary("newest-python"), ROOT / "src", ROOT)))
     done = subprocess.run(
-        [
-            *(
-                python,
-                "-m",
-                "pytest",
-                "-q",
-                "-m",
-                "not servers and not thorough",
-                "-o",
-                f"cache_dir={tmp_path}",
-            ),
-            *(f"tests/{folder}" for folder in FOLDERS),
-        ],
+        [build.binary("python3"), "-m", "pytest", "-q", "-o", f"cache_dir={cache}", *arguments],
         cwd=ROOT,
         env={**os.environ, "PYTHONPATH": path},
         capture_output=True,
@@ -43,4 +26,19 @@ def test_fast_tests_pass_on_the_newest_python(tmp_path: Path) -> None:
         check=False,
     )
     assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-1000:]
-    assert " passed" in done.stdout
+    return done.stdout
+
+
+@pytest.mark.servers
+def test_all_quick_tests_are_collected_on_the_newest_python(tmp_path: Path) -> None:
+    """A library that fails or warns on import would stop `make test` there."""
+    assert " tests collected" in run_pytest(tmp_path, "--collect-only", "--part=quick")
+
+
+@pytest.mark.servers
+@pytest.mark.repeat
+@pytest.mark.timeout(2700)  # a whole suite in one process, which shares the cores with all other parts
+def test_fast_tests_pass_on_the_newest_python(tmp_path: Path) -> None:
+    """Those of all that speaks to servers, stores and the system."""
+    folders = (f"tests/{folder}" for folder in FOLDERS)
+    assert " passed" in run_pytest(tmp_path, "-m", "not servers and not thorough", *folders)

@@ -47,7 +47,6 @@ def send(scheme, authority):
 
 
 @pytest.mark.servers
-@pytest.mark.filterwarnings("ignore:Session.login_data")
 @pytest.mark.parametrize("scheme", ["https", "jsons", "mailtos"])
 def test_the_systems_folder_stays_trusted(scheme, tmp_path, monkeypatch):
     """A folder with hashed names stands for /etc/ssl/certs."""

@@ -13,7 +13,6 @@ from tests.harness.http_server import HttpResponse, HttpServer
 
 from bao_backup.net.library_guard import MAX_LIBRARY_RESPONSE_BYTES, enforce_network_rules
 
-pytestmark = pytest.mark.filterwarnings("ignore:.imghdr. is deprecated")  # apprise imports it
 #: More than the limit and the buffers of the sockets together.
 ENDLESS = 64 << 20
 

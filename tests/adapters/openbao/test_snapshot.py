@@ -84,7 +84,7 @@ def test_no_wait_after_the_end(tmp_path: Path) -> None:
 def test_large(tmp_path: Path) -> None:
     """Small chunks become chunks of about 1 MiB, and a rest, without a change.
 
-    Python 3.14 reads more of them with the headers: `deploy/test_newest_python.py` runs this there, too.
+    From 3.14 on, Python reads more of them with the headers, which `deploy/test_newest_python.py` covers.
     """
     part = bytes(range(256)) * 128
     answer = CHUNKED + (b"8000\r\n" + part + b"\r\n") * 80 + b"0\r\n\r\n"

@@ -181,7 +181,6 @@ def test_a_summary_that_cannot_be_sent_is_refused(url):
         open_notifier(Receiver("ops", url))
 
 
-@pytest.mark.filterwarnings("ignore:Session.login_data")
 def test_the_failures_of_mail_are_told_apart(tmp_path, monkeypatch):
     """A certificate, a password and a port."""
     authority = Authority(tmp_path)

@@ -125,7 +125,6 @@ def test_a_missing_login_program_is_named(tmp_path):
         asyncio.run(connect(str(tmp_path / "config")))
 
 
-@pytest.mark.filterwarnings("ignore::DeprecationWarning:kubernetes_asyncio")
 def test_a_renewed_openid_token_is_used_and_saved(tmp_path):
     """The issuer may accept each refresh token only once."""
 

@@ -1,0 +1,18 @@
+"""The warning filters in `pyproject.toml`."""
+
+import warnings
+
+import pytest
+
+
+@pytest.mark.parametrize("category", [DeprecationWarning, PendingDeprecationWarning])
+def test_a_deprecation_is_an_error_only_in_our_source(category):
+    """Python attributes the warning of a compiled library's import to `importlib._bootstrap`."""
+
+    def warn_in(module):
+        warnings.warn_explicit("deprecated", category, "module.py", 1, module=module)
+
+    warn_in("aiosmtpd.smtp")
+    warn_in("importlib._bootstrap")
+    with pytest.raises(category):
+        warn_in("bao_backup.core.values")
