@@ -1,5 +1,6 @@
 """Each target holds retention when a backup does not continue its predecessor there, until `accept`."""
 
+import re
 import shutil
 
 import pytest
@@ -112,6 +113,17 @@ def test_a_fork_holds_every_backup_in_every_target(command, targets):
         [2, 2],
         set(),
     )
+
+
+@pytest.mark.parametrize("primary_emptied", [False, True])
+def test_each_report_of_a_fork_says_to_pin_before_accepting(command, targets, primary_emptied):
+    """If the primary target was emptied, only the copies to the other targets can report the fork."""
+    if primary_emptied:
+        shutil.rmtree(targets.folder("primary"))
+    targets.cluster.index = 30
+    forked = targets.back_up()
+    for report in (targets.answer.err, command("health", "--max-age", "1h", "--json").out):
+        assert re.search(f"pin it first.* bao-backup accept {forked[-13:-5]}", report), report
 
 
 def test_a_fork_that_a_fallback_takes(command, targets):

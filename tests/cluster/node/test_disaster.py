@@ -150,7 +150,7 @@ def bring_one_secret_back(site):
     """From outside the cluster, with the safe's identity."""
     site.ask("DELETE", SECRET)
     keys = [(f"Unseal key {number} of", key) for number, key in enumerate(site.unseal_keys, 1)]
-    site.paste("\n".join(commands("Bring one secret")), [*keys, ("(yes/no)", "yes")])
+    site.paste("\n".join(commands("Reach the backups", "Bring one secret")), [*keys, ("(yes/no)", "yes")])
     assert site.ask("GET", SECRET)["data"] == OLD
     assert "Unsealed" in site.paste(*commands("Other commands"), keys)
 

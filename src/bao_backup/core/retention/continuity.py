@@ -31,12 +31,13 @@ from bao_backup.core.snapshot.inventory_diff import AreaChange, is_loss
 
 Mark: TypeAlias = ShrunkBackup | ForkedBackup
 
-PIN_BEFORE_FORK = "the backup before the fork may hold newer data, so pin it first"
+PIN_BEFORE_FORK = (
+    "the backup before the fork may hold newer data, so pin it first, and compare the two with secrets diff"
+)
 #: Callers append the ID of the marked backup.
 FORK_HINT = (
-    f"{PIN_BEFORE_FORK}; "
-    "if a restored clone of the cluster writes to this target, give the clone its own target and back up "
-    "the original cluster; after that, or if you recovered from a disaster, run bao-backup accept"
+    f"{PIN_BEFORE_FORK}; if a restored clone of the cluster writes to this target, also give the clone its "
+    "own target and back up the original cluster; only then run bao-backup accept"
 )
 #: The phrase in every message about a loss that a restore accounts for.
 RESTORE_CAUSE_PHRASE = "the likely cause is the restore"

@@ -229,15 +229,15 @@ steps. Also add `"${SERVERS[@@]}"` to each `secrets restore` command.
    - For each `revoke` row, run `@client write PATH accessor=ACCESSOR`. For a secret ID, write
      `secret_id_accessor` instead of `accessor`.
    - The login of a `review` row still works, but revoking it could do harm. Read the row's cause first.
-   - **A token that somebody obtained with a revived secret ID or password since the restore stays valid, and
-     is in no list.** After step 2, search the audit log for such logins, and revoke their tokens.
    - If you have no newer backup, or the restored backup has been deleted, search the audit log: see
      "Revoked logins without a newer backup" in the manual.
    - If you revoked a lost host's secret ID after the backup, revoke it again, too.
    - If you revoked the login of a copy of this safe after the backup, that login works again. Repeat the
      steps of "A copy of the safe in other hands" in the manual.
 2. See what else was undone: `bao-backup secrets diff ID "$SAFETY"`. If users, entities or groups have
-   changed, lock the same people out again.
+   changed, lock the same people out again. **A token that somebody has obtained with a revived secret ID or
+   password since the restore stays valid, and is in no list.** Search the audit log for such logins, and
+   revoke their tokens.
 3. Revoke the certificates again: `bao-backup secrets restore "$SAFETY" pki/cert/ --recursive`.
 4. Restore each rotated transit key under another name:
    `bao-backup secrets restore "$SAFETY" transit/keys/NAME --into transit/keys/NAME-recovered`.
