@@ -28,9 +28,9 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Store
 
 PREFIX = "default/prod"
-EARLIER = f"{PREFIX}/2026-11-22T01-00-00Z-00000001.snap"
-KEY = f"{PREFIX}/2026-11-22T02-00-00Z-00000002.snap"
-SLOT = datetime(2026, 11, 22, 2, tzinfo=UTC)
+EARLIER = f"{PREFIX}/2020-11-22T01-00-00Z-00000001.snap"
+KEY = f"{PREFIX}/2020-11-22T02-00-00Z-00000002.snap"
+SLOT = datetime(2020, 11, 22, 2, tzinfo=UTC)
 NODES = ("https://bao-0:8200", "https://bao-1:8200", "https://bao-2:8200")
 QUICK = RetryPolicy(attempts=3, pause=0.001, leader_wait=5)
 #: Bytes of each chunk of a stream.

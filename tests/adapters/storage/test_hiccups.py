@@ -48,7 +48,7 @@ from bao_backup.flows.verify.verify import VerifyVerdict
 
 pytestmark = pytest.mark.servers
 
-OLDEST = f"{PREFIX}/2026-11-22T00-00-00Z-00000003.snap"
+OLDEST = f"{PREFIX}/2020-11-22T00-00-00Z-00000003.snap"
 STORES = ("s3", "gcs", "azure")
 ALL = tuple(Call)
 WITH_BODY = (Call.PUT, Call.PART, Call.COMPLETE, Call.DELETE_MANY)

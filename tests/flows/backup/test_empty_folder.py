@@ -22,7 +22,7 @@ def test_a_run_writes_nothing_where_all_backups_are_missing() -> None:
 def test_a_run_goes_on_where_backups_are() -> None:
     """Even if the last one is missing: a person may have removed it."""
     site = Site()
-    assert site.flow(known_backup=f"{PREFIX}/2026-11-22T01-30-00Z-00000009.snap").take().receipt.key == KEY
+    assert site.flow(known_backup=f"{PREFIX}/2020-11-22T01-30-00Z-00000009.snap").take().receipt.key == KEY
 
 
 @pytest.mark.parametrize("earlier", [True, False])

@@ -43,7 +43,7 @@ def test_no_receipts_any_more() -> None:
     store.refusing = True
     for attempt in range(3):
         with pytest.raises(StorageDeniedError):
-            site.flow(store=store, key=f"{PREFIX}/2026-11-22T03-00-00Z-0000000{attempt}.snap").take()
+            site.flow(store=store, key=f"{PREFIX}/2020-11-22T03-00-00Z-0000000{attempt}.snap").take()
     assert bodies(store) == [KEY, f"{KEY}.json"]
 
 
@@ -71,7 +71,7 @@ def test_two_runs_in_a_new_folder() -> None:
     tried = set()
     for number in (3, 4):
         site = Site(earlier=False)
-        site.run(key=f"{PREFIX}/2026-11-22T03-00-00Z-0000000{number}.snap")
+        site.run(key=f"{PREFIX}/2020-11-22T03-00-00Z-0000000{number}.snap")
         tried.add(next(key for method, key in site.faulty.calls if method == "create"))
     assert len(tried) == 2
 

@@ -14,7 +14,7 @@ from bao_backup.flows.retention import prune
 from bao_backup.flows.verify.verify import VerifyFlow
 
 LOCKED_FOR = timedelta(days=3)
-LATER = f"{PREFIX}/2026-11-22T03-00-00Z-00000003.snap"
+LATER = f"{PREFIX}/2020-11-22T03-00-00Z-00000003.snap"
 
 
 class LockingSite(Site):
@@ -64,7 +64,7 @@ def test_a_lock_that_the_document_does_not_know_any_more() -> None:
     site = LockingSite()
     assert site.pruned(RetentionPolicy(max_count=1)) == ((), ())
     (told,) = site.locked
-    assert f"{KEY}: the backup is locked until 2026-11-25 02:00:07 UTC" in told
+    assert f"{KEY}: the backup is locked until 2020-11-25 02:00:07 UTC" in told
     assert site.proven() == {KEY, LATER}
 
 
@@ -120,6 +120,6 @@ def test_a_statement_that_is_locked_for_longer_keeps_no_backup() -> None:
     assert [backup.key for backup in site.catalogue()] == [LATER]
     verifier.verify(LATER)
     site.clock.pass_(timedelta(days=2).total_seconds())
-    site.run(key=f"{PREFIX}/2026-11-28T03-00-00Z-00000004.snap")
+    site.run(key=f"{PREFIX}/2020-11-28T03-00-00Z-00000004.snap")
     assert site.pruned(policy)[0] == (LATER,)
     assert not [name for name in site.visible() if name.startswith(KEY)]

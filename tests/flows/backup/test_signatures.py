@@ -25,7 +25,7 @@ from bao_backup.flows.attestations.signatures import describe_previous, verify_r
 from bao_backup.flows.retention import prune
 from bao_backup.flows.retention.plan import build_justified_plan
 
-LATER = f"{PREFIX}/2026-11-22T03-00-00Z-00000003.snap"
+LATER = f"{PREFIX}/2020-11-22T03-00-00Z-00000003.snap"
 ONE = RetentionPolicy(max_count=1)
 
 

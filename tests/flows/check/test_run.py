@@ -118,7 +118,7 @@ def test_all_is_well() -> None:
     assert site.visible() == site.before
     words = {line.name: line.words for line in report.lines}
     assert words["list"] == "1 backup found"
-    assert words["nextSlot"].startswith("2026-11-22 03:00:00Z, in 59m 53s; then 2026-11-23 03:00:00Z")
+    assert words["nextSlot"].startswith("2020-11-22 03:00:00Z, in 59m 53s; then 2020-11-23 03:00:00Z")
     assert words["versioning"].startswith("off")
     site.check()
 

@@ -18,7 +18,7 @@ from bao_backup.flows.drill.resealed_copy import DrillKeys
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.source import SnapshotSource
 
-KEY = "default/prod/2026-11-22T02-00-00Z-00000002.snap"
+KEY = "default/prod/2020-11-22T02-00-00Z-00000002.snap"
 FACTS = json.loads(GENUINE.with_name("snapshot.json").read_text())
 UNSEAL_KEY = b64decode(FACTS["unseal_key"])
 #: It has the field "value", of each secret another one.

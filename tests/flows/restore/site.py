@@ -34,7 +34,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable, read_receipt
 from bao_backup.ports import Store
 
-FOREIGN = "other/team/2026-11-20T01-00-00Z-00000007.snap"
+FOREIGN = "other/team/2020-11-20T01-00-00Z-00000007.snap"
 QUICK = RestoreRetryPolicy(attempts=3, pause=0.001, leader_wait=5, settle_wait=60)
 PLACE = BackupLocation(target=Target(bucket="bucket"), prefix=PREFIX)
 
@@ -230,4 +230,4 @@ class RestoreSite:
 
 def hours(count: float) -> datetime:
     """This many hours into the day of the backups."""
-    return datetime(2026, 11, 22, tzinfo=UTC) + timedelta(hours=count)
+    return datetime(2020, 11, 22, tzinfo=UTC) + timedelta(hours=count)

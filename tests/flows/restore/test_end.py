@@ -458,7 +458,7 @@ def test_a_second_start_whose_latest_is_another_sends_nothing_either() -> None:
         site.run(**latest)
     for _ in range(5):
         site.cluster.look()
-    site.backup(f"{PREFIX}/2026-11-22T01-30-00Z-00000009.snap")
+    site.backup(f"{PREFIX}/2020-11-22T01-30-00Z-00000009.snap")
     site.stop, site.reporter.at_words = Cancellation(site.clock), None
     with pytest.raises(RestoreUnknownError, match="another start of this run"):
         site.run(**latest)

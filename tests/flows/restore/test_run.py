@@ -58,7 +58,7 @@ def test_the_old_data_comes_back_and_the_way_back_is_there() -> None:
     assert restored.warnings == ()
     assert restored.next_steps[0].startswith("tokens and leases issued since the backup are gone")
     site.check(data="old", submissions=1, safety=True)
-    assert restored.safety_key.startswith(f"{PREFIX}/pre-restore-2026-11-22T02-00-07Z-")
+    assert restored.safety_key.startswith(f"{PREFIX}/pre-restore-2020-11-22T02-00-07Z-")
     assert read_receipt(site.store, restored.safety_key).trigger is Trigger.PRE_RESTORE
 
 
@@ -79,7 +79,7 @@ def test_a_proposal_touches_nothing() -> None:
         size = f"{len(site.old) / 1024:.1f} KiB"
         assert proposal.lines() == (
             f"overwrites: default/prod, all of its data: {NODES[0]} leads 3 nodes, version 2.4.4",
-            f"with:       memory://bucket/{EARLIER}, taken 2026-11-22 02:00:07Z, {size}, {REST}",
+            f"with:       memory://bucket/{EARLIER}, taken 2020-11-22 02:00:07Z, {size}, {REST}",
             "undoes:     every revocation, key rotation and password rotation since the backup",
             "before:     it is backed up first, to memory://bucket/default/prod",
             "keys:       unchanged: the current keys will still unseal the server",
@@ -102,8 +102,8 @@ def test_a_restore_is_carried_out_once() -> None:
 def test_latest_is_the_newest_proven_one_of_the_own_folder() -> None:
     """Not a backup without a receipt, and not an earlier restore's safety backup."""
     site = RestoreSite()
-    site.store.put(f"{PREFIX}/2026-11-22T05-00-00Z-00000009.snap", iter([site.new]))
-    site.backup(f"{PREFIX}/pre-restore-2026-11-22T04-00-00Z-00000008.snap")
+    site.store.put(f"{PREFIX}/2020-11-22T05-00-00Z-00000009.snap", iter([site.new]))
+    site.backup(f"{PREFIX}/pre-restore-2020-11-22T04-00-00Z-00000008.snap")
     assert site.run(choice=BackupChoice(latest=True), safety=None).key == EARLIER
     assert site.data() == "old"
 
@@ -111,7 +111,7 @@ def test_latest_is_the_newest_proven_one_of_the_own_folder() -> None:
 def test_before_takes_the_slot_and_when_it_was_really_taken() -> None:
     """A run that caught up two hours late has data of after the accident."""
     site = RestoreSite()
-    late = f"{PREFIX}/2026-11-22T01-30-00Z-00000004.snap"
+    late = f"{PREFIX}/2020-11-22T01-30-00Z-00000004.snap"
     site.backup(late, after=7200)
     assert site.run(choice=BackupChoice(before=hours(3))).key == EARLIER
     site.check(data="old", submissions=1, safety=True)
@@ -121,7 +121,7 @@ def test_before_takes_the_slot_and_when_it_was_really_taken() -> None:
 
 #: What was written over a receipt, and what a person reads of it.
 DAMAGED = [(b"", "not a receipt"), (b'{"receipt": 1}', "not a receipt"), (b"another", "another backup")]
-NEWER = f"{PREFIX}/2026-11-22T01-30-00Z-00000004.snap"
+NEWER = f"{PREFIX}/2020-11-22T01-30-00Z-00000004.snap"
 
 
 def damage(site: RestoreSite, key: str, receipt: bytes) -> None:
@@ -169,7 +169,7 @@ def test_a_newer_backup_that_is_not_whole_is_told(missing: str, why: str) -> Non
 def test_the_newest_backup_may_lack_what_an_older_one_holds() -> None:
     """Somebody deleted a mount, the schedule went on, and then somebody restores the newest backup."""
     site = RestoreSite()
-    full = f"{PREFIX}/2026-11-22T01-10-00Z-00000003.snap"
+    full = f"{PREFIX}/2020-11-22T01-10-00Z-00000003.snap"
     site.cluster.archive = lambda: pieces(archive(8, 40))
     site.backup(full)
     site.cluster.archive = lambda: pieces(archive(9, 3))
@@ -331,7 +331,7 @@ def test_a_newer_snapshot_needs_force(version: str, taken: bool) -> None:
     site.cluster.version = "2.9.2"
     site.old = snapshot(3, version=version)
     site.cluster.archive = lambda: pieces(site.old)
-    key = f"{PREFIX}/2026-11-22T01-10-00Z-00000003.snap"
+    key = f"{PREFIX}/2020-11-22T01-10-00Z-00000003.snap"
     site.backup(key)
     site.cluster.archive = lambda: pieces(site.new)
     with pytest.raises(SnapshotNewerError, match=r"and the server runs the older version 2\.9\.2"):

@@ -19,7 +19,7 @@ from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.storage.read import read_receipt
 
-LATER = f"{PREFIX}/2026-11-22T01-30-00Z-badbad01.snap"
+LATER = f"{PREFIX}/2020-11-22T01-30-00Z-badbad01.snap"
 LATEST = BackupChoice(latest=True)
 
 

@@ -161,7 +161,7 @@ def test_a_planted_backup_hides_no_loss(tmp_path: Path) -> None:
     site.archive = archive(5, 40)
     site.run(key=EARLIER)
     site.signing_key = None
-    planted = f"{PREFIX}/2026-11-22T01-30-00Z-badbad00.snap"
+    planted = f"{PREFIX}/2020-11-22T01-30-00Z-badbad00.snap"
     site.run(key=planted)
     rewrite(site, planted, inventory=holding(0), compared=True)
     site.run(key=KEY)

@@ -131,8 +131,8 @@ def test_a_backup_that_is_dated_after_it_was_stored_is_never_the_newest() -> Non
 def test_days_are_those_of_the_policy_s_time_zone() -> None:
     """Two backups of one UTC day are of two days in Auckland."""
     site = Site()
-    evening = backup_key(PREFIX, datetime.fromisoformat("2026-11-21T10:30:00Z"), "00000007")
-    night = backup_key(PREFIX, datetime.fromisoformat("2026-11-21T11:30:00Z"), "00000008")
+    evening = backup_key(PREFIX, datetime.fromisoformat("2020-11-21T10:30:00Z"), "00000007")
+    night = backup_key(PREFIX, datetime.fromisoformat("2020-11-21T11:30:00Z"), "00000008")
     site.lose(EARLIER)
     for key in (evening, night):
         site.run(key=key)

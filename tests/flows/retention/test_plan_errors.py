@@ -99,7 +99,7 @@ def test_one_receipt_that_cannot_be_written_back_costs_no_other() -> None:
     """Only a run that must end stops after the first failure."""
     site = Site()
     site.clock.pass_(timedelta(hours=2).total_seconds())
-    keys = [f"{PREFIX}/2026-11-22T03-00-{second:02}Z-00000003.snap" for second in range(2 * CONCURRENCY)]
+    keys = [f"{PREFIX}/2020-11-22T03-00-{second:02}Z-00000003.snap" for second in range(2 * CONCURRENCY)]
     for key in keys:
         site.run(key=key)
     failed = threading.Event()

@@ -31,7 +31,7 @@ from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.ports import Store
 
 NEWEST_ONLY = RetentionPolicy(max_count=1)
-KEYS = [f"{PREFIX}/2026-11-22T0{hour}-00-00Z-0000000{hour}.snap" for hour in (3, 4, 5, 6)]
+KEYS = [f"{PREFIX}/2020-11-22T0{hour}-00-00Z-0000000{hour}.snap" for hour in (3, 4, 5, 6)]
 
 
 def crowded() -> Site:
@@ -154,7 +154,7 @@ def test_a_prune_that_is_killed_costs_fifty_receipts_at_most() -> None:
 
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
     one = plan.dropped[0]
-    keys = [f"{PREFIX}/2026-11-22T01-00-00Z-{number:08x}.snap" for number in range(2, 132)]
+    keys = [f"{PREFIX}/2020-11-22T01-00-00Z-{number:08x}.snap" for number in range(2, 132)]
     many = tuple(replace(one, backup=replace(one.backup, key=key)) for key in keys)
     assert len(prune.execute_plan(Counting(site.store), replace(plan, decisions=many)).dropped) == 130
     assert max(deleted) <= 50
@@ -417,7 +417,7 @@ def test_a_run_that_must_end_waits_for_one_receipt_that_cannot_be_written_back()
 
     plan = plan_of(site.store, NEWEST_ONLY, site.clock.now())
     one = plan.dropped[0]
-    keys = [f"{PREFIX}/2026-11-22T01-00-00Z-{number:08x}.snap" for number in range(50)]
+    keys = [f"{PREFIX}/2020-11-22T01-00-00Z-{number:08x}.snap" for number in range(50)]
     many = tuple(replace(one, backup=replace(one.backup, key=key)) for key in keys)
     outcome = prune.execute_plan(Away(site.store), replace(plan, decisions=many), site.stop)
     assert len(outcome.failed) == 50
@@ -430,10 +430,10 @@ def test_foreign_objects_are_never_touched() -> None:
     """For any other objects beside this cluster's backups."""
     site = crowded()
     foreign = [
-        "default/other/2026-11-22T01-00-00Z-00000001.snap",
+        "default/other/2020-11-22T01-00-00Z-00000001.snap",
         f"{PREFIX}/notes.txt",
-        f"{PREFIX}/2026-11-22T01-00-00Z.snap",
-        f"{PREFIX}/old/2026-11-22T01-00-00Z-00000001.snap",
+        f"{PREFIX}/2020-11-22T01-00-00Z.snap",
+        f"{PREFIX}/old/2020-11-22T01-00-00Z-00000001.snap",
     ]
     for key in foreign:
         site.store.create(key, b"x")

@@ -106,8 +106,8 @@ def test_all_goes_on_after_a_bad_one() -> None:
     """Each gets its verdict, newest first, and a bad one has a reason."""
     site = Site()
     site.run()
-    put(site, f"{PREFIX}/2026-11-22T03-00-00Z-00000003.snap", b"junk")
-    put(site, f"{PREFIX}/2026-11-22T04-00-00Z-00000004.snap", snapshot(7))
+    put(site, f"{PREFIX}/2020-11-22T03-00-00Z-00000003.snap", b"junk")
+    put(site, f"{PREFIX}/2020-11-22T04-00-00Z-00000004.snap", snapshot(7))
     store = FaultyStore(site.store, [Fault("get", StorageUnavailableError("read", "503"), key=KEY)])
     verified = list(verifier(site, store).verify_all(build_catalog(site.store.list(PREFIX), PREFIX)))
     assert [v.verdict for v in verified] == [
