@@ -25,7 +25,7 @@ from bao_backup.flows.barrier.unseal import unseal
 
 pytestmark = pytest.mark.servers
 
-KEY = "default/prod/2026-11-22T02-00-00Z-00000002.snap"
+KEY = "default/prod/2020-11-22T02-00-00Z-00000002.snap"
 
 
 class Target:
@@ -50,7 +50,7 @@ class Target:
 
     def verdicts(self) -> tuple[bool, list[dict]]:
         """Whether the report counts the backup as good, and the statements of its drills."""
-        _, report, _ = self.run("report", "--since", "2026-01-01T00:00:00Z")
+        _, report, _ = self.run("report", "--since", "2020-01-01T00:00:00Z")
         drills = [each["drill"] for each in report["backups"][0]["findings"] if each["kind"] == "drilled"]
         return report["totals"]["good"] == 1, drills
 

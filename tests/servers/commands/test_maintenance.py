@@ -18,7 +18,7 @@ from tests.servers.program import Ended, Site
 pytestmark = pytest.mark.servers
 
 #: The slots of the backups, newest first.
-SLOTS = ("2026-11-22T02-00-00Z-00000003", "2026-11-21T02-00-00Z-00000002", "2026-11-20T02-00-00Z-00000001")
+SLOTS = ("2020-11-22T02-00-00Z-00000003", "2020-11-21T02-00-00Z-00000002", "2020-11-20T02-00-00Z-00000001")
 
 
 class Kept:
