@@ -17,7 +17,7 @@ from bao_backup.core.catalog.names import backup_key, receipt_key
 HUGE = int("9" * 400)
 #: Clears a terminal, and turns the direction of what follows.
 ESCAPES = "\x1b[2J\x1b]0;owned\x07\u202e"
-NEWEST = datetime(2026, 11, 30, tzinfo=UTC)
+NEWEST = datetime(2020, 11, 30, tzinfo=UTC)
 #: Nothing but a signature tells this backup from a real one.
 CONSISTENT = "escapes for the terminal"
 COMMANDS = [
@@ -28,7 +28,7 @@ COMMANDS = [
     "prune --dry-run",
     "prune",
     "scrub",
-    "report",
+    "report --since 2020-01-01",
 ]
 
 
@@ -73,7 +73,7 @@ def link(world: World, _real: str) -> None:
     """A file of the manager's machine, under the name of a backup."""
     secret = world.folder / "private"
     secret.write_text("PRIVATE KEY")
-    os.symlink(secret, world.target / "default/prod/2026-11-30T00-00-00Z-00000bad.snap")
+    os.symlink(secret, world.target / "default/prod/2020-11-30T00-00-00Z-00000bad.snap")
 
 
 ATTACKS: dict[str, Callable[[World, str], None]] = {
@@ -82,9 +82,9 @@ ATTACKS: dict[str, Callable[[World, str], None]] = {
     CONSISTENT: forge(tool=ESCAPES, cluster={"namespace": "n", "name": ESCAPES, "id": ESCAPES}),
     "a backup of the year 9999": plant("9999-12-31T23-59-59Z-00000bad.snap", b"x", b"{}"),
     "a backup of the year 1": plant("0001-01-01T00-00-00Z-00000bad.snap", b"x", b"{}"),
-    "nested JSON": plant("2026-11-30T00-00-00Z-00000bad.snap", b"x", b"[" * 100_000),
+    "nested JSON": plant("2020-11-30T00-00-00Z-00000bad.snap", b"x", b"[" * 100_000),
     "an archive that unpacks without end": lambda world, _: write(
-        world, "default/prod/2026-11-30T00-00-00Z-00000bad.snap", bomb()
+        world, "default/prod/2020-11-30T00-00-00Z-00000bad.snap", bomb()
     ),
     "a link to a file of the machine": link,
 }

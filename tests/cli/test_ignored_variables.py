@@ -37,7 +37,7 @@ def test_variables_replace_options(command: Command, world: World, monkeypatch: 
     monkeypatch.setenv("BAO_BACKUP_LIST_OUTPUT", "json")
     listed = command("list", config=None).json["backups"]
     assert [backup["key"] for backup in listed] == [keys[-1]]
-    assert "1 verified" in command("verify", "--all", "--since", "2026-11-03", config=None).err
+    assert "1 verified" in command("verify", "--all", "--since", "2020-11-03", config=None).err
 
 
 def test_the_command_line_counts_more(

@@ -18,7 +18,7 @@ from bao_backup.cli.typed_secrets import find_typed_secrets
 from bao_backup.cli.unquoted_secrets import is_input_file_option
 from bao_backup.host.file_names import REDACTED_NAME
 
-NAME = "2026-11-01T02-00-00Z-7aaaa14f.snap"
+NAME = "2020-11-01T02-00-00Z-883f2403.snap"
 UNSEAL_KEY = f"Ab3{MARK}K9+dE4fG//1Jk2{MARK}Lm3Np4Qr5St6Uv7Wx"
 DIGEST = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"
 SECRETS = [
@@ -117,7 +117,7 @@ def test_a_key_among_other_text(text):
 @pytest.mark.parametrize(
     "words",
     [
-        f"show 7aaaa14e {NAME} k8s/eu1/v2/prod1/{NAME}",
+        f"show 883f2402 {NAME} k8s/eu1/v2/prod1/{NAME}",
         "secrets get latest secret/teams/AppOne/EU1/db/MySQL8/rootUser --field=connectionStringForReporting",
         "secrets get latest secret/production/eu/MyAppV2/OAuth2ClientSecretV2",
         "secrets get latest kv/Apps/PaymentsAPI/ProdEU1/StripeApiKeyV2Live",
@@ -137,9 +137,9 @@ def test_what_is_a_name(words):
 def test_the_failure_is_the_same_and_a_mistyped_id_is_named(command, world):
     """Only the message differs."""
     world.add(0)
-    mistyped, secret = command("show", "7aaaa14e"), command("show", UNSEAL_KEY)
+    mistyped, secret = command("show", "883f2402"), command("show", UNSEAL_KEY)
     assert mistyped.code == secret.code == 5
-    assert "7aaaa14e" in mistyped.complaint
+    assert "883f2402" in mistyped.complaint
     assert REDACTED_NAME in secret.complaint
 
 
@@ -170,5 +170,5 @@ def test_only_a_reason_may_have_fields():
 
 def test_several_ids_are_a_list(command, trail):  # noqa: F811
     """Each is redacted by itself."""
-    command("discard", "7aaaa14d", "7aaaa14e", SECRETS[1])
-    assert records(trail)[0]["about"] == {"key": "7aaaa14d", "more_keys": ["7aaaa14e", REDACTED_NAME]}
+    command("discard", "883f2401", "883f2402", SECRETS[1])
+    assert records(trail)[0]["about"] == {"key": "883f2401", "more_keys": ["883f2402", REDACTED_NAME]}

@@ -23,7 +23,7 @@ from bao_backup.core.snapshot.writer import build_archive
 
 #: How long a process may take, in seconds.
 TIMEOUT = 60 * SLOWER
-FIRST = datetime(2026, 11, 1, 2, tzinfo=UTC)
+FIRST = datetime(2020, 11, 1, 2, tzinfo=UTC)
 DAY = timedelta(days=1)
 RECORDS = ((b"core/lock", b"PRIVATE VALUE"), (b"sys/policy/backup", b"PRIVATE VALUE"))
 #: What no variable of the machine may change.

@@ -39,7 +39,7 @@ def test_only_chosen_backups_are_copied(command: Command, world: World, second: 
     """By time, as `list` and `verify` select."""
     world.add(0)
     new = world.add(5)
-    assert command("copy", "--into", f"file://{second}", "--since", "2026-11-04").code == 0
+    assert command("copy", "--into", f"file://{second}", "--since", "2020-11-04").code == 0
     assert {str(file.relative_to(second)) for file in second.rglob("*.snap*")} == both(new)
 
 
@@ -154,5 +154,5 @@ def test_copy_and_list_say_what_they_leave_out(command, world, second):
     world.add(1, proven=False)
     world.add(5)
     assert "skipped: 1 unusable backup" in command("copy", "--into", second.as_uri()).err
-    assert "the filters exclude 2 backups" in command("list", "--since", "2026-11-04").err
+    assert "the filters exclude 2 backups" in command("list", "--since", "2020-11-04").err
     assert "leave out" not in command("list").err

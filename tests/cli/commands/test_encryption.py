@@ -135,7 +135,7 @@ def test_upkeep_needs_no_key(command, world, anna):
         ["scrub", "--every-days", "1"],
         ["health", "--max-age", "1h"],
         ["show", "latest"],
-        ["report"],
+        ["report", "--since", "2020-01-01"],
     ):
         answer = command(*words)
         assert answer.code == 0, (words, answer.err)

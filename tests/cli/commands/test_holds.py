@@ -57,7 +57,7 @@ def second(command, world):
 
 def report(command):
     """The report as JSON."""
-    return command("report", "--since", "2026-01-01", "-o", "json").json
+    return command("report", "--since", "2020-01-01", "-o", "json").json
 
 
 def test_show_and_report_say_who_and_why(command, keys):
@@ -67,7 +67,7 @@ def test_show_and_report_say_who_and_why(command, keys):
         assert f"forever, by {current_user()}, at " in text
         assert "audit <b>2026" in text
         assert "lost 37 of 40 entries since" in text
-    assert "audit &lt;b&gt;2026" in command("report", "-o", "html").out
+    assert "audit &lt;b&gt;2026" in command("report", "--since", "2020-01-01", "-o", "html").out
     assert [hold["kind"] for hold in command("show", keys[0], "-o", "json").json["holds"]] == [
         "pinned",
         "shrunk",
@@ -187,7 +187,7 @@ def test_who_may_only_delete_still_ends_a_hold():
     assert backups_in(site.store)[0].pinned_until is None
 
 
-@pytest.mark.parametrize("companion", ["frozen-2026-11-02T00-00-00Z.json", "hold.json", "pinned-soon.json"])
+@pytest.mark.parametrize("companion", ["frozen-2020-11-02T00-00-00Z.json", "hold.json", "pinned-soon.json"])
 def test_a_companion_of_an_unknown_kind_keeps_its_backup(command, second, world, companion):
     """A later version may have written it. Other backups are deleted as before."""
     kept, dropped, _ = (world.add(day) for day in range(3))
@@ -205,7 +205,7 @@ def test_a_companion_of_an_unknown_kind_keeps_its_backup(command, second, world,
 def test_the_report_says_what_it_does_not_cover(command, world):
     """The time before the oldest backup, and the backups before its own time."""
     world.add(0), world.add(2)
-    with time_machine.travel(datetime(2026, 11, 4, 2, tzinfo=UTC), tick=False):
+    with time_machine.travel(datetime(2020, 11, 4, 2, tzinfo=UTC), tick=False):
         assert "only the last 3d" in command("report", "--since", "10d").out
         point = command("report", "--since", "10d", "-o", "json").json["recoveryPoint"]
         assert (point["seconds"], point["uncoveredSeconds"]) == (2 * 86400, 7 * 86400)

@@ -66,7 +66,7 @@ def test_no_run_makes_backups_that_do_not_count(
     command: Command, world: World, public: str, replaced: bool
 ) -> None:
     """Only the private key was replaced, or its time is over: a restore would refuse each new backup."""
-    trusted = {"publicKey": public, "notAfter": "2026-01-01T00:00:00Z"}
+    trusted = {"publicKey": public, "notAfter": "2020-01-01T00:00:00Z"}
     if replaced:
         trusted = {"publicKey": "".join(generate_key().public.decode().splitlines()[1:-1])}
     world.configure(world.document(signing={"secretRef": {"name": "signing"}}, trustedKeys=[trusted]))

@@ -27,7 +27,7 @@ def test_one_backup(command: Command, world: World) -> None:
     answer = command("list")
     assert answer.err.startswith("1 backup in ")
     (row,) = answer.out.splitlines()[1:]
-    assert row.startswith(f"{key[-13:-5]}  2026-11-01 02:00:00Z")
+    assert row.startswith(f"{key[-13:-5]}  2020-11-01 02:00:00Z")
     assert row.endswith(f" B  stored  -      {key}")
 
 
@@ -35,7 +35,7 @@ def test_newest_first_with_what_has_no_receipt(command: Command, world: World) -
     """Unproven backups are marked, and foreign files are not listed."""
     old, new = world.add(0, proven=False), world.add(1)
     (world.target / "default/prod/notes.txt").write_text("mine")
-    (world.target / "default/prod/2026-11-01.snap").write_text("mine")
+    (world.target / "default/prod/2020-11-01.snap").write_text("mine")
     rows = command("list").out.splitlines()[1:]
     assert [row.split()[-1] for row in rows] == [new, old]
     assert [row.split()[-3] for row in rows] == ["stored", "unproven"]
@@ -94,7 +94,7 @@ def test_the_list_as_json(command: Command, world: World) -> None:
     assert answer["location"] == f"file://{world.target}"
     assert answer["prefix"] == "default/prod"
     (backup,) = answer["backups"]
-    assert (backup["key"], backup["taken"], backup["proven"]) == (key, "2026-11-01T02:00:00Z", True)
+    assert (backup["key"], backup["taken"], backup["proven"]) == (key, "2020-11-01T02:00:00Z", True)
     assert backup["size"] == (world.target / key).stat().st_size
 
 
@@ -122,10 +122,10 @@ def test_show_finds_a_backup_by(command: Command, world: World, name: str) -> No
     assert answer.code == 0
     told = dict(line.split(None, 1) for line in answer.out.splitlines() if len(line.split()) > 1)
     assert told["key"] == key
-    assert told["taken"] == "2026-11-02 02:00:00Z"
+    assert told["taken"] == "2020-11-02 02:00:00Z"
     assert told["duration"] == "1m 12s"
     assert told["seal"] == "shamir, 1 of 1 shares"
-    assert told["stored"] == "size and ETag compared at 2026-11-02 02:00:00Z"
+    assert told["stored"] == "size and ETag compared at 2020-11-02 02:00:00Z"
 
 
 def test_show_says_whether_a_backup_was_verified(command: Command, world: World) -> None:

@@ -84,8 +84,8 @@ def test_latest_is_downloaded_from_a_copy(command, world, fault, encrypted):
         ("secrets get K secret/app/7", "first byte"),
         ("secrets list K secret/app", "last bytes"),
         ("secrets diff K latest", "last bytes"),
-        ("secrets history secret/app/7 --since 2026-11-02", "last bytes"),
-        ("secrets history secret/app/7 --since 2026-11-02", "first byte"),
+        ("secrets history secret/app/7 --since 2020-11-02", "last bytes"),
+        ("secrets history secret/app/7 --since 2020-11-02", "first byte"),
     ],
 )
 def test_each_reader_prints_once_what_it_would_have_printed(command, world, key, words, fault):

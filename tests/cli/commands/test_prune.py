@@ -86,7 +86,7 @@ def test_without_a_policy(command: Command, world: World) -> None:
 
 def refusing_bucket(code: str, world: World) -> HttpServer:
     """A read-only bucket with the files of the world's target. All writes get 403 and `code`."""
-    about = {"ETag": '"1"', "Last-Modified": "Sun, 01 Nov 2026 02:00:00 GMT"}
+    about = {"ETag": '"1"', "Last-Modified": "Sun, 01 Nov 2020 02:00:00 GMT"}
 
     def answer(request: HttpRequest) -> HttpResponse:
         if (

@@ -212,7 +212,7 @@ def test_scrub_report_and_check_cover_every_target(command, world, targets):
     (far.target / key).write_bytes(bytes(len((far.target / key).read_bytes())))
     scrub = command("scrub", "-o", "json", "--every-days", "1")
     assert (scrub.code, list(scrub.json["secondaryTargets"])) == (6, ["near", "far"])
-    report = command("report", "--since", "2026-01-01", "-o", "json").json
+    report = command("report", "--since", "2020-01-01", "-o", "json").json
     good = [each["backups"][0]["good"] for each in (report, *report["secondaryTargets"].values())]
     assert good == [True, True, False]
     shutil.rmtree(near.target)

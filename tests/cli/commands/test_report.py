@@ -17,6 +17,8 @@ from bao_backup.core.catalog.names import attestation_key, receipt_key
 
 #: What somebody may write into a statement who may write to the bucket.
 HOSTILE = "<script>alert('1')</script><img src=//evil.example/x onerror=\"alert(1)\">"
+#: A period of so many days includes every backup, whenever the test runs.
+ALL_DAYS = (datetime.now(UTC) - FIRST).days + 30
 
 
 class Page(HTMLParser):
@@ -99,7 +101,7 @@ def test_json_for_machines(command: Command, since: str) -> None:
         "failed": 0,
     }
     point = report["recoveryPoint"]
-    assert (point["start"], point["end"]) == ("2026-11-04T02:00:00Z", report["until"])
+    assert (point["start"], point["end"]) == ("2020-11-04T02:00:00Z", report["until"])
     assert point["seconds"] == point["sinceLastSeconds"] > 2 * 86_400
     assert report["recoveryTime"]["seconds"] == 15.2
 
@@ -137,12 +139,12 @@ def test_the_beginning_is_in_the_past(command: Command) -> None:
 @pytest.mark.parametrize(
     ("objectives", "days", "verdict"),
     [
-        ({}, 900, "1 of 1 objective missed"),  # by the schedule
-        ({"maxAge": "9000d", "maxDrillAge": "2h"}, 900, "All objectives are currently met"),
-        ({"maxAge": "9000d", "maxDrillAge": "30m"}, 900, "1 of 2 objectives missed"),
-        ({"maxAge": "9000d", "maxVerifyAge": "8d"}, 9, "1 of 2 objectives missed"),
+        ({}, ALL_DAYS, "1 of 1 objective missed"),  # by the schedule
+        ({"maxAge": f"{ALL_DAYS}d", "maxDrillAge": "2h"}, ALL_DAYS, "All objectives are currently met"),
+        ({"maxAge": f"{ALL_DAYS}d", "maxDrillAge": "30m"}, ALL_DAYS, "1 of 2 objectives missed"),
+        ({"maxAge": f"{ALL_DAYS}d", "maxVerifyAge": "8d"}, 9, "1 of 2 objectives missed"),
         (
-            {"maxAge": "9000d", "maxVerifyAge": "8d"},
+            {"maxAge": f"{ALL_DAYS}d", "maxVerifyAge": "8d"},
             7,
             "The report period is too short to assess every objective",
         ),
@@ -158,14 +160,14 @@ def test_the_verdict_comes_first(command: Command, world: World, objectives, day
 
 def test_a_failed_check_spoils_the_verdict(command: Command, world: World, since: str) -> None:
     """Although every objective is met."""
-    world.configure(world.document(objectives={"maxAge": "9000d"}))
+    world.configure(world.document(objectives={"maxAge": f"{ALL_DAYS}d"}))
     add_drill(world, world.add(4), passed=False)
     page = command("report", "--since", since, "--output", "html").out
     assert 'class="verdict warning"' in page
     assert "1 check failed." in page
 
 
-@pytest.mark.parametrize("period", ["2026-10-01", "1h"])
+@pytest.mark.parametrize("period", ["2020-10-01", "1h"])
 @pytest.mark.parametrize(
     ("fault", "removal"), [("lost", "prune"), ("lost", "discard"), ("damaged", "discard")]
 )

@@ -8,8 +8,8 @@ import pytest
 
 from bao_backup.api import open_catalogue
 
-SLOT, REAL = "2026-11-02T02:00:00Z", "2026-11-02T07:30:00Z"
-BETWEEN = "2026-11-02T05:00:00Z"
+SLOT, REAL = "2020-11-02T02:00:00Z", "2020-11-02T07:30:00Z"
+BETWEEN = "2020-11-02T05:00:00Z"
 
 
 @pytest.fixture

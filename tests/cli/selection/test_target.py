@@ -219,9 +219,9 @@ def test_all_clusters_of_a_configuration(command: Command, world: World) -> None
 @pytest.mark.parametrize(
     ("options", "days"),
     [
-        (["--since", "2026-11-02"], [3, 2, 1]),
-        (["--until", "2026-11-02"], [1, 0]),
-        (["--since", "2026-11-02T02:00:00Z", "--until", "2026-11-03T01:59:59Z"], [1]),
+        (["--since", "2020-11-02"], [3, 2, 1]),
+        (["--until", "2020-11-02"], [1, 0]),
+        (["--since", "2020-11-02T02:00:00Z", "--until", "2020-11-03T01:59:59Z"], [1]),
         (["--since", "24h"], []),
         (["--until", "1h", "--limit", "2"], [3, 2]),
         (["--class", "ordinary"], [3, 2, 1, 0]),
@@ -241,7 +241,7 @@ def test_a_part_of_the_list(command: Command, world: World, options: list[str], 
 def test_a_part_is_verified(command: Command, world: World) -> None:
     """Those of a time, as with list."""
     keys = [world.add(day) for day in range(3)]
-    answer = command("verify", "--all", "--until", "2026-11-02", "--output", "json")
+    answer = command("verify", "--all", "--until", "2020-11-02", "--output", "json")
     assert [each["key"] for each in answer.json] == [keys[1], keys[0]]
 
 

@@ -17,7 +17,7 @@ from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.targets.enclosing import find_enclosing_target, location_url
 from bao_backup.executor.targets.selected import OpenTarget
 
-NAME = "2026-11-22T02-00-00Z-5c7ad90e.snap"
+NAME = "2020-11-22T02-00-00Z-5c7ad90e.snap"
 
 
 def printed_location(answer):
@@ -56,7 +56,7 @@ def test_an_ambiguous_prefix_changes_nothing_in_any_target(command, world):
         (folder / "default/prod" / name).write_bytes(b"-")
     answer = command("pin", "5c")
     assert (answer.code, len(world.files())) == (1, 1)
-    assert "2 backups match: 5c7ad90e (2026-11-22 02:00:00Z), 5cf0090e (2026-11-23" in answer.complaint
+    assert "2 backups match: 5c7ad90e (2020-11-22 02:00:00Z), 5cf0090e (2020-11-23" in answer.complaint
     assert "5cf0090e" in command("download", "5cf", "got.snap", "--unverified", "-o", "json").json["key"]
 
 

@@ -155,7 +155,7 @@ class S3:
 def listing(sizes: Mapping[str, int], following: str = "") -> str:
     """The answer to a LIST (ListObjectsV2) of these keys; `following`: the token of the next page."""
     contents = "".join(
-        f"<Contents><Key>{key}</Key><LastModified>2026-12-01T02:00:00.000Z</LastModified>"
+        f"<Contents><Key>{key}</Key><LastModified>2020-12-01T02:00:00.000Z</LastModified>"
         f'<ETag>"1"</ETag><Size>{size}</Size></Contents>'
         for key, size in sizes.items()
     )

@@ -125,7 +125,7 @@ class Scene:
                 self.monkeypatch.setenv("PATH", str(Path.cwd()))
                 self.line = self.line.replace("--server-binary BAO", "")
             case "mistyped backup":
-                self.line = self.line.replace("NEW", "2026-01-01T00")
+                self.line = self.line.replace("NEW", "2020-01-01T00")
             case "wrong keys":
                 Path("keys").write_text("A" * 43 + "=")
             case "mistyped secret" if self.line.startswith("drill"):
@@ -209,7 +209,7 @@ def test_verdict(
         assert recorded() == "damaged"
     (latest,) = run("list --latest -o json").json["backups"]
     assert latest["key"] == (old if bad else new)
-    totals = run("report --since 2026-01-01 -o json").json["totals"]
+    totals = run("report --since 2020-01-01 -o json").json["totals"]
     assert (totals["good"], totals["failed"]) == ((1, 1) if bad else (2, 0))
     assert run("prune --max-count 1").code == 0
     left = [key for key in minio.root.keys_in(bucket) if key.endswith(".snap")]
