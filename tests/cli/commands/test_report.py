@@ -149,6 +149,7 @@ def test_the_beginning_is_in_the_past(command: Command) -> None:
             "The report period is too short to assess every objective",
         ),
     ],
+    ids=["backup overdue", "all met", "drill overdue", "verification overdue", "period too short"],
 )
 @pytest.mark.usefixtures("since")
 def test_the_verdict_comes_first(command: Command, world: World, objectives, days: int, verdict: str) -> None:
