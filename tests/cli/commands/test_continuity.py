@@ -123,7 +123,7 @@ def test_each_report_of_a_fork_says_to_pin_before_accepting(command, targets, pr
     targets.cluster.index = 30
     forked = targets.back_up()
     for report in (targets.answer.err, command("health", "--max-age", "1h", "--json").out):
-        assert re.search(f"pin it first.* bao-backup accept {forked[-13:-5]}", report), report
+        assert re.search(rf"pin it first.* bao-backup accept \S*{forked[-13:-5]}", report), report
 
 
 def test_a_fork_that_a_fallback_takes(command, targets):

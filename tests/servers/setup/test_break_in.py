@@ -97,7 +97,7 @@ def test_the_safe_trusts_what_the_host_trusts(site, shell):
     assert signed in try_the_safe(site).stdout
 
     test = of_safe(site, "Test the safe")
-    _pin, roll_back = section(site.safe / "README.md", "A roll-back")
+    _pin, roll_back, _check = section(site.safe / "README.md", "A roll-back")
     paste(shell, f"BACKUP={unsigned}\n{test}", failed="6:bao-backup")
     paste(shell, of_safe(site, "A backup is not trusted"))
     printed = paste(shell, roll_back.replace('"$BACKUP"', "--from unsigned.snap"), CONFIRMATION)
