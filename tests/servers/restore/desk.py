@@ -50,7 +50,7 @@ class Desk:
         self.cluster = cluster
         self.store = MemoryStore()
         self.reporter = Listener()
-        self.key = f"{PREFIX}/2026-11-22T02-00-00Z-00000001.snap"
+        self.key = f"{PREFIX}/2020-11-22T02-00-00Z-00000001.snap"
         self.safety_key = ""
         self.retry = RETRY
         self._slots = 0
@@ -133,7 +133,7 @@ class Desk:
     def back_up_next(self) -> str:
         """Make a backup for a later slot; its key is `key` from now on."""
         self._slots += 1
-        self.key = f"{PREFIX}/2026-11-22T03-{self._slots:02}-00Z-00000001.snap"
+        self.key = f"{PREFIX}/2020-11-22T03-{self._slots:02}-00Z-00000001.snap"
         self.back_up(self.root())
         return self.key
 
