@@ -50,7 +50,10 @@ def check_not_held(
     for marked in marked_backups(backups, now):
         if is_held_by(marked, backup):
             name = shell.operands(display_id(marked.key))
-            hint = f"the backup may contain the missing data; run bao-backup accept {name} first"
+            hint = (
+                "the backup may contain the missing data; pin any backup that you still need, "
+                f"and run bao-backup accept {name} first"
+            )
             raise ConfigurationError(
                 doing, f"the backup is on hold because {describe_mark(marked)}", hint=hint
             )
