@@ -1,6 +1,7 @@
 """Each target holds retention when a backup does not continue its predecessor there, until `accept`."""
 
 import re
+import shlex
 import shutil
 
 import pytest
@@ -124,6 +125,41 @@ def test_each_report_of_a_fork_says_to_pin_before_accepting(command, targets, pr
     forked = targets.back_up()
     for report in (targets.answer.err, command("health", "--max-age", "1h", "--json").out):
         assert re.search(rf"pin it first.* bao-backup accept \S*{forked[-13:-5]}", report), report
+
+
+@pytest.mark.parametrize("marked_target", ["primary", "spare"])
+@pytest.mark.parametrize("also_shrunk", [False, True])
+def test_accepting_a_fork_prints_a_pin_that_keeps_the_backup_before_it(
+    command, targets, marked_target, also_shrunk
+):
+    """The hints about a shrunk backup say to accept it, too, and that also ends the hold of its fork."""
+    if marked_target != "primary":
+        shutil.rmtree(targets.folder("primary"))
+    if also_shrunk:
+        targets.cluster.secrets.clear()
+    targets.cluster.index = 30
+    accepted = command("accept", targets.back_up())
+    assert accepted.code == 0
+    (pin,) = re.findall(r"bao-backup (pin .*)", accepted.err)
+    assert command(*shlex.split(pin), config=None).code == 0
+    for _ in range(3):
+        targets.back_up()
+    assert targets.full & targets.names(marked_target) == {max(targets.full)}
+
+
+def test_accept_does_not_warn_if_the_backup_before_the_fork_is_pinned(command, targets):
+    """The manual's steps pin it first."""
+    assert command("pin", max(targets.full)).code == 0
+    targets.cluster.index = 30
+    accepted = command("accept", targets.back_up())
+    assert (accepted.code, accepted.err) == (0, "")
+
+
+def test_accepting_a_loss_without_a_fork_does_not_warn(command, targets):
+    """The user has reviewed the loss, so the earlier backups need no pin."""
+    targets.cluster.secrets.clear()
+    accepted = command("accept", targets.back_up())
+    assert (accepted.code, accepted.err) == (0, "")
 
 
 def test_a_fork_that_a_fallback_takes(command, targets):

@@ -24,6 +24,7 @@ from bao_backup.core.attestations.predicates import (
     UndoneBackup,
 )
 from bao_backup.core.attestations.statement import AttestationKind
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import display_id, extract_backup_names, parse_key, plain_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.formatting import format_time
@@ -130,6 +131,28 @@ def loss_hint(loss: str) -> str:
 def describe_loss_hold(loss: str) -> str:
     """Extend a message of the form "NAME has shrunk since NAME" with its hold, and how to end that."""
     return f"{loss}; retention keeps all older backups; {loss_hint(loss)}"
+
+
+def describe_missing_pin(
+    accepted: Iterable[ContinuityBreak],
+    backups: Sequence[StoredBackup],
+    target_name: str | None,
+    now: datetime,
+) -> str | None:
+    """Return a warning if the backup before an accepted fork is not pinned.
+
+    `backups` are those of one target, newest first. `target_name` is None for the primary target.
+    """
+    before_fork = {event.previous for event in accepted if event.kind is AttestationKind.FORKED}
+    previous = next((backup for backup in backups if backup.key in before_fork), None)
+    if previous is None or previous.is_pinned(now):
+        return None
+    name = shell.operands(display_id(previous.key))
+    option = f" --target-name {shell.quote(target_name)}" if target_name else ""
+    return (
+        "the backup before the fork may hold newer data, and retention can now delete it; "
+        f"to keep it, run bao-backup pin {name}{option}"
+    )
 
 
 def is_caused_by_restore(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, percent: int) -> bool:

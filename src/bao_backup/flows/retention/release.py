@@ -30,6 +30,7 @@ from bao_backup.core.catalog.names import (
     parse_attestation_keys,
     plain_key,
 )
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
@@ -40,7 +41,12 @@ from bao_backup.core.errors.storage import (
     StorageFullError,
 )
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
-from bao_backup.core.retention.continuity import break_from_mark, is_explained, is_same_event
+from bao_backup.core.retention.continuity import (
+    break_from_mark,
+    describe_missing_pin,
+    is_explained,
+    is_same_event,
+)
 from bao_backup.core.retention.holds import MARK_KINDS, MARKS_BY_RELEASE, ClearedMark, ReleasedBackup
 from bao_backup.flows.attestations.statements import attest, read_attestation
 from bao_backup.flows.retention.holds import (
@@ -333,6 +339,11 @@ def accept_everywhere(
             result.released.append(entry)
             if warning:
                 result.warnings.append(warning)
+    first_target = requested[0].target
+    _, backups = targets[first_target]
+    target_name = None if first_target == PRIMARY else first_target
+    if missing_pin := describe_missing_pin(events, backups, target_name, now):
+        result.warnings.append(missing_pin)
     return result
 
 
