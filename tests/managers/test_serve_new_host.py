@@ -72,6 +72,7 @@ def test_a_store_that_hangs_is_unknown_and_then_a_finding(site, monkeypatch):
 
     with Hook(status=None) as store, closing(site.runtime()) as runtime:
         target = {"endpoint": store.url, "bucket": "backups", "credentialsSecretRef": {"name": "store"}}
+        target["maxRetries"] = 0  # or the abandoned listing would keep retrying during later tests
         runtime.apply_documents([site.document(target=target)], [])
         asyncio.run(scenario(runtime))
     (hanging,) = read_local_fleet(site.state).clusters

@@ -184,5 +184,5 @@ def call_with_retries(
                 error.retries = retries
                 raise
         backoff = min(MAX_RETRY_DELAY, target.first_retry_pause * 2**retries)
-        wait(max(target.min_retry_pause, backoff * random.uniform(0.5, 1.0)))  # noqa: S311
+        wait(max(target.min_retry_pause, backoff * random.SystemRandom().uniform(0.5, 1.0)))
         retries += 1
