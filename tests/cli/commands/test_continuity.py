@@ -138,13 +138,32 @@ def test_accepting_a_fork_prints_a_pin_that_keeps_the_backup_before_it(
     if also_shrunk:
         targets.cluster.secrets.clear()
     targets.cluster.index = 30
-    accepted = command("accept", targets.back_up())
-    assert accepted.code == 0
-    (pin,) = re.findall(r"bao-backup (pin .*)", accepted.err)
-    assert command(*shlex.split(pin), config=None).code == 0
+    accept_and_run_printed_pin(command, targets.back_up())
     for _ in range(3):
         targets.back_up()
     assert targets.full & targets.names(marked_target) == {max(targets.full)}
+
+
+@pytest.mark.parametrize("fallback_took_the_fork", [False, True])
+def test_accepting_a_fork_prints_a_pin_for_a_fallbacks_last_backup(command, targets, fallback_took_the_fork):
+    """The primary target's mark names an older backup, because it lacked the fallback's at that time."""
+    with targets.down("primary"):
+        last = targets.back_up()
+        targets.cluster.index = 30
+        if fallback_took_the_fork:
+            targets.back_up()
+    accept_and_run_printed_pin(command, targets.back_up())
+    for _ in range(3):
+        targets.back_up()
+    assert {last, *targets.full} & targets.names("primary") == {last}
+
+
+def accept_and_run_printed_pin(command, marked):
+    """Accept a marked backup, and run the `pin` command in the warning as printed."""
+    accepted = command("accept", marked)
+    assert accepted.code == 0
+    (pin,) = re.findall(r"bao-backup (pin [^;]*)", accepted.err)
+    assert command(*shlex.split(pin), config=None).code == 0
 
 
 def test_accept_does_not_warn_if_the_backup_before_the_fork_is_pinned(command, targets):

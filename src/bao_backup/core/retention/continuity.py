@@ -9,7 +9,7 @@ targets. They are matched by the periods in which the event happened.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple, TypeAlias
 
@@ -27,6 +27,7 @@ from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import display_id, extract_backup_names, parse_key, plain_key
 from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.formatting import format_time
 from bao_backup.core.snapshot.inventory_diff import AreaChange, is_loss
 
@@ -134,24 +135,32 @@ def describe_loss_hold(loss: str) -> str:
 
 
 def describe_missing_pin(
-    accepted: Iterable[ContinuityBreak],
-    backups: Sequence[StoredBackup],
-    target_name: str | None,
-    now: datetime,
+    accepted: Iterable[StoredBackup], targets: Mapping[str | None, Sequence[StoredBackup]], now: datetime
 ) -> str | None:
-    """Return a warning if the backup before an accepted fork is not pinned.
+    """Return a warning if the last backup before a fork among the `accepted` backups is not pinned.
 
-    `backups` are those of one target, newest first. `target_name` is None for the primary target.
+    `targets` has the backups of each target by its name, starting with the primary one, whose name is None.
     """
-    before_fork = {event.previous for event in accepted if event.kind is AttestationKind.FORKED}
-    previous = next((backup for backup in backups if backup.key in before_fork), None)
-    if previous is None or previous.is_pinned(now):
+    forked_at = min((backup.taken for backup in accepted if backup.forked), default=None)
+    if forked_at is None:
         return None
-    name = shell.operands(display_id(previous.key))
+    # A mark's own `previous` is too old if a fallback's backup reached that target only after the fork.
+    earlier = [
+        (target_name, backup)
+        for target_name, backups in targets.items()
+        for backup in good_backups(backups)
+        if backup.taken < forked_at
+    ]
+    if not earlier:
+        return None
+    target_name, last = max(earlier, key=lambda entry: entry[1].taken)
+    if last.is_pinned(now):
+        return None
     option = f" --target-name {shell.quote(target_name)}" if target_name else ""
     return (
-        "the backup before the fork may hold newer data, and retention can now delete it; "
-        f"to keep it, run bao-backup pin {name}{option}"
+        "the backup before the fork may hold newer data, and is not pinned; "
+        f"to keep it, run bao-backup pin {shell.operands(last.id)}{option}; "
+        "with --target, use the access keys for backups, not those for pruning"
     )
 
 

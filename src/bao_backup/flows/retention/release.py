@@ -339,10 +339,8 @@ def accept_everywhere(
             result.released.append(entry)
             if warning:
                 result.warnings.append(warning)
-    first_target = requested[0].target
-    _, backups = targets[first_target]
-    target_name = None if first_target == PRIMARY else first_target
-    if missing_pin := describe_missing_pin(events, backups, target_name, now):
+    listings = {None if name == PRIMARY else name: backups for name, (_, backups) in targets.items()}
+    if missing_pin := describe_missing_pin((entry.backup for entry in result.released), listings, now):
         result.warnings.append(missing_pin)
     return result
 
