@@ -43,7 +43,7 @@ COMMANDS_BY_TASK = {
         "prune": ("retention.prune", "Delete old backups according to the retention policy."),
         "pin": ("retention.pin", "Protect a backup from retention."),
         "unpin": ("retention.pin", "Let retention delete a pinned backup again."),
-        "accept": ("retention.accept", "Accept a backup that has shrunk, so that retention resumes."),
+        "accept": ("retention.accept", "Accept a shrunk or forked backup, so that retention resumes."),
         "discard": ("retention.discard", "Delete damaged, lost or unneeded backups."),
         "copy": ("targets.copy", "Copy backups to a secondary target."),
         "reseal": ("barrier.reseal", "Copy a backup under new unseal keys."),
