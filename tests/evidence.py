@@ -5,11 +5,12 @@ With `--run-name`, a run gets a folder that no other run cleans up, and removes 
 
 from __future__ import annotations
 
+import hashlib
 import re
 import shutil
 import tempfile
 from collections import defaultdict
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 from contextlib import suppress
 from pathlib import Path
 
@@ -17,6 +18,7 @@ import pytest
 from tests.harness import process
 
 _own_folder = pytest.StashKey[Path]()
+_failed = pytest.StashKey[bool]()
 #: The `tmp_path` of each test, by its file.
 _folders: dict[Path, list[Path]] = defaultdict(list)
 _failed_files: set[Path] = set()
@@ -37,6 +39,18 @@ def pytest_configure(config: pytest.Config) -> None:
         config.stash[_own_folder] = Path(config.option.basetemp)
 
 
+@pytest.fixture
+def tmp_path(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+    """Like pytest's own fixture, but the folder is not named after the test.
+
+    Commands print paths, so the name of a test could make `"warning" in err` pass.
+    """
+    folder = tmp_path_factory.mktemp(hashlib.sha256(request.node.nodeid.encode()).hexdigest()[:8])
+    yield folder
+    if request.config.getini("tmp_path_retention_policy") == "failed" and _failed not in request.node.stash:
+        shutil.rmtree(folder, ignore_errors=True)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup() -> None:
     """Servers that ended before a test cannot explain its failure."""
@@ -51,6 +65,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     if report.when == "setup" and (folder := (getattr(item, "funcargs", None) or {}).get("tmp_path")):
         _folders[item.path].append(folder)
     if report.failed:
+        item.stash[_failed] = True
         _failed_files.add(item.path)
         if process.started:
             report.sections.append(("Logs of the servers", _copy_logs(item)))

@@ -71,6 +71,18 @@ def test_a_run_that_passes_removes_its_folder(tmp_path):
     assert folder.name.startswith("part-")
 
 
+def test_tmp_path_does_not_contain_the_name_of_the_test(tmp_path):
+    assert "does_not_contain" not in str(tmp_path)
+
+
+@pytest.mark.thorough
+def test_with_the_retention_policy_failed_only_a_failed_test_keeps_its_folder(tmp_path):
+    tests = PASSING + "\ndef test_fails(tmp_path): (tmp_path / 'of-a-failed-test').touch(); assert False"
+    base = tmp_path / "base"
+    run_pytest(tmp_path, {"test_a.py": tests}, f"--basetemp={base}", "-o", "tmp_path_retention_policy=failed")
+    assert {file.name for file in base.rglob("of-a-*")} == {"of-a-failed-test"}
+
+
 @pytest.mark.parametrize("failing", [(), ("test",), ("test-node", "lint")])
 def test_every_part_runs_and_the_failed_ones_are_named(tmp_path, failing):
     """The project's Makefile, with other recipes for the parts."""
